@@ -46,10 +46,13 @@ impl Servers {
     }
 
     /// For changes: this unit's server if it votes, and the other voters as they and the cluster publish them.
+    /// Members from before a recovery are left out: they have the same cluster id, and may have a quorum too.
     pub fn voters(world: &World) -> Servers {
         let (own, name) = (world.own_status().map(|status| status.member), world.member_name());
         let is_other = |member: &&Member| Some(member.id) != own && member.name != name;
-        let published = world.peers.all().filter_map(|peer| peer.record.client_url.clone());
+        let followed = followed(&world.peers, &world.host);
+        let current = world.peers.all().filter(|peer| followed.counts(&peer.record));
+        let published = current.filter_map(|peer| peer.record.client_url.clone());
         let listed = voter_urls(world.members().unwrap_or_default().iter().filter(is_other));
         Servers {
             own: if world.own_voter().is_some() { own_endpoints(&world.host) } else { Vec::new() },
@@ -92,4 +95,26 @@ impl Servers {
 
 fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
     members.filter(|member| !member.learner).flat_map(|member| member.client_urls.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::worlds::{member, settled, three};
+    use crate::world::Membership;
+
+    #[test]
+    fn no_change_goes_through_a_member_from_before_a_recovery() {
+        let asks = |w: &World, number: u32| {
+            Servers::voters(w).others.contains(&member(number, false).client_urls[0])
+        };
+        let mut w = settled(1, &three());
+        w.etcd.membership = Membership::Confirmed(vec![member(0, false)]);
+        assert!(asks(&w, 0) && asks(&w, 2), "no quorum was ever recovered");
+        w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.generation =
+            "1 etcd/0 65,66".parse().ok();
+        assert!(asks(&w, 0) && !asks(&w, 2));
+        w.etcd.membership = Membership::Confirmed(three());
+        assert!(asks(&w, 2), "it has joined, and has not published that yet");
+    }
 }

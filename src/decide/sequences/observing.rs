@@ -229,7 +229,12 @@ fn machine_at(model: &Model, url: &str) -> Option<Machine> {
 
 /// Another voter that proves a quorum of this unit's cluster.
 pub(super) fn another_voter(model: &Model, w: &World) -> Option<Machine> {
-    let told = w.peers.all().filter_map(|peer| peer.record.client_url.as_ref());
+    let followed = followed(&w.peers, &w.host);
+    let told = w
+        .peers
+        .all()
+        .filter(|peer| followed.counts(&peer.record))
+        .filter_map(|peer| peer.record.client_url.as_ref());
     let by_roster = w.members().unwrap_or_default().iter().filter(|member| !member.learner);
     let urls = told.chain(by_roster.flat_map(|member| &member.client_urls));
     let mut machines = urls.filter_map(|url| machine_at(model, url));
