@@ -35,12 +35,25 @@ impl ConfigFile {
     /// in another place, or turn the v2 store off. Of two lines with the same key the last counts.
     pub fn legible(&self) -> OnDisk {
         self.parsed.clone().unwrap_or_else(|_| {
-            let lines = self.text.lines().map(str::trim_start).filter(|line| read_config(line).is_ok());
+            let (sound, broken): (Vec<_>, Vec<_>) =
+                self.text.lines().map(str::trim_start).partition(|line| read_config(line).is_ok());
+            let guessed: Vec<String> = broken.into_iter().filter_map(mended).collect();
+            let lines = guessed.iter().map(String::as_str).chain(sound);
             let by_key: BTreeMap<_, _> =
                 lines.filter_map(|line| Some((line.split_once(':')?.0.trim(), line))).collect();
             read_config(&by_key.into_values().collect::<Vec<_>>().join("\n")).unwrap_or_default()
         })
     }
+}
+
+/// A broken line that says where the data is, with its punctuation corrected. Leaving it out would lead to the
+/// usual place, which may hold a stale copy. It counts only if no sound line has the same key.
+fn mended(line: &str) -> Option<String> {
+    let is_syntax = |one: char| one.is_whitespace() || ":=,\"'[]{}".contains(one);
+    let (key, rest) = line.split_once(is_syntax).filter(|(key, _)| ["data-dir", "wal-dir"].contains(key))?;
+    let path = rest.split(" #").next()?.trim_matches(is_syntax).replace('\'', "''");
+    let mended = format!("{key}: '{path}'");
+    (!path.is_empty() && read_config(&mended).is_ok()).then_some(mended)
 }
 
 /// The running server was started with different files from those on disk.
@@ -84,6 +97,22 @@ mod tests {
             assert_eq!((said.data_dir.as_deref(), said.enable_v2), (Some("/srv/etcd"), true), "{typo}");
         }
         assert_eq!(ConfigFile::new("name: a\n wal-dir: /fast").legible().wal_dir.as_deref(), Some("/fast"));
+    }
+
+    #[test]
+    fn a_typo_in_the_line_that_names_a_directory_does_not_hide_it() {
+        for typo in
+            [": \"/srv/etcd", ": '/srv/etcd", ":/srv/etcd", " /srv/etcd", "=/srv/etcd", ": [/srv/etcd]"]
+        {
+            let said = |key: &str| ConfigFile::new(format!("name: a\n{key}{typo}\n")).legible();
+            assert_eq!(said("data-dir").data_dir.as_deref(), Some("/srv/etcd"), "{typo}");
+            assert_eq!(said("wal-dir").wal_dir.as_deref(), Some("/srv/etcd"), "{typo}");
+        }
+        let data_dir = |text: &str| ConfigFile::new(text).legible().data_dir;
+        assert_eq!(data_dir("data-dir: /srv: it's").as_deref(), Some("/srv: it's"), "not the usual place");
+        assert_eq!(data_dir("data-dir: /srv\ndata-dir /old").as_deref(), Some("/srv"), "a sound line wins");
+        assert_eq!(data_dir("data-dir: \"/srv, # moved").as_deref(), Some("/srv"));
+        assert_eq!(data_dir("name: a\ndata-dir-old /srv"), None);
     }
 
     #[test]
