@@ -29,7 +29,12 @@ pub(super) fn next(w: &World) -> Next {
 
 /// The hook must fail: otherwise Juju would release the machine, and its data with it.
 pub(super) fn must_stay(w: &World) -> bool {
-    ends_membership(w) && !nobody_stays(w) && why_needed(w).is_some()
+    ends_membership(w) && is_needed(w)
+}
+
+/// Units may remain that cannot do without this unit's member yet.
+pub(super) fn is_needed(w: &World) -> bool {
+    !nobody_stays(w) && why_needed(w).is_some()
 }
 
 /// Other hooks of a departing unit take nothing away that the cluster needs.

@@ -3,7 +3,7 @@
 use super::wording::{list_of_sick, sick_members, voters, wrong_options};
 use super::{
     Next, Waiting, addresses, attached_snap, certificates, client_certificates, generation, healing,
-    inherited, kept, monitoring, ownership, release, service, snapd, storage, upgrade,
+    inherited, kept, leaving, monitoring, ownership, release, service, snapd, storage, upgrade,
 };
 use crate::etcd::{AlarmKind, Member, quota_bytes};
 use crate::juju::StatusKind;
@@ -75,9 +75,10 @@ fn of(w: &World) -> Reason {
 }
 
 /// An alarm always comes first, whatever the result of the run, and then a lost quorum: they concern
-/// everybody's data.
+/// everybody's data. A departing unit reports them as long as its member is needed, since it may be the only
+/// one that sees them.
 pub fn alarm_first(w: &World, reason: Reason) -> Reason {
-    if w.event.is_leaving() || ownership::foreign(w).is_some() {
+    if (w.event.is_leaving() && !leaving::is_needed(w)) || ownership::foreign(w).is_some() {
         return reason;
     }
     let grave = [lost_quorum(w), raised_alarm(w)].into_iter().flatten();

@@ -1,12 +1,12 @@
 //! Which departing units wait, and for what.
 
 use super::super::worlds::*;
-use super::super::{next, why_hook_fails};
+use super::super::{alarm_first, next, why_hook_fails};
 use super::*;
-use crate::etcd::Identity;
+use crate::etcd::{Alarm, AlarmKind, Identity};
 use crate::state::installation::Installation;
 use crate::state::recovery::Phase;
-use crate::world::{Health, Place};
+use crate::world::{Health, Place, Reading};
 use std::path::Path;
 
 const IDENTITY: Option<Identity> = Some(Identity { member: MemberId(100), cluster: CLUSTER });
@@ -232,4 +232,30 @@ fn members_that_etcd_refuses_to_remove_do_not_count_on_each_other() {
     assert_eq!(why_hook_fails(&w, &reason_of(next(&w))), None, "two of three remain");
     w.peers.leaving.insert("etcd/1".parse().unwrap());
     assert_eq!(waits_for(&w), "Leaving: permission denied");
+}
+
+fn shown(w: &World) -> String {
+    alarm_first(w, reason_of(next(w))).status().to_string()
+}
+
+#[test]
+fn a_departing_unit_reports_an_alarm_first_while_its_member_is_needed() {
+    let mut w = leaver(&[member(0, false)], &["etcd/1"]);
+    w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::NoSpace }]);
+    let told = shown(&w);
+    assert!(told.starts_with("blocked NOSPACE alarm: "), "{told}");
+    assert!(told.ends_with("; Leaving: it is the last voter"), "{told}");
+    w.etcd.membership = Membership::Confirmed(vec![member(1, false)]);
+    assert_eq!(alarm_first(&w, MembershipReason::Left.into()).to_string(), "Left the cluster");
+}
+
+#[test]
+fn a_departing_survivor_says_how_to_recover_the_quorum() {
+    let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
+    w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
+    let told = shown(&w);
+    assert!(told.starts_with("blocked UnHealthy with 3 known peers: no quorum; "), "{told}");
+    assert!(told.ends_with("recover-quorum on the best survivor; Leaving: timed out"), "{told}");
+    w.peers.expected = Some([w.unit.clone()].into());
+    assert_eq!(shown(&w), "waiting Leaving: timed out", "the whole application is removed");
 }
