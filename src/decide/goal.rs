@@ -70,10 +70,10 @@ pub(super) fn refused_snap(w: &World) -> Option<&str> {
 /// not say: a newer snap may have been attached since it was set.
 pub(super) fn leads_to(w: &World, minor: Minor) -> bool {
     let snap = wanted_snap(w).filter(|_| refused_snap(w).is_none());
-    let release = other_release(w).and_then(|wanted| ready_release(w, wanted));
+    let release = other_version(w).filter(|_| refused_release(w).is_none());
     channel_goal(w) == Reading::Known(Some(minor))
         || snap.is_some_and(|snap| snap.version.minor_version() == minor)
-        || release.is_some_and(|one| minor_of(&one.version) == Some(minor) && refused_release(w).is_none())
+        || release.is_some_and(|version| version.minor_version() == minor)
 }
 
 /// The operator has set a release, which takes precedence over any snap.
@@ -86,6 +86,11 @@ pub(super) fn other_release(w: &World) -> Option<&WantedRelease> {
     let wanted = w.options.as_ref().ok()?.release.as_ref()?;
     let current = w.host.releases.current.as_ref();
     (!current.is_some_and(|current| current.is_from(wanted.sum.digits()))).then_some(wanted)
+}
+
+/// The version of that release, which is known only once it has been downloaded.
+pub(super) fn other_version(w: &World) -> Option<Version> {
+    ready_release(w, other_release(w)?)?.version.parse().ok()
 }
 
 pub(super) fn ready_release<'a>(w: &'a World, wanted: &WantedRelease) -> Option<&'a Release> {

@@ -4,9 +4,8 @@
 
 use std::path::Path;
 
-use super::goal::{other_release, ready_release, refused_release, why_snap_stays};
+use super::goal::{other_release, other_version, ready_release, refused_release, why_snap_stays};
 use super::{Next, preparing, service, version_skew, wording};
-use crate::etcd::Version;
 use crate::options::{Options, WantedRelease};
 use crate::paths::{self, RELEASE};
 use crate::reason::{Reason, VersionReason};
@@ -35,9 +34,7 @@ fn writable(place: &Place) -> String {
 pub(super) fn replace_failed_release(w: &World) -> Option<Next> {
     let is_down = matches!(w.host.service, Service::Failing(_)) && w.own_status().is_none();
     // The first step to another minor version needs a running server, for its snapshot and for a rollback.
-    let wanted =
-        other_release(w).and_then(|wanted| ready_release(w, wanted)?.version.parse::<Version>().ok());
-    let is_upgrade = wanted.is_some_and(|wanted| versions::is_first_on(w, wanted.minor_version()));
+    let is_upgrade = other_version(w).is_some_and(|wanted| versions::is_first_on(w, wanted.minor_version()));
     let may_help = is_down && (!is_upgrade || w.host.data == Data::Empty);
     // The installed release may not be compatible with the members.
     if may_help || version_skew::is_fresh(w) { follow(w) } else { None }
@@ -73,7 +70,7 @@ fn follow(w: &World) -> Option<Next> {
 }
 
 fn change(w: &World) -> Option<Next> {
-    let wanted = other_release(w).filter(|wanted| why_not(w, wanted).is_none())?;
+    let wanted = other_release(w).filter(|_| why_not(w).is_none())?;
     let next = Next::unless_failed(w, fetch_or_switch(w, wanted))?;
     // A unit with the snap does not have the releases' service yet.
     let needs_service = w.host.releases.current.is_none() && matches!(next, Next::Do(Step::SwitchRelease(_)));
@@ -90,11 +87,11 @@ pub(super) fn fetch_or_switch(w: &World, wanted: &WantedRelease) -> Step {
 }
 
 /// A machine without data may get any version.
-fn why_not(w: &World, wanted: &WantedRelease) -> Option<VersionReason> {
+fn why_not(w: &World) -> Option<VersionReason> {
     if w.host.data == Data::Empty {
         return None;
     }
-    let wanted: Version = ready_release(w, wanted)?.version.parse().ok()?;
+    let wanted = other_version(w)?;
     let named = format!("bin-source: {wanted}");
     preparing::why_not_switch(w, &named, wanted.minor_version(), |minor| format!("set a release of {minor}"))
 }
@@ -105,8 +102,8 @@ pub(super) fn release_blocker(w: &World, options: &Options) -> Option<Reason> {
         let version = &w.host.releases.current.as_ref()?.version;
         return Some(VersionReason::ReleaseStays { version: version.clone() }.into());
     }
-    if let Some(wanted) = other_release(w) {
-        return why_not(w, wanted).map(Reason::from).or_else(|| failure(w));
+    if other_release(w).is_some() {
+        return why_not(w).map(Reason::from).or_else(|| failure(w));
     }
     let why = why_snap_stays(w)?;
     Some(VersionReason::SnapStays { why: why.to_owned() }.into())
