@@ -52,6 +52,10 @@ pub(super) async fn add_learner(world: &World, peer_url: &str) -> Result<(), Ste
 
 /// A learner cannot be asked to promote itself. A voter forwards the request to the raft leader.
 pub(super) async fn promote(world: &World, member: MemberId) -> Result<(), StepError> {
+    // The voters that it joined have left. Waiting would only hold up the hooks that introduce their successors.
+    if world.own_voter().is_none() && Servers::voters(world).others.is_empty() {
+        return Err(StepError::Failed("no member has published its address yet".to_owned()));
+    }
     match cluster(world).await?.promote(member).await {
         // Another run got there first.
         Ok(()) | Err(etcd::Error::NotALearner) => Ok(()),
@@ -122,9 +126,10 @@ pub(super) async fn another(world: &World) -> Result<Client, StepError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::worlds::{member, settled, three};
     use crate::juju::FakeTools;
     use crate::world::Leadership;
+    use crate::world::Membership;
 
     /// The leader was busy for minutes, and did not know of etcd/2 when it began.
     #[tokio::test]
@@ -143,5 +148,18 @@ mod tests {
             let Err(StepError::Failed(why)) = refused else { panic!("{refused:?}") };
             assert!(why.starts_with("Juju now lists its unit"), "{why}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_learner_that_knows_no_voter_does_not_hold_up_the_next_hook() {
+        let learner = member(1, true);
+        let mut w = settled(1, &[member(0, false), learner.clone()]);
+        w.peers.units.clear();
+        w.etcd.membership = Membership::Unconfirmed { cause: String::new(), last_known: Vec::new() };
+        let outcome = promote(&w, learner.id).await;
+        assert!(
+            matches!(&outcome, Err(StepError::Failed(why)) if why.starts_with("no member ")),
+            "{outcome:?}"
+        );
     }
 }
