@@ -74,8 +74,8 @@ pub(super) async fn release() -> Result<()> {
     service.daemon_reload().await.context("cannot reload systemd")
 }
 
-/// An interrupted copy is removed by the next attempt. The old place stays unchanged until etcd serves from
-/// the new one.
+/// An interrupted copy is removed by the next attempt. The old place stays unchanged until etcd's
+/// configuration names the new one.
 pub(super) async fn move_data(
     from: &Place,
     to: &'static str,
@@ -98,11 +98,13 @@ pub(super) async fn move_data(
             Ok(()) => files::write_config(new.0, new.1, false, world),
             Err(error) => Err(error),
         };
+        // Before the start, which takes a while: no later hook would know of the old place.
+        if moved.is_ok() {
+            leave(from, to);
+        }
         let serves = replace_etcd::start(world).await;
         moved?;
-        serves?;
-        leave(from, to);
-        Ok(())
+        serves
     })
     .await
 }
@@ -142,7 +144,8 @@ fn copy_all(from: &Place, to: &Path) -> std::io::Result<()> {
         Some(log) if Path::new(&from.data) == to => {
             let stale = member.join("wal");
             if stale.try_exists()? {
-                host_files::move_aside(&stale, "moved")?;
+                // Beside `member`, where old copies are looked for.
+                host_files::publish_beside(&stale, to, "wal.moved-from-member")?;
             }
             directory::copy(log, member.join(".wal.partial"), stale)
         }
