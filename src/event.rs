@@ -95,6 +95,11 @@ impl Event {
         matches!(self, Event::Leaving(_))
     }
 
+    /// Whether this hook is about a relation, as most hooks of a unit's life are.
+    pub fn is_about_relation(&self) -> bool {
+        matches!(self, Event::Look(name) if name.contains("-relation-"))
+    }
+
     /// The same hook, on a unit that turns out to be leaving.
     pub fn while_leaving(&self) -> Event {
         Event::Leaving(self.to_string().as_str().into())

@@ -92,10 +92,8 @@ pub async fn world(
     if is_open && !facts.juju.event.is_leaving() {
         host.source = juju::source(facts, tools).await;
     }
-    if !facts.juju.event.is_leaving() {
-        host.snapd_says = snapd::look(&host, attempts, &facts.snapd_says).await;
-    }
-    let mut etcd = look(facts, &host).await;
+    let (snapd_says, mut etcd) = tokio::join!(snapd::look(facts, &host, attempts), look(facts, &host));
+    host.snapd_says = snapd_says;
     if host.data == Data::Present && !matches!(etcd.membership, Membership::Confirmed(_)) {
         host.log_end = facts.log_end.get_or_init(|| place::log_end(&host.place)).await.clone();
     }

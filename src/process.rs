@@ -12,6 +12,9 @@ use tokio::process::{Child, Command};
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for the streams to end after the program has: a child that it left behind may keep them open.
 const STREAM_GRACE: Duration = Duration::from_secs(1);
+/// How long a program that was just written may still be open for writing: a process that another thread is
+/// starting holds all open files for a moment.
+const BUSY_MAX: Duration = Duration::from_secs(5);
 /// Bytes kept from the end of standard error, where programs say what went wrong.
 const STDERR_TAIL_BYTES: usize = 4096;
 
@@ -154,7 +157,7 @@ impl Run {
 
     async fn run(mut self, argv: &str) -> Result<(Output, ExitStatus), ProcessError> {
         let started = Instant::now();
-        let mut child = self.spawn(argv)?;
+        let mut child = self.spawn(argv).await?;
         let group = Group::of(&child);
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         let stdin = self.stdin.take();
@@ -176,7 +179,7 @@ impl Run {
         Ok((Output { code: status.code(), stdout, stderr: tail(&stderr) }, status))
     }
 
-    fn spawn(&self, argv: &str) -> Result<Child, ProcessError> {
+    async fn spawn(&self, argv: &str) -> Result<Child, ProcessError> {
         #[expect(clippy::disallowed_methods, reason = "the only place that starts programs")]
         let mut command = Command::new(&self.program);
         command
@@ -187,7 +190,14 @@ impl Run {
             .stderr(Stdio::piped())
             .process_group(0)
             .kill_on_drop(true);
-        command.spawn().map_err(|source| match source.kind() {
+        let (mut spawned, begun) = (command.spawn(), Instant::now());
+        while matches!(&spawned, Err(error) if error.kind() == std::io::ErrorKind::ExecutableFileBusy)
+            && begun.elapsed() < BUSY_MAX
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            spawned = command.spawn();
+        }
+        spawned.map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => {
                 ProcessError::Missing(self.program.to_string_lossy().into_owned())
             }
@@ -291,6 +301,16 @@ mod tests {
         let output = Run::new("cat").stdin(input.clone()).output().await.unwrap();
         assert_eq!(output.stdout, input);
         assert_eq!(output.code, Some(0));
+    }
+
+    #[tokio::test]
+    async fn a_program_that_is_still_open_for_writing_is_waited_for() {
+        let home = tempfile::tempdir().unwrap();
+        let program = home.path().join("true");
+        std::fs::copy("/bin/true", &program).unwrap();
+        let open = std::fs::File::options().write(true).open(&program).unwrap();
+        let (ran, ()) = tokio::join!(biased; Run::new(&program).output(), async { drop(open) });
+        ran.unwrap();
     }
 
     #[tokio::test]

@@ -31,6 +31,10 @@ const EFFECT_MAX: Duration = Duration::from_secs(5);
 const WAITING_MAX: Duration = Duration::from_secs(75);
 /// How long to retry a refused step.
 const REFUSED_MAX: Duration = Duration::from_secs(45);
+/// Every look connects to all members, so the pause between two grows with the wait: from this…
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+/// …to this.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// After this time the operator is told what is taking so long.
 const TELL_AFTER: Duration = Duration::from_secs(3);
 /// The same for steps, most of which take less time.
@@ -206,7 +210,7 @@ impl<'a> Run<'a> {
     }
 
     async fn perform(&mut self, step: &Step, world: &World) {
-        // A refused step is tried again several times a second.
+        // A refused step is tried again about once a second, at first more often.
         if self.waiting.is_none_or(|(_, what)| what != Awaited::Step(step.kind())) {
             // Logged at once: the log of what was done is lost if the run is killed.
             tracing::debug!("next step: {step}");
@@ -257,8 +261,8 @@ impl<'a> Run<'a> {
         }
         // Units of one application start together; their numbers keep them from always asking at the same
         // time.
-        let pause = Duration::from_millis(200 + u64::from(self.facts.juju.unit.number() % 8) * 15);
-        tokio::time::sleep(pause).await;
+        let offset = Duration::from_millis(u64::from(self.facts.juju.unit.number() % 8) * 15);
+        tokio::time::sleep((since.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX) + offset).await;
         true
     }
 }

@@ -65,8 +65,10 @@ pub(super) async fn hold(world: &World) -> Result<()> {
 /// Each change is recorded before it is sent to snapd, without a value: a run after a crash then neither
 /// assumes that it was made nor forgets to revert it.
 pub(super) async fn set_snapd(wanted: &SnapdRecord, world: &World) -> Result<()> {
-    let (old, now) = (&world.host.snapd, world.host.snapd_says.options.known());
-    let mut changes = changes(wanted, old, now);
+    let old = &world.host.snapd;
+    // Not every hook has asked.
+    let now = if old.options.is_empty() { None } else { Snap::system_options().await.ok() };
+    let mut changes = changes(wanted, old, now.as_ref());
     let mut noted = old.clone();
     noted.options.extend(changes.keys().map(|key| (key.clone(), String::new())));
     noted.write()?;

@@ -186,7 +186,8 @@ impl Server {
 
     /// Enables users and roles, and gives this client none.
     pub async fn lock_out(&self) {
-        let client = &self.client;
+        // Hashing a password takes seconds on a busy machine.
+        let client = self.client.clone().with_timeout(Duration::from_secs(30));
         client.call("user", async |mut raw| raw.user_add("root", "secret", None).await).await.unwrap();
         client.call("role", async |mut raw| raw.user_grant_role("root", "root").await).await.unwrap();
         client.call("auth", async |mut raw| raw.auth_enable().await).await.unwrap();

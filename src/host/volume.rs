@@ -2,7 +2,7 @@
 //! content and its first and last bytes are zero; only such a device is ever formatted, and never with force.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Seek as _, SeekFrom};
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -141,9 +141,10 @@ pub async fn make_findable(device: &Device) {
     if link.is_ok_and(|meta| number(&meta) == device.number) || !Path::new(UDEV).exists() {
         return;
     }
-    let name = format!("--name-match={}", device.path.display());
-    let trigger = Run::new("udevadm").args(["trigger", "--action=change", &name]);
-    if let Err(error) = trigger.output().await {
+    // What `udevadm trigger` does. Source: the kernel's ABI documentation, `sysfs-uevent`.
+    let (major, minor) = device.number;
+    let events = File::options().write(true).open(format!("/sys/dev/block/{major}:{minor}/uevent"));
+    if let Err(error) = events.and_then(|mut events| events.write_all(b"change")) {
         tracing::warn!(error = %error, "could not make udev look at the storage again");
     }
 }

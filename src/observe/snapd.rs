@@ -1,8 +1,7 @@
 //! What snapd itself reports. Each question starts a program, so it is asked only once per run, and only
 //! about settings that this charm has made and somebody may have changed.
 
-use tokio::sync::OnceCell;
-
+use super::Facts;
 use crate::host::{Installed, Snap, SnapError};
 use crate::state::snapd_options::Hold;
 use crate::step::StepKind;
@@ -22,9 +21,12 @@ pub(super) fn installed() -> (Reading<Option<Installed>>, Option<Unready>) {
     (Reading::Unknown(error.to_string()), unready)
 }
 
-/// `asked`: its answers so far in this run.
-pub(super) async fn look(host: &Host, attempts: &Attempts, asked: &OnceCell<SnapdSays>) -> SnapdSays {
-    let mut says = asked.get_or_init(|| ask(host)).await.clone();
+/// Relation hooks come by the dozen, and leave this to the others.
+pub(super) async fn look(facts: &Facts, host: &Host, attempts: &Attempts) -> SnapdSays {
+    if facts.juju.event.is_leaving() || facts.juju.event.is_about_relation() {
+        return SnapdSays::nothing("it was not asked");
+    }
+    let mut says = facts.snapd_says.get_or_init(|| ask(host)).await.clone();
     let told = SnapdSays::nothing("it was told in this run");
     if attempts.done(StepKind::SetSnapd) {
         says.options = told.options;

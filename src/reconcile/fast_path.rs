@@ -58,6 +58,10 @@ impl LastCheck {
 
 /// Remembers the result of a full check. If that fails, the next check is simply a full one too.
 pub fn remember(world: &World, reason: &Reason, tools: &Tools) {
+    // It has not asked snapd, so it cannot stand in for a full check that is due.
+    if world.event.is_about_relation() && LastCheck::read().is_none() {
+        return;
+    }
     let record = LastCheck::of(world, reason, tools).and_then(|last| serde_json::to_vec(&last).ok());
     if let Err(error) = files::write_atomic(REMEMBERED, &record.unwrap_or_default(), 0o644) {
         tracing::debug!(error = %error, "could not remember the status");
@@ -72,7 +76,7 @@ pub fn forget() -> std::io::Result<()> {
 /// Whether the last status was healthy and everything behind it still holds.
 pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let Some(last) = LastCheck::read() else { return false };
-    let Ok(look) = observe::local().await else { return false };
+    let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
     let Membership::Confirmed(members) = &look.etcd.membership else { return false };
     let healthy = matches!(look.etcd.own_server, OwnServer::Answering(_))
         && look.etcd.permission == Permission::Granted
@@ -93,7 +97,6 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     if last.has_open_requests && !matches!(tools.is_leader().await, Ok(true)) {
         return false;
     }
-    let Ok(goal) = tools.goal_state().await else { return false };
     let units: BTreeSet<String> = goal.units.keys().map(|unit| unit.member_name()).collect();
     let names: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();
     units == names && names.contains(&context.unit.member_name())

@@ -140,6 +140,8 @@ async fn a_sha1_sum_is_accepted_with_a_warning() {
     let sha1 = Checksum::Sha1(digest::<Sha1>(&path).unwrap());
     let releases = Releases::at(home.path().join("releases"));
     let (log, juju) = (LogBuffer::default(), FakeTools::new().tool("juju-log", "exit 0"));
+    // With a single subscriber, tracing lets the first thread that reaches a log line turn it off for all.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let _guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(log.clone()));
     for (sum, warnings) in [(sha256, 0), (sha1, 1)] {
         let wanted = WantedRelease { source: ReleaseSource::File(path.clone()), sum };

@@ -190,11 +190,12 @@ pub(super) fn next_record(file: &mut impl Read, bytes_max: usize) -> Result<Opti
 
 /// An incomplete record, which etcd would truncate, is better left to etcd.
 fn nothing_but_zeros(file: &mut impl Read) -> Result<()> {
-    let mut buffer = vec![0; 64 << 10];
+    // Up to 64 MB: comparing slices is many times as fast as looking at each byte.
+    let (mut buffer, zeros) = (vec![0; 64 << 10], vec![0; 64 << 10]);
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(()),
-            count if buffer[..count].iter().any(|byte| *byte != 0) => {
+            count if buffer[..count] != zeros[..count] => {
                 return Err(odd("its last record is incomplete"));
             }
             _ => {}
