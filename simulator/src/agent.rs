@@ -118,6 +118,11 @@ impl Agent {
                 continue;
             }
             let unit = self.unit.clone();
+            // Juju's agent keeps them in memory, so a reboot loses them.
+            if self.engine.store.read(|model| model.units.get(&unit).is_some_and(|unit| unit.agent.rebooted))
+            {
+                self.member_bags.clear();
+            }
             self.engine.store.settle(|model| commit::settle(model, &unit));
             if let Ok(request) = self.requests.try_recv() {
                 self.answer(request).await;

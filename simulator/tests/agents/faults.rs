@@ -139,6 +139,20 @@ fn a_reboot_runs_start_and_a_power_cut_fails_the_hook() {
 }
 
 #[test]
+fn the_first_hook_after_a_boot_sees_what_peers_have_published_meanwhile() {
+    let lab = Lab::new("3.6");
+    lab.deploy("web", "2", &[]);
+    let read = "relation-get -r $(relation-ids cluster) word web/0";
+    lab.exec("web/1", read);
+    lab.on("web/1", "start", &format!("{read} > /root/seen"));
+    lab.must(&["lab", "kill-machine", "web/1"]);
+    lab.exec("web/0", "relation-set -r $(relation-ids cluster) word=new");
+    lab.must(&["lab", "start-machine", "web/1"]);
+    lab.settle();
+    assert_eq!(lab.exec("web/1", "cat /root/seen"), "new\n");
+}
+
+#[test]
 fn leadership_moves_when_a_unit_leaves_or_its_lease_expires() {
     let lab = Lab::new("3.6");
     lab.deploy("web", "3", &[]);
