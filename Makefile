@@ -34,8 +34,9 @@ charm: basics ## build and pack the charm: etcd_<platform>.charm (PLATFORM=amd64
 	@scripts/pack $(PLATFORM)
 
 # Built with the features of the whole workspace, so that the tests do not have to rebuild its libraries.
-sim: basics ## build juju-sim, the small local Juju
-	@cargo build --locked --quiet --workspace --bin juju-sim
+sim: basics ## build juju-sim, the small local Juju, and the charms that etcd is related to there
+	@cargo build --locked --quiet --workspace --bin juju-sim --bin easyrsa --bin consumer --bin writer
+	@scripts/pack tests
 
 image: sim ## build the image for booted machines (about 4 minutes, once)
 	@scripts/as-root $(JUJU_SIM) image
@@ -59,7 +60,7 @@ doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
 doc: basics ## build the API documentation: target/doc/etcd_charm/index.html
 	@cargo doc --locked --quiet --no-deps --workspace --document-private-items
 
-test: setup lint doc sim image ## run all tests, against real etcd
+test: setup lint doc sim image ## run all tests but the long ones, against real etcd
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
 	@scripts/test
 

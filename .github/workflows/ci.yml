@@ -25,6 +25,20 @@ jobs:
           persist-credentials: false
       - run: .ci/run
 
+  # What `make test` leaves out to stay short.
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-full, test-versions, faults]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+      - run: make ${{ matrix.target }}
+
   dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

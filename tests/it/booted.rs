@@ -87,40 +87,45 @@ fn assert_confined(model: &Model, unit: &str) {
     }
 }
 
-/// The charm creates the service of a release, and so has to confine it. Units of an earlier charm are
-/// confined later, one at a time.
-#[test]
-fn a_confined_release_can_do_all_its_work() {
-    let folder = folder();
-    let [first, other] = [("3.5", "first"), ("3.5", "other")]
-        .map(|(track, note)| options("/srv", &release(track, note, folder.path())));
-    let model = Model::with_quick_retries(BOOTED);
-    model.deploy_easyrsa();
-    deploy(&model, 2, &first);
-    model.wait_all_blocked("Cannot install etcd: cannot copy");
-    for unit in model.units("etcd") {
-        bring(&model, folder.path(), &unit);
-    }
-    model.check_all().settle(2);
-    for unit in model.units("etcd") {
-        assert_confined(&model, &unit);
-    }
-    model.etcdctl("etcd/0", "put kept here");
-    for words in [&["snapshot"][..], &["maintain"], &["health"]] {
-        model.run_action("etcd/1", words);
-    }
-    set(&model, &other);
-    model.settle(2);
+/// `make test-full` runs this.
+mod long {
+    use super::*;
 
-    // As an earlier charm left it.
-    let before = "unit=/etc/systemd/system/etcd-release.service; sed -i '/^UMask/,/^SystemCallErrorNumber/d' $unit; \
+    /// The charm creates the service of a release, and so has to confine it. Units of an earlier charm are
+    /// confined later, one at a time.
+    #[test]
+    fn a_confined_release_can_do_all_its_work() {
+        let folder = folder();
+        let [first, other] = [("3.5", "first"), ("3.5", "other")]
+            .map(|(track, note)| options("/srv", &release(track, note, folder.path())));
+        let model = Model::with_quick_retries(BOOTED);
+        model.deploy_easyrsa();
+        deploy(&model, 2, &first);
+        model.wait_all_blocked("Cannot install etcd: cannot copy");
+        for unit in model.units("etcd") {
+            bring(&model, folder.path(), &unit);
+        }
+        model.check_all().settle(2);
+        for unit in model.units("etcd") {
+            assert_confined(&model, &unit);
+        }
+        model.etcdctl("etcd/0", "put kept here");
+        for words in [&["snapshot"][..], &["maintain"], &["health"]] {
+            model.run_action("etcd/1", words);
+        }
+        set(&model, &other);
+        model.settle(2);
+
+        // As an earlier charm left it.
+        let before = "unit=/etc/systemd/system/etcd-release.service; sed -i '/^UMask/,/^SystemCallErrorNumber/d' $unit; \
                   systemctl daemon-reload; systemctl restart etcd-release; grep -c Protect $unit || true";
-    for unit in model.units("etcd") {
-        assert_eq!(model.shell(&unit, before).trim(), "0");
+        for unit in model.units("etcd") {
+            assert_eq!(model.shell(&unit, before).trim(), "0");
+        }
+        model.configure("nagios_context=other").settle(2);
+        for unit in model.units("etcd") {
+            assert_confined(&model, &unit);
+        }
+        assert!(model.etcdctl("etcd/1", "get kept").contains("here"));
     }
-    model.configure("nagios_context=other").settle(2);
-    for unit in model.units("etcd") {
-        assert_confined(&model, &unit);
-    }
-    assert!(model.etcdctl("etcd/1", "get kept").contains("here"));
 }

@@ -1,4 +1,4 @@
-//! The cost of hooks: each hook tool call starts a process on the unit. `budgets.txt` has the limits; whoever
+//! The cost of hooks: each hook tool call starts a process on the unit. `budgets.txt` has the numbers; whoever
 //! raises one has to explain it there.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::sim::{Kind, Model, given, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
-/// Maximum number of calls by hook, not counting those that change something.
+/// The number of calls by hook.
 const BUDGETS: &str = include_str!("budgets.txt");
 
 /// Tools with which a hook changes or reports something.
@@ -29,8 +29,10 @@ const CHANGES: [&str; 11] = [
 
 /// A hook and the tools that it called.
 type Run = (String, Vec<String>);
+/// By unit.
+type Runs = BTreeMap<String, Vec<Run>>;
 
-fn runs(model: &Model) -> BTreeMap<String, Vec<Run>> {
+fn runs(model: &Model) -> Runs {
     let told: Value = serde_json::from_str(&model.run(&["lab", "calls", "etcd"])).unwrap();
     let run = |run: &Value| {
         let calls = run["calls"].as_array().unwrap().iter();
@@ -45,7 +47,7 @@ fn runs(model: &Model) -> BTreeMap<String, Vec<Run>> {
 }
 
 /// The calls of the hooks caused by `work`, by unit.
-fn runs_of<R>(model: &Model, work: impl FnOnce() -> R) -> BTreeMap<String, Vec<Run>> {
+fn runs_of<R>(model: &Model, work: impl FnOnce() -> R) -> Runs {
     let before = runs(model);
     work();
     let mut after = runs(model);
@@ -63,7 +65,7 @@ fn budget(name: &str) -> usize {
     found.unwrap_or_else(|| panic!("no budget for {name}")).1.trim().parse().unwrap()
 }
 
-fn most(runs: &BTreeMap<String, Vec<Run>>) -> usize {
+fn most(runs: &Runs) -> usize {
     runs.values().flatten().map(|(_, calls)| calls.len()).max().unwrap_or_default()
 }
 
@@ -88,15 +90,14 @@ fn a_deploy_and_the_hooks_after_it_keep_to_their_budget() {
         .collect();
     assert!(total <= budget("deploy"), "{total} calls:\n{}", table.join("\n"));
 
+    model.make_leader("etcd/0").wait_all_idle();
     // The first check of the day may log advice about the installed etcd, and one that follows a check with
     // something to publish is a full one.
     model.check_all();
     model.check_all();
     let quick = runs_of(&model, || model.check_all());
-    assert_eq!(most(&quick), budget("update-status quick"), "{quick:?}");
     forget_status(&model);
     let full = runs_of(&model, || model.check_all());
-    assert!(most(&full) <= budget("update-status full"), "{full:?}");
 
     changes_cost_little_more(&model);
     // The next hook reads what the last one has written.
@@ -104,7 +105,15 @@ fn a_deploy_and_the_hooks_after_it_keep_to_their_budget() {
     forget_status(&model);
     model.check_all();
     // Last, because it changes databags behind the charm's back.
-    each_hook(&model, "consumer");
+    let idle =
+        [vec![("update-status quick", quick), ("update-status full", full)], each_hook(&model)].concat();
+    let row = |(hook, runs): &(&str, Runs)| {
+        let calls = |unit: &str| runs[unit].iter().map(|(_, calls)| calls.len()).sum::<usize>();
+        format!("{hook} on a follower {}\n{hook} {}\n", calls("etcd/2"), calls("etcd/0"))
+    };
+    assert!(idle.iter().all(|(_, runs)| most(runs) <= budget("any hook that has nothing to do")), "{idle:?}");
+    let counted: String = idle.iter().map(row).collect();
+    assert!(BUDGETS.ends_with(&counted), "budgets.txt should end with:\n{counted}\n{idle:?}");
     model.assert_no_hook_failed();
 }
 
@@ -116,13 +125,13 @@ fn forget_status(model: &Model) {
 }
 
 /// Hooks that have nothing to do.
-fn each_hook(model: &Model, consumer: &str) {
+fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
     let say = |unit: &str, endpoint: &str, word: &str| {
         let set = format!("for r in $(relation-ids {endpoint}); do relation-set -r $r word={word}; done");
         model.exec(unit, &set);
         model.wait_all_idle();
     };
-    let idle = [
+    vec![
         (
             "config-changed",
             runs_of(model, || {
@@ -130,17 +139,10 @@ fn each_hook(model: &Model, consumer: &str) {
                 model.wait_all_idle();
             }),
         ),
-        ("db-relation-changed", runs_of(model, || say(&format!("{consumer}/0"), "db", "a"))),
+        ("db-relation-changed", runs_of(model, || say("consumer/0", "db", "a"))),
         ("certificates-relation-changed", runs_of(model, || say("easyrsa/0", "client", "b"))),
         ("cluster-relation-changed", runs_of(model, || say("etcd/1", "cluster", "c"))),
-    ];
-    for (hook, runs) in idle {
-        let seen = runs.values().flatten().filter(|(name, _)| name == hook).count();
-        assert!(seen > 0, "{hook} did not run: {runs:?}");
-        for (name, calls) in runs.values().flatten().filter(|(name, _)| !name.starts_with("actions/")) {
-            assert!(calls.len() <= budget(hook), "{name} after {hook}: {calls:?}");
-        }
-    }
+    ]
 }
 
 /// A hook does not ask many more questions when it has something to change.
@@ -217,18 +219,8 @@ fn integrate_again(model: &Model) {
 }
 
 #[test]
-fn every_remembered_answer_is_jujus_2_9() {
-    every_remembered_answer_is_jujus(OLD);
-}
-
-#[test]
 fn every_remembered_answer_is_jujus_3_6() {
     every_remembered_answer_is_jujus(PRESENT);
-}
-
-#[test]
-fn every_remembered_answer_is_jujus_4_0() {
-    every_remembered_answer_is_jujus(COMING);
 }
 
 /// While hooks are pending an answer may be older than Juju's; once all have run, none is.
@@ -252,4 +244,19 @@ fn verifying_charm() -> tempfile::TempDir {
     archive.start_file("verify-memory", zip::write::SimpleFileOptions::default()).unwrap();
     archive.finish().unwrap();
     directory
+}
+
+/// `make test-versions` runs these.
+mod other_versions {
+    use super::*;
+
+    #[test]
+    fn every_remembered_answer_is_jujus_2_9() {
+        every_remembered_answer_is_jujus(OLD);
+    }
+
+    #[test]
+    fn every_remembered_answer_is_jujus_4_0() {
+        every_remembered_answer_is_jujus(COMING);
+    }
 }

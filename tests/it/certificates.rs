@@ -87,7 +87,7 @@ fn another_authority_takes_over_under_load(kind: Kind) {
     let before = authorities(&model);
     if kind.juju == "2.9" {
         // The same name with another key, of another type.
-        model.run(&["config", "easyrsa", "key_algorithm=rsa"]);
+        model.run(&["config", "easyrsa", "signer=easy-rsa"]);
         model.run(&["run", "easyrsa/0", "new-ca"]);
     } else {
         // From the relation to the application's own authority, with hooks that are killed.
@@ -127,7 +127,7 @@ fn another_authority_takes_over_even_if_every_phase_is_killed() {
             && model.agreed().contains("authority-certificate")
     );
     let mut killers: Vec<_> =
-        model.units("etcd").iter().map(|unit| model.start(&["ssh", unit, KILL_IN_EACH_PHASE])).collect();
+        model.units("etcd").iter().map(|unit| model.watch(unit, KILL_IN_EACH_PHASE)).collect();
     model.integrate("etcd", "csr-provider");
     model.configure("certificate_authority=relation");
     changed(&model, &before);
@@ -150,11 +150,9 @@ fn another_authority_takes_over_even_if_every_phase_is_killed() {
 }
 
 /// Succeeds only if a hook was killed in each phase.
-const KILL_IN_EACH_PHASE: &str = "cd /var/snap/etcd/common && cp server.crt /tmp/old.crt && \
-    within() { for i in $(seq 6000); do eval \"$1\" && return; sleep 0.02; done; false; } && \
-    when() { within \"$1\" && within 'pkill -9 -x dispatch'; } && \
-    when '[ $(grep -c BEGIN ca.crt) = 2 ]' && when '! cmp -s server.crt /tmp/old.crt' && \
-    when '[ $(grep -c BEGIN ca.crt) = 1 ]'";
+const KILL_IN_EACH_PHASE: &str = r#"cd /var/snap/etcd/common; old=$(<server.crt)
+when() { within "$1" && within 'pkill -9 -x dispatch'; }
+when '[[ $(<ca.crt) = *BEGIN*BEGIN* ]]' && when '[[ $(<server.crt) != "$old" ]]' && when '[[ $(<ca.crt) != *BEGIN*BEGIN* ]]'"#;
 
 /// Waits until all members use the same new authority.
 pub fn changed(model: &Model, before: &str) {

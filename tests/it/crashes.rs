@@ -33,10 +33,10 @@ const STEP: u32 = 9;
 const LONG_STEP: u32 = 27;
 
 /// Changes a cluster while a client writes and every hook of all units is killed at one call after another.
-fn killed_while(kind: Kind, units: u32, step: u32, work: impl FnOnce(&Model)) {
-    let model = Model::with_cluster(kind, units);
+fn killed_while(kind: Kind, work: impl FnOnce(&Model)) {
+    let model = Model::with_cluster(kind, 3);
     let writer = Writer::deploy(&model);
-    model.kill_every_hook(&model.units("etcd"), step);
+    model.kill_every_hook(&model.units("etcd"), STEP);
     work(&model);
     all_came_right(&model);
     writer.stop(GAP_MS);
@@ -46,29 +46,34 @@ fn killed_while(kind: Kind, units: u32, step: u32, work: impl FnOnce(&Model)) {
 fn all_came_right(model: &Model) {
     model.spare_hooks();
     model.assert_one_cluster();
-    model.assert_only_killed_hooks_failed();
+    model.assert_hooks_were_killed();
+    model.assert_no_hook_failed();
 }
 
 #[test]
 fn killed_at_every_call_while_a_unit_is_removed() {
-    killed_while(PRESENT, 3, STEP, |model| model.remove_units(&["etcd/1"], 2));
+    killed_while(PRESENT, |model| model.remove_units(&["etcd/1"], 2));
 }
 
 #[test]
 fn killed_at_every_call_while_the_only_unit_is_replaced() {
-    killed_while(COMING, 1, STEP, |model| {
-        model.add_units(1);
-        model.kill_every_hook(&["etcd/1"], STEP);
-        model.run(&["remove-unit", "etcd/0", "--no-prompt"]);
-        model.wait(&["etcd", "--units", "1", "--idle"]);
-        model.settle(1);
-        assert_eq!(model.units("etcd"), ["etcd/1"]);
-    });
+    let model = Model::with_cluster(COMING, 1);
+    let writer = Writer::deploy(&model);
+    model.kill_every_hook(&["etcd/0"], STEP);
+    model.add_units(1).kill_every_hook(&["etcd/1"], STEP);
+    model.run(&["remove-unit", "etcd/0", "--no-prompt"]);
+    model.settle(1);
+    assert_eq!(model.units("etcd"), ["etcd/1"]);
+    model.spare_hooks();
+    model.assert_one_cluster();
+    model.assert_hooks_were_killed();
+    model.assert_hooks_only_refused_to_leave();
+    writer.stop(GAP_MS);
 }
 
 #[test]
 fn killed_at_every_call_while_a_cluster_upgrades() {
-    killed_while(OLD, 3, STEP, |model| {
+    killed_while(OLD, |model| {
         model.configure("channel=3.5/stable").settle(3);
         for unit in model.units("etcd") {
             assert!(upgrading::version(model, &unit).starts_with("3.5."), "{unit}");
@@ -78,7 +83,7 @@ fn killed_at_every_call_while_a_cluster_upgrades() {
 
 #[test]
 fn killed_at_every_call_while_another_authority_takes_over() {
-    killed_while(PRESENT, 3, STEP, |model| {
+    killed_while(PRESENT, |model| {
         let before = certificates::authorities(model);
         model.configure("certificate_authority=internal");
         certificates::changed(model, &before);
@@ -88,7 +93,7 @@ fn killed_at_every_call_while_another_authority_takes_over() {
 
 #[test]
 fn killed_at_every_call_while_an_option_restarts_all_members() {
-    killed_while(PRESENT, 3, STEP, |model| {
+    killed_while(PRESENT, |model| {
         model.configure("heartbeat_interval=150").settle(3);
         for unit in model.units("etcd") {
             let runs = model.shell(&unit, "cat /var/snap/etcd/common/etcd.conf.yml; ls /var/lib/etcd-charm");

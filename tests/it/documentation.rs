@@ -20,7 +20,7 @@ const JUJU: &str = "#!/bin/bash
 set -- \"${@/#data=ebs,16G/data=loop,1G}\"
 set -- \"${@/#bin-source=https:\\/\\/github.com\\/etcd-io\\/etcd\\/releases\\/download\\/*\\//bin-source=$UPSTREAM/}\"
 case \"$1 $2\" in
-'deploy easyrsa') shift 2; set -- deploy \"$TEST_CHARMS/easyrsa.charm\" \"$@\" ;;
+'deploy easyrsa') shift 2; set -- deploy \"$TEST_CHARMS/easyrsa.charm\" --config signer=builtin \"$@\" ;;
 'deploy nrpe') shift 2; set -- deploy \"$TEST_CHARMS/nrpe.charm\" nrpe \"$@\" ;;
 'deploy prometheus') shift 2; set -- deploy \"$TEST_CHARMS/prometheus.charm\" prometheus \"$@\" ;;
 'deploy grafana') shift 2; set -- deploy \"$TEST_CHARMS/grafana.charm\" grafana \"$@\" ;;

@@ -96,8 +96,8 @@ fn moves_data_again(model: &Model, unit: &str) {
     model.etcdctl(unit, "put after again");
 }
 
-/// etcd's log alone is 64 MiB, so copying it takes long enough to notice.
-const DIES_WHILE_IT_COPIES: &str = "timeout 200 sh -c 'until test -d /var/snap/etcd/current/.member.partial; do sleep 0.02; done; pkill -9 -x dispatch'";
+/// Holds while a hook copies the data.
+const COPYING: &str = "test -d /var/snap/etcd/current/.member.partial";
 
 #[test]
 fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
@@ -110,7 +110,7 @@ fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
         answers(&model, unit);
     }
     let writer = Writer::start(&model, "consumer/0");
-    let mut copying = model.start(&["ssh", "etcd/1", DIES_WHILE_IT_COPIES]);
+    let mut copying = model.kill_when("etcd/1", COPYING);
     model.configure("snapshot_count=20000");
     assert!(copying.wait().unwrap().success(), "etcd/1 was not killed while it copied");
     model.settle(3);

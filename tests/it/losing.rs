@@ -118,7 +118,7 @@ fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     model.check("etcd/1");
     model.wait_for("etcd/1", Active, "its member replaced at");
     model.settle(3);
-    model.shell("etcd/1", "find / -xdev -name 'member.damaged-*' -type d | grep .");
+    model.shell("etcd/1", "find /var/lib/etcd-charm /var/snap -name 'member.damaged-*' -type d | grep .");
     model.harm("etcd/2", WITHOUT_LOG);
     model.check("etcd/2").settle(3);
 

@@ -1,4 +1,4 @@
-//! Whole models: the packed charm with real etcd, real TLS and a real easy-rsa, on the local Juju.
+//! Whole models: the packed charm with real etcd and real TLS, on the local Juju.
 //!
 //! What depends on Juju runs on every kind of model: all supported Juju versions, each with a different
 //! version of etcd. What depends only on etcd runs on two versions, one with the old v2 store and one

@@ -78,6 +78,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     };
     // A stalled disk delays the answer to a write, not the write to the log: all 30 attempts of one `put` may
     // be stored, and fit.
+    fill(400_000, 4_000_000);
+    fill(200_000, 10_000_000);
     fill(100_000, 13_450_000);
     let filling = told("etcd/0");
     assert!(filling.starts_with("active Healthy with 3 known peers (database at "), "{filling}");

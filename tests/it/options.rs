@@ -191,7 +191,7 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
 /// A store proxy on the unit itself: snapd only asks it for its identity.
 fn a_store_proxy(model: &Model) {
     let serve = "mkdir -p /srv/store/v2/auth/store && \
-                 printf 'type: store\\nstore: of-this-house\\n\\nsigned\\n' > /srv/store/v2/auth/store/assertions; \
+                 printf 'type: store\\nauthority-id: juju-sim\\nstore: of-this-house\\n\\nsigned\\n' > /srv/store/v2/auth/store/assertions; \
                  setsid python3 -m http.server 8000 --directory /srv/store >/dev/null 2>&1 </dev/null &";
     model.shell("etcd/0", serve);
     model.shell("etcd/0", "snap set system refresh.retain=3");

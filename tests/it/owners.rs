@@ -9,11 +9,11 @@ const FILES: &str = "/var/snap/etcd/current/member /var/snap/etcd/common";
 fn left_by(model: &Model, unit: &str, home: &std::path::Path) -> String {
     model.etcdctl(unit, "put kept yes");
     let pack = format!(
-        "systemctl stop snap.etcd.etcd && tar -czhf /home/ubuntu/left.tgz {FILES} && systemctl start snap.etcd.etcd"
+        "systemctl stop snap.etcd.etcd && tar -cShf /home/ubuntu/left.tar {FILES} && systemctl start snap.etcd.etcd"
     );
     model.shell(unit, &pack);
-    let archive = home.join("left.tgz").display().to_string();
-    model.run(&["scp", &format!("{unit}:/home/ubuntu/left.tgz"), &archive]);
+    let archive = home.join("left.tar").display().to_string();
+    model.run(&["scp", &format!("{unit}:/home/ubuntu/left.tar"), &archive]);
     archive
 }
 
@@ -21,12 +21,12 @@ fn left_by(model: &Model, unit: &str, home: &std::path::Path) -> String {
 fn deploy_there(model: &Model, archive: &str) {
     model.deploy_another_etcd("second", &[]);
     model.wait_for("second", Blocked, "Missing relation");
-    model.run(&["scp", archive, "second/0:/home/ubuntu/left.tgz"]);
-    model.shell("second/0", "tar -xzf /home/ubuntu/left.tgz -C / && ls /var/snap/etcd/current/member/wal");
+    model.run(&["scp", archive, "second/0:/home/ubuntu/left.tar"]);
+    model.shell("second/0", "tar -xf /home/ubuntu/left.tar -C / && ls /var/snap/etcd/current/member/wal");
 }
 
 fn digest(model: &Model) -> String {
-    model.shell("second/0", "cd /var/snap/etcd/current && find member -type f | sort | xargs sha256sum")
+    model.shell("second/0", "cd /var/snap/etcd/current && find member -type f | sort | xargs cksum")
 }
 
 #[test]

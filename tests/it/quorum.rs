@@ -216,36 +216,6 @@ pub fn log_end(results: &Value, member: &str) -> (u64, u64) {
     (end("log-term"), end("log-index"))
 }
 
-/// After a power cut no survivor's server answers: only their logs show which has the most recent data.
-#[test]
-fn survivors_that_do_not_answer_are_compared_by_their_logs() {
-    let model = Model::with_cluster(PRESENT, 5);
-    write_keys(&model);
-    model.kill_machines(["etcd/2", "etcd/3", "etcd/4"]);
-    for mute in ["etcd/0", "etcd/1"] {
-        model.shell(mute, "kill -KILL $(systemctl show -p MainPID --value snap.etcd.etcd)");
-    }
-    let (results, failure) = refused(&model, "etcd/0", &CONFIRMED);
-    assert!(failure.starts_with("nothing was changed: the log of etcd/1 cannot be compared"), "{failure}");
-    assert!(failure.ends_with("confirm=true without=etcd/1"), "{failure}");
-    let own = log_end(&results, "etcd0");
-    let (results, failure) = refused(&model, "etcd/1", &["recover-quorum"]);
-    assert_eq!(log_end(&results, "etcd0"), own, "the other unit has published it");
-    let best = if log_end(&results, "etcd1") > own { "etcd/1" } else { "etcd/0" };
-    let other = if best == "etcd/0" { "etcd/1" } else { "etcd/0" };
-    assert!(failure.contains(best), "{failure}");
-    let (_, failure) = refused(&model, other, &CONFIRMED);
-    assert!(failure.contains(&format!("run recover-quorum on {best} instead")), "{failure}");
-    // Each has reported its log since the other asked.
-    model.wait_idle("etcd");
-    model.run_action(best, &["recover-quorum", "confirm=true", "without=etcd/2,etcd/3,etcd/4"]);
-    model.check(other);
-    model.wait(&[best, other, "--status", "active", "--message", "Healthy with 2 known peers", "--idle"]);
-    all_keys_are_there(&model, best);
-    all_keys_are_there(&model, other);
-    model.note_keys(KEYS);
-}
-
 /// Its hooks keep failing, since the remaining unit needs its member.
 #[test]
 fn a_departing_unit_that_is_the_only_survivor_is_recovered() {
@@ -257,4 +227,42 @@ fn a_departing_unit_that_is_the_only_survivor_is_recovered() {
     model.wait(&["etcd", "--units", "1", "--idle"]);
     model.check_all().settle(1);
     written.verify();
+}
+
+/// `make faults` runs this.
+mod long {
+    use super::*;
+
+    /// After a power cut no survivor's server answers: only their logs show which has the most recent data.
+    #[test]
+    fn survivors_that_do_not_answer_are_compared_by_their_logs() {
+        let model = Model::with_cluster(PRESENT, 5);
+        write_keys(&model);
+        model.kill_machines(["etcd/2", "etcd/3", "etcd/4"]);
+        for mute in ["etcd/0", "etcd/1"] {
+            model.shell(mute, "kill -KILL $(systemctl show -p MainPID --value snap.etcd.etcd)");
+        }
+        let (results, failure) = refused(&model, "etcd/0", &CONFIRMED);
+        assert!(
+            failure.starts_with("nothing was changed: the log of etcd/1 cannot be compared"),
+            "{failure}"
+        );
+        assert!(failure.ends_with("confirm=true without=etcd/1"), "{failure}");
+        let own = log_end(&results, "etcd0");
+        let (results, failure) = refused(&model, "etcd/1", &["recover-quorum"]);
+        assert_eq!(log_end(&results, "etcd0"), own, "the other unit has published it");
+        let best = if log_end(&results, "etcd1") > own { "etcd/1" } else { "etcd/0" };
+        let other = if best == "etcd/0" { "etcd/1" } else { "etcd/0" };
+        assert!(failure.contains(best), "{failure}");
+        let (_, failure) = refused(&model, other, &CONFIRMED);
+        assert!(failure.contains(&format!("run recover-quorum on {best} instead")), "{failure}");
+        // Each has reported its log since the other asked.
+        model.wait_idle("etcd");
+        model.run_action(best, &["recover-quorum", "confirm=true", "without=etcd/2,etcd/3,etcd/4"]);
+        model.check(other);
+        model.wait(&[best, other, "--status", "active", "--message", "Healthy with 2 known peers", "--idle"]);
+        all_keys_are_there(&model, best);
+        all_keys_are_there(&model, other);
+        model.note_keys(KEYS);
+    }
 }

@@ -31,6 +31,7 @@ fn all_are_replaced_at_once(kind: Kind, units: u32) -> Model {
     model.remove_units(&old, units as usize);
     assert!(model.units("etcd").iter().all(|unit| !old.contains(&unit.as_str())));
     writer.stop(GAP_MS);
+    model.assert_hooks_only_refused_to_leave();
     model
 }
 
@@ -47,13 +48,6 @@ fn the_only_unit_is_replaced_juju_3_6() {
 #[test]
 fn three_units_are_replaced_at_once_juju_3_6() {
     all_are_replaced_at_once(PRESENT, 3);
-}
-
-#[test]
-fn three_units_are_replaced_at_once_juju_4_0() {
-    let model = all_are_replaced_at_once(Kind { channel: NEXT.channel, ..COMING }, 3);
-    // This Juju version keeps listing the old units and what they have published, but nobody waits for them.
-    move_to(&model, COMING.channel);
 }
 
 /// The departing leader no longer signs anything, and waits until its successor is a member.
@@ -97,4 +91,16 @@ fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
     model.assert_no_hook_failed();
     model.run(&["remove-unit", "etcd/2", "--force", "--no-prompt"]);
     model.settle(2);
+}
+
+/// `make faults` runs this.
+mod long {
+    use super::*;
+
+    #[test]
+    fn three_units_are_replaced_at_once_juju_4_0() {
+        let model = all_are_replaced_at_once(Kind { channel: NEXT.channel, ..COMING }, 3);
+        // This Juju version keeps listing the old units and what they have published, but nobody waits for them.
+        move_to(&model, COMING.channel);
+    }
 }

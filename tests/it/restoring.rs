@@ -83,15 +83,12 @@ fn a_snapshot_becomes_a_new_cluster(kind: Kind) {
 }
 
 fn a_full_disk_is_told_first(model: &Model, unit: &str) {
-    let fill = "cd /var/snap/etcd/current && free=$(df --output=avail -k . | tail -1) && \
-                fallocate -l $((free - 60000))K filler";
-    model.shell(unit, fill);
+    model.run(&["lab", "fill-disk", unit, "--free", "60000"]);
     let told = model.failing_action(unit, &["restore"]);
     assert!(told.contains("MiB that this unit has room for; free some disk space"), "{told}");
-    let left = model.shell(
-        unit,
-        "cd /var/snap/etcd/current; rm filler; ls; cat /var/lib/etcd-charm/restore.json || true",
-    );
+    let left =
+        model.shell(unit, "cd /var/snap/etcd/current; ls; cat /var/lib/etcd-charm/restore.json || true");
+    model.run(&["lab", "free-disk", unit]);
     assert_eq!(left.trim(), "member", "something was left behind");
 }
 
@@ -126,17 +123,16 @@ fn the_disk_fills_in_the_middle(model: &Model) {
 /// Why it failed, if it did.
 fn restored_while_the_disk_fills(model: &Model) -> Option<String> {
     let common = "/var/snap/etcd/common";
-    let nearly_full = "cd /var/snap/etcd/common && \
-                       fallocate -l $(($(df --output=avail -k . | tail -1) - 240000))K filler";
     assert!(keys(model, "fresh/0", "put", 500, "old-"));
-    model.shell("fresh/0", nearly_full);
+    model.run(&["lab", "fill-disk", "fresh/0", "--free", "240000"]);
     let fill = format!(
         "timeout 60 sh -c 'until {UNPACKED}; do :; done' && fallocate -l 200000K {common}/more || true"
     );
     let mut fill = model.start(&["ssh", "fresh/0", &fill]);
     let (_, failure) = model.action("fresh/0", &["restore"]);
     fill.wait().unwrap();
-    let tidy = format!("rm -f {common}/filler {common}/more; ls /var/snap/etcd/current {common}");
+    model.run(&["lab", "free-disk", "fresh/0"]);
+    let tidy = format!("rm -f {common}/more; ls /var/snap/etcd/current {common}");
     let left = model.shell("fresh/0", &tidy);
     match &failure {
         Some(_) => {

@@ -41,7 +41,7 @@ fn nothing_contradictory_was_ever_told(model: &Model) {
     assert!(told.len() >= 9, "the consumer saw only {} changes, though five units joined", told.len());
     for set in &told {
         for key in ["client_ca", "version"] {
-            assert_eq!(set[key], told[0][key], "{key} of {} at {}", set["unit"], set["time"]);
+            assert_eq!(set[key], told[0][key], "{key} of {}", set["unit"]);
         }
         let endpoints: Vec<&str> = set["connection_string"].as_str().unwrap().split(',').collect();
         assert!(endpoints.is_sorted() && !endpoints.contains(&""), "{endpoints:?}");

@@ -12,12 +12,14 @@ mod consumer;
 mod driver;
 mod kills;
 mod ledger;
+mod rotation;
 mod turn;
 mod wait;
 mod writer;
 
 pub use cluster::{ETCDCTL, ids_in};
 pub use driver::Model;
+pub use rotation::Rotation;
 pub use wait::Status::{Active, Blocked};
 pub use wait::{patience, wait_until};
 pub use writer::{RESTART_MS, Writer};

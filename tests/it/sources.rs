@@ -11,10 +11,10 @@ use sha2::{Digest as _, Sha256};
 use crate::sim::{Model, Writer, given, run_script, wait_until};
 use crate::{OLD, PRESENT};
 
-/// Replaces the directory `top` with a tarball of it; returns its name and SHA-256. The program gzip would take
+/// Replaces the directory `top` with a tarball of it; returns its name and SHA-256. Compressing it would take
 /// longer than most tests.
 fn pack(folder: &Path, top: &str) -> (String, String) {
-    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::none()));
     tar.append_dir_all(top, folder.join(top)).unwrap();
     let (name, bytes) = (format!("{top}.tar.gz"), tar.into_inner().unwrap().finish().unwrap());
     fs::write(folder.join(&name), &bytes).unwrap();

@@ -207,8 +207,8 @@ END
 chmod 755 $place
 "#;
 
-/// etcd's log alone is 64 MiB, so copying it takes long enough to notice.
-const DIES_WHILE_IT_COPIES: &str = "timeout 200 sh -c 'until test -d /media/etcd/data/.member.partial; do sleep 0.02; done; pkill -9 -x dispatch'";
+/// Holds while a hook copies the data.
+const COPYING: &str = "test -d /media/etcd/data/.member.partial";
 
 #[test]
 fn data_moves_to_storage_under_a_writer_even_if_hooks_are_killed() {
@@ -220,7 +220,7 @@ fn data_moves_to_storage_under_a_writer_even_if_hooks_are_killed() {
     let killed = ["--hook", "data-storage-attached", "--call", "1", "--step", "5", "--after"];
     model.run(&[&["lab", "kill-hook", "etcd/1"], &killed[..]].concat());
     model.shell("etcd/0", DIES_WHILE_IT_FORMATS);
-    let mut copying = model.start(&["ssh", "etcd/2", DIES_WHILE_IT_COPIES]);
+    let mut copying = model.kill_when("etcd/2", COPYING);
     for unit in ["etcd/0", "etcd/1", "etcd/2"] {
         model.run(&["add-storage", unit, "data=loop,1G"]);
     }
@@ -302,8 +302,8 @@ fn it_is_taken_away_though_hooks_are_killed_and_it_is_in_use(model: &Model, unit
     wait_until("the storage to be in use", Duration::from_secs(60), || {
         model.shell(unit, "ls /run").contains("uses-it")
     });
-    let home = DIES_WHILE_IT_COPIES.replace("/media/etcd/data", "/var/snap/etcd/current");
-    let mut copying = model.start(&["ssh", unit, &home]);
+    let home = COPYING.replace("/media/etcd/data", "/var/snap/etcd/current");
+    let mut copying = model.kill_when(unit, &home);
     model.run(&["detach-storage", &storage_of(model, unit)]);
     assert!(copying.wait().unwrap().success(), "{unit} was not killed while it copied");
     wait_until("the hook to fail", Duration::from_secs(200), || {

@@ -1,7 +1,6 @@
 //! Another `channel` for a running cluster.
 
 use std::path::Path;
-use std::process::Child;
 
 use serde_json::Value;
 
@@ -171,13 +170,7 @@ fn follows_within_its_minor(model: &Model) {
     assert!(on_all("cat /snap/etcd/current/build").iter().all(|build| build.trim() == "another"));
 }
 
-/// Kills the unit's hook at a moment that is watched for on the unit itself; snapd would continue, and so
-/// does its stand-in.
-fn killed_when(model: &Model, unit: &str, moment: &str) -> Child {
-    let watch = format!("timeout 200 sh -c 'until {moment}; do :; done; pkill -9 -x dispatch'");
-    model.start(&["ssh", unit, &watch])
-}
-
+/// snapd continues without the hook, and so does its stand-in.
 #[test]
 fn a_cluster_upgrades_even_if_hooks_are_killed_half_way() {
     let model = Model::with_quick_retries(OLD);
@@ -185,9 +178,9 @@ fn a_cluster_upgrades_even_if_hooks_are_killed_half_way() {
     let writer = Writer::deploy(&model);
     let old = model.shell("etcd/0", "readlink /snap/etcd/current").trim().to_owned();
     // Data is being copied while nothing runs; the new revision is in place and may or may not run.
-    let copying = format!("ls -d /var/snap/etcd/[0-9]* | grep -qv /{old}$");
-    let placed = format!("test $(readlink /snap/etcd/current) != {old}");
-    let killed = [killed_when(&model, "etcd/0", &copying), killed_when(&model, "etcd/1", &placed)];
+    let copying = "all=(/var/snap/etcd/[0-9]*); [ ${#all[@]} -gt 1 ]";
+    let placed = format!("[[ -e /snap/etcd/current && ! /snap/etcd/current -ef /snap/etcd/{old} ]]");
+    let killed = [model.kill_when("etcd/0", copying), model.kill_when("etcd/1", &placed)];
     model.configure("channel=3.5/stable");
     for mut killed in killed {
         assert!(killed.wait().unwrap().success(), "this moment never came");

@@ -10,11 +10,13 @@ const TOLD: &str = "blocked etcd's users and roles are on, and the charm's user 
 
 fn a_locked_out_charm_says_how_to_let_it_in_and_stops_nothing(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
-    // The writer uses etcd's JSON gateway, which rejects client certificates while users and roles are on.
-    let written = Writer::deploy(&model).pause();
+    model.make_consumer("consumer");
+    model.assert_known_by_their_own(&["consumer"]);
+    let (user, writer) = (model.identity("consumer/0"), Writer::start(&model, "consumer/0"));
     let units = ["etcd/0", "etcd/1", "etcd/2"];
     model.etcdctl("etcd/0", "put before 1");
-    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+    let (add, grant) = (format!("user add {user} --no-password"), format!("user grant-role {user} root"));
+    for words in ["user add root:secret", "user grant-role root root", &add, &grant, "auth enable"] {
         model.etcdctl("etcd/0", words);
     }
     let started = || units.map(|unit| model.server_pid(unit));
@@ -45,7 +47,7 @@ fn a_locked_out_charm_says_how_to_let_it_in_and_stops_nothing(kind: Kind) {
         model.check(unit);
     }
     model.settle(3);
-    model.note_keys(1);
+    let written = writer.pause();
     for unit in units {
         let file = model.etcd_config(unit);
         assert!(file.contains("debug"), "{file}");

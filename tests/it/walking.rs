@@ -76,51 +76,51 @@ fn replace_two_members_on_3_5_16(model: &Model) {
     model.configure("channel=3.5/stable").settle(3);
 }
 
-/// From the store as far as its versions go, then with upstream releases, which replace the snap.
-#[test]
-fn three_units_of_the_python_charm_go_from_3_4_to_3_7() {
-    let folder = folder();
-    let releases = ["3.5/candidate", "3.6/stable", "3.7/stable"]
-        .map(|channel| (channel, options("/srv", &upstream(channel, folder.path()))));
-    let model = left_on_3_4();
-    let writer = Writer::start(&model, "consumer/0");
-    let before = model.member_ids("etcd/0");
-    move_to(&model, "3.5/stable");
-    assert_probed(&model);
-    assert_eq!(model.member_ids("etcd/0"), before);
-    replace_two_members_on_3_5_16(&model);
-
-    for unit in model.units("etcd") {
-        bring(&model, folder.path(), &unit);
-    }
-    let before = model.member_ids("etcd/0");
-    for (channel, options) in &releases {
-        set(&model, options);
-        model.settle(3);
-        assert_on(&model, channel);
-        assert_probed(&model);
-    }
-    writer.stop(RESTART_MS);
-    let saved = model.log().matches("saved a snapshot before the upgrade").count();
-    assert!(saved >= 3, "only {saved} snapshots for three minor versions");
-    assert_eq!(model.member_ids("etcd/0"), before);
-    for unit in model.units("etcd") {
-        let left = model.shell(
-            &unit,
-            "ls -d /snap/etcd /var/snap/.etcd* /var/lib/etcd-charm/upgrade* 2>/dev/null || true",
-        );
-        assert_eq!(left, "", "{unit}: the snap was removed");
-        assert_eq!(model.shell(&unit, "stat -c %F /var/snap/etcd/current"), "directory\n", "{unit}");
-    }
-    model.assert_no_hook_failed();
-}
-
-/// What takes many minutes: `scripts/test` omits this module, `scripts/faults` runs it.
+/// What takes many minutes: `scripts/test` omits this module, `scripts/test-full` runs it.
 mod long {
     use super::*;
 
     /// An election, which etcd begins within two seconds, and the time that the client takes to find its winner.
     const ELECTION_MS: u64 = 3000;
+
+    /// From the store as far as its versions go, then with upstream releases, which replace the snap.
+    #[test]
+    fn three_units_of_the_python_charm_go_from_3_4_to_3_7() {
+        let folder = folder();
+        let releases = ["3.5/candidate", "3.6/stable", "3.7/stable"]
+            .map(|channel| (channel, options("/srv", &upstream(channel, folder.path()))));
+        let model = left_on_3_4();
+        let writer = Writer::start(&model, "consumer/0");
+        let before = model.member_ids("etcd/0");
+        move_to(&model, "3.5/stable");
+        assert_probed(&model);
+        assert_eq!(model.member_ids("etcd/0"), before);
+        replace_two_members_on_3_5_16(&model);
+
+        for unit in model.units("etcd") {
+            bring(&model, folder.path(), &unit);
+        }
+        let before = model.member_ids("etcd/0");
+        for (channel, options) in &releases {
+            set(&model, options);
+            model.settle(3);
+            assert_on(&model, channel);
+            assert_probed(&model);
+        }
+        writer.stop(RESTART_MS);
+        let saved = model.log().matches("saved a snapshot before the upgrade").count();
+        assert!(saved >= 3, "only {saved} snapshots for three minor versions");
+        assert_eq!(model.member_ids("etcd/0"), before);
+        for unit in model.units("etcd") {
+            let left = model.shell(
+                &unit,
+                "ls -d /snap/etcd /var/snap/.etcd* /var/lib/etcd-charm/upgrade* 2>/dev/null || true",
+            );
+            assert_eq!(left, "", "{unit}: the snap was removed");
+            assert_eq!(model.shell(&unit, "stat -c %F /var/snap/etcd/current"), "directory\n", "{unit}");
+        }
+        model.assert_no_hook_failed();
+    }
 
     /// In the middle of each upgrade a machine loses power, a different one each time. All upgrades use
     /// the snap.

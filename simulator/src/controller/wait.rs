@@ -106,6 +106,7 @@ pub async fn debug_log(
         let is_named = |name: &String| {
             line.entity == *name
                 || line.entity == crate::model::unit_tag(name)
+                || line.entity.rsplit_once('-').is_some_and(|(tag, _)| tag == crate::model::unit_tag(name))
                 || line.module.starts_with(name.as_str())
         };
         rank(&line.level) >= least && (include.is_empty() || include.iter().any(is_named))

@@ -23,6 +23,10 @@ use super::service::unit::Host;
 use super::units::files::UnitFiles;
 use crate::machine::local::{light, mounts, process};
 
+/// How late the timers of services may be. A Go program would otherwise wake up thousands of times a second to
+/// check on its own threads, which costs a tenth of its processor time.
+const TIMER_SLACK_NS: u64 = 2_000_000;
+
 /// `machine-init ROOT`: never returns while the machine is on.
 pub fn main(arguments: &[String]) -> Result<ExitCode> {
     let new_root = arguments.first().context("cannot start without a root")?;
@@ -31,6 +35,7 @@ pub fn main(arguments: &[String]) -> Result<ExitCode> {
     mounts::enter_root(Path::new(new_root))?;
     // Makes later mounts visible to services with their own mount namespace (strict snaps).
     mounts::share()?;
+    nix::sys::prctl::set_timerslack(TIMER_SLACK_NS).context("cannot set the timer slack")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     LocalSet::new().block_on(&runtime, run(pid))
 }

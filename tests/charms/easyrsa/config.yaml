@@ -9,8 +9,9 @@ options:
     description: |
       Common name of the authority; empty for the application's name. Changing it creates a new authority,
       and all certificates are issued again.
-  key_algorithm:
+  signer:
     type: string
-    default: rsa
+    default: easy-rsa
     description: |
-      `rsa`, as in the easyrsa charm, or `ec`, which takes a hundredth of the time. Applies to new keys.
+      `easy-rsa`: RSA keys from the real EasyRSA, as in the easyrsa charm. `builtin`: elliptic keys from this
+      charm's own program, in a fraction of the time. Applies to the next new authority.

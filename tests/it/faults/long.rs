@@ -70,6 +70,7 @@ fn all_links_are_slow_and_lossy() {
     model.settle(3);
     model.add_units(1).settle(4);
     assert!(round_trip_s(&model) >= 0.2);
+    writer.wait_for(writer.acknowledged() + 20);
     for unit in &units {
         model.run(&["lab", "heal", unit]);
         model.shell(unit, "test ! -e /sys/class/net/slow || ip link delete slow");

@@ -1,26 +1,16 @@
-//! `blkid`, `mkfs.ext4`, `e2label` and `udevadm` on a block device. On a light machine the programs and
+//! `blkid`, `mkfs.ext4` and `e2label` on a block device. On a light machine the programs and
 //! devices are this computer's own.
 
 use super::machines::Machines;
-use super::table::{Call, Group, Reads, State, Table, Unlike};
+use super::table::{Call, Group, Reads, State, Table};
 
 #[test]
 fn devices_are_the_same_on_light_and_on_booted_machines() {
     Machines::new(crate::sim::given("JUJU_SIM_SNAPS")).compare(&TABLE);
 }
 
-pub const TABLE: Table = Table {
-    words: WORDS,
-    reload: "",
-    groups: &[Group { states: STATES, calls: &[CALLS] }],
-    clear: CLEAR,
-    unlike: &[Unlike {
-        state: "",
-        call: "udevadm",
-        why: "a light machine has no udev, and the charm calls udevadm only where there is one",
-        always: false,
-    }],
-};
+pub const TABLE: Table =
+    Table { words: WORDS, reload: "", groups: &[Group { states: STATES, calls: &[CALLS] }], clear: CLEAR };
 
 /// `blank` creates an empty device; `/root/$U` links to it.
 const WORDS: &str = r#"
@@ -41,11 +31,6 @@ const CALLS: &[Call] = &[
         effect: "shown",
     },
     Call { words: &["e2label", "/root/$U", "etcd-data"], reads: Reads::Refusal, effect: "shown" },
-    Call {
-        words: &["udevadm", "trigger", "--action=change", "--name-match=/root/$U"],
-        reads: Reads::Refusal,
-        effect: "shown",
-    },
 ];
 
 const STATES: &[State] = &[

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::table::{Batch, Call, Outcome, Table, outcomes};
-use crate::sim::{Kind, Model};
+use crate::sim::{Kind, Model, Rotation, test_charm};
 
 const KIND: Kind = Kind { juju: "3.6", channel: "", machines: None };
 /// The units of the two machines.
@@ -11,6 +11,8 @@ const LIGHT: &str = "light/0";
 const BOOTED: &str = "booted/0";
 /// A row counts as different only if it differs this many times.
 const LOOKS: usize = 3;
+/// `make test` compares one in this many states, so all of them in a week; `make test-full` every one.
+const STEP: u32 = 7;
 /// Width of a column.
 const WIDTH: usize = 70;
 
@@ -20,9 +22,8 @@ pub struct Machines(Model);
 impl Machines {
     pub fn new(store: PathBuf) -> Machines {
         let model = Model::with_store(KIND, store);
-        model.deploy_charm("grafana", "light");
-        model.run(&["deploy", &crate::sim::test_charm("grafana"), "booted", "--machines", "full"]);
-        for name in ["light", "booted"] {
+        for (name, machines) in [("light", "light"), ("booted", "full")] {
+            model.run(&["deploy", &test_charm("grafana"), name, "--machines", machines]);
             model.wait_active(name);
         }
         Machines(model)
@@ -40,10 +41,7 @@ impl Machines {
     /// Fails with all differences unless each row has the same result on both.
     pub fn compare(&self, table: &Table) {
         let mut complaints = Vec::new();
-        // To save time, only states with one of these texts in their names, separated by commas.
-        let only = std::env::var("MACHINE_CALLS").unwrap_or_default();
-        let is_wanted = |batch: &&Batch<'_>| only.split(',').any(|part| batch.state.name.contains(part));
-        for batch in table.batches().iter().filter(is_wanted) {
+        for batch in &selected(table) {
             let begun = std::time::Instant::now();
             let found = self.differences(table, batch);
             eprintln!(
@@ -65,7 +63,7 @@ impl Machines {
         for _ in 0..LOOKS {
             let [light, booted] =
                 self.on_both(&table.script(&batch)).map(|printed| outcomes(&batch, &printed));
-            let (calls, complaints) = differences(table, &batch, &light, &booted).into_iter().unzip();
+            let (calls, complaints) = differences(&batch, &light, &booted).into_iter().unzip();
             (batch.calls, found) = (calls, complaints);
             if batch.calls.is_empty() {
                 break;
@@ -76,24 +74,25 @@ impl Machines {
     }
 }
 
-fn differences<'a>(
-    table: &Table,
-    batch: &Batch<'a>,
-    light: &[Outcome],
-    booted: &[Outcome],
-) -> Vec<(&'a Call, String)> {
+/// The states with one of the texts of `MACHINE_CALLS` in their names, separated by commas; without it, those
+/// whose turn it is.
+fn selected(table: &Table) -> Vec<Batch<'_>> {
+    let all = table.batches().into_iter();
+    if let Ok(only) = std::env::var("MACHINE_CALLS") {
+        return all.filter(|batch| only.split(',').any(|part| batch.state.name.contains(part))).collect();
+    }
+    let Rotation { first, step } = Rotation::one_in(STEP);
+    all.skip(first as usize - 1).step_by(step as usize).collect()
+}
+
+fn differences<'a>(batch: &Batch<'a>, light: &[Outcome], booted: &[Outcome]) -> Vec<(&'a Call, String)> {
     let rows = batch.calls.iter().zip(light.iter().zip(booted));
     let complaint = |call: &Call, light: &Outcome, booted: &Outcome| {
         let row = format!("{}: {}", batch.state.name, Call::line(call));
         if !(light.unmade.is_empty() && booted.unmade.is_empty()) {
             return Some(format!("{row}\n  its state could not be created\n{}", columns(light, booted)));
         }
-        match (table.unlike(batch.state, call), light == booted) {
-            (None, true) | (Some(_), false) => None,
-            (Some(unlike), true) if !unlike.always => None,
-            (None, false) => Some(format!("{row}\n{}", columns(light, booted))),
-            (Some(unlike), true) => Some(format!("{row}\n  the results match, although {}\n", unlike.why)),
-        }
+        (light != booted).then(|| format!("{row}\n{}", columns(light, booted)))
     };
     rows.filter_map(|(&call, (light, booted))| Some((call, complaint(call, light, booted)?))).collect()
 }

@@ -1,7 +1,7 @@
 //! `systemctl` on a mount unit and on a service that needs the mount, as etcd does with storage.
 
 use super::machines::Machines;
-use super::table::{Call, Group, Reads, State, Table, Unlike};
+use super::table::{Call, Group, Reads, State, Table};
 
 #[test]
 fn mounts_are_the_same_on_light_and_on_booted_machines() {
@@ -13,10 +13,7 @@ pub const TABLE: Table = Table {
     reload: "systemctl daemon-reload",
     groups: &[Group { states: STATES, calls: &[CALLS] }],
     clear: CLEAR,
-    unlike: UNLIKE,
 };
-
-const UNLIKE: &[Unlike] = &[];
 
 /// `device` creates a device with a file system and sets `$uuid`. `unit [UUID]` creates the charm's mount
 /// unit and a service that uses the mount. `is UNIT PROPERTY=VALUE…` waits for these properties. systemd

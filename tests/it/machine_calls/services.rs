@@ -1,7 +1,7 @@
 //! `systemctl` and `journalctl` on a service.
 
 use super::machines::Machines;
-use super::table::{Call, Group, Reads, State, Table, Unlike};
+use super::table::{Call, Group, Reads, State, Table};
 
 #[test]
 fn services_are_the_same_on_light_and_on_booted_machines() {
@@ -13,12 +13,6 @@ pub const TABLE: Table = Table {
     reload: "systemctl daemon-reload",
     groups: &[Group { states: STATES, calls: &[CALLS] }],
     clear: CLEAR,
-    unlike: &[Unlike {
-        state: "without its program",
-        call: "journalctl",
-        why: "the journal may not know which unit the last lines of a process belong to once that process is gone",
-        always: false,
-    }],
 };
 
 /// Temporary states last four seconds, since some calls take one second on a busy machine.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::machines::Machines;
-use super::table::{Call, Group, Reads, State, Table, Unlike};
+use super::table::{Call, Group, Reads, State, Table};
 
 #[test]
 fn snaps_are_the_same_on_light_and_on_booted_machines() {
@@ -45,9 +45,11 @@ fn release(store: &Path, channel: &str, version: &str, number: u32) {
         "bin/serve",
         r#"#!/bin/sh
 [ -e "$SNAP_COMMON/conf" ] || exit 0
-trap 'while [ -e "$SNAP_COMMON/slow" ]; do sleep 0.1; done; exit 0' TERM
+sleep 1000 &
+# A child that outlives this shell would keep the service stopping for 90 s.
+trap 'while [ -e "$SNAP_COMMON/slow" ]; do sleep 0.1; done; kill -KILL $!; wait; exit 0' TERM
 touch "$SNAP_COMMON/up"
-while :; do sleep 1000 & wait; done
+while wait; do sleep 1000 & done
 "#,
     );
     let file = store.join("probe").join(format!("{channel}.snap"));
@@ -70,23 +72,17 @@ pub const TABLE: Table = Table {
         Group { states: OPTIONS, calls: &[SETTINGS] },
     ],
     clear: "",
-    unlike: UNLIKE,
 };
-
-const UNLIKE: &[Unlike] = &[Unlike {
-    state: "",
-    call: "snap ack /root/statement",
-    why: "only the store can sign an assertion that snapd accepts",
-    always: true,
-}];
 
 /// `fresh STATE` skips the rest if the machine is still in that state; a call that has changed something
 /// reports that with `changed`. `refreshing` stops a refresh half-way, until `released`.
 const WORDS: &str = r#"
 S=/run/juju-sim/store/probe
+printf 'type: store\nauthority-id: a\nstore: a\n\nAXNpZw==\n' > /root/statement
 fresh() {
     [ "$(cat /tmp/state 2>/dev/null)" != "$1" ] || exit 0
     released
+    for try in $(seq 120); do [ "$(systemctl is-active snap.probe.serve)" = deactivating ] || break; sleep 1; done
     [ ! -e /snap/probe ] || snap remove --purge probe
     [ ! -e /snap/probe/current ]
     rm -f /tmp/state
@@ -356,7 +352,7 @@ const OPTIONS: &[State] = &[
     State {
         name: "nothing set in snapd",
         files: "",
-        brought: "printf 'type: store\nauthority-id: a\nstore: a\n\nAXNpZw==\n' > /root/statement; snap set system refresh.timer! proxy.http! proxy.https! proxy.no-proxy! refresh.retain!",
+        brought: "snap set system refresh.timer! proxy.http! proxy.https! proxy.no-proxy! refresh.retain!",
     },
     State {
         name: "a timer and proxies set in snapd",

@@ -12,8 +12,6 @@ pub struct Table {
     pub groups: &'static [Group],
     /// Removes what a row has left behind.
     pub clear: &'static str,
-    /// Rows that differ for a known reason.
-    pub unlike: &'static [Unlike],
 }
 
 /// The same calls in each of these states.
@@ -60,18 +58,6 @@ pub enum Reads {
     Code,
 }
 
-/// A row that cannot match, and why.
-#[derive(Debug)]
-pub struct Unlike {
-    /// The state's name; if empty, all.
-    pub state: &'static str,
-    /// The start of the call.
-    pub call: &'static str,
-    pub why: &'static str,
-    /// If true, the test fails if the row does not differ; otherwise it may or may not.
-    pub always: bool,
-}
-
 /// The result of a row on one machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outcome {
@@ -84,7 +70,7 @@ pub struct Outcome {
 }
 
 impl Call {
-    /// The command line, for messages and for [`Unlike`].
+    /// The command line, for messages.
     pub fn line(&self) -> String {
         self.words.join(" ")
     }
@@ -152,12 +138,6 @@ impl Table {
         }
         text + "exit 0\n"
     }
-
-    /// Why this row differs, if that is known.
-    pub fn unlike(&self, state: &State, call: &Call) -> Option<&Unlike> {
-        let begins = |unlike: &&Unlike| call.line().starts_with(unlike.call);
-        self.unlike.iter().filter(begins).find(|unlike| ["", state.name].contains(&unlike.state))
-    }
 }
 
 /// The outcomes in a script's output, in the order of the calls.
@@ -196,6 +176,9 @@ pub fn outcomes(batch: &Batch<'_>, printed: &str) -> Vec<Outcome> {
     outcomes
 }
 
+/// Logged by a process that exits right away. Whether the journal still finds its unit is a matter of chance.
+const LAST_WORDS: [&str; 2] = ["Failed to locate executable", "Failed at step EXEC"];
+
 /// The relevant part of a text, without what changes between machines and over time.
 fn read(text: &str, reads: Reads) -> String {
     let lines = text.lines().map(|line| without_moments(line.trim_end()));
@@ -209,7 +192,7 @@ fn read(text: &str, reads: Reads) -> String {
         }
         Reads::Words | Reads::Lines => lines.collect(),
     };
-    lines.retain(|line| !line.is_empty());
+    lines.retain(|line| !line.is_empty() && !LAST_WORDS.iter().any(|words| line.contains(words)));
     if reads == Reads::Lines {
         lines.sort();
     }

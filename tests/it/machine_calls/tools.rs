@@ -20,7 +20,6 @@ pub const TABLE: Table = Table {
         Group { states: SNAP_FILES, calls: &[UNSQUASHFS] },
     ],
     clear: CLEAR,
-    unlike: &[],
 };
 
 /// `package NAME [FIELD] [SCRIPT]` builds and installs a package with a configuration file, and with a home

@@ -48,10 +48,11 @@ impl Model {
         self.integrate("etcd", "easyrsa").settle(units as usize);
     }
 
-    /// An authority with elliptic keys, since creating RSA keys takes longer than everything else in most
-    /// models. The tests of deployment, of changing the authority and of the documentation use the default.
+    /// An authority that signs by itself unless `TEST_SIGNER` says otherwise, since EasyRSA takes longer than
+    /// everything else in most models. Tests of deployment and of changing the authority use EasyRSA anyway.
     pub fn deploy_easyrsa(&self) {
-        self.run(&["deploy", &test_charm("easyrsa"), "--config", "key_algorithm=ec"]);
+        let signer = std::env::var("TEST_SIGNER").unwrap_or_else(|_| "builtin".to_owned());
+        self.run(&["deploy", &test_charm("easyrsa"), "--config", &format!("signer={signer}")]);
     }
 
     /// Deploys one of the test charms.

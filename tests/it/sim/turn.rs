@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use super::add_to_table;
 
 /// Long enough for the model that started last to show in the load.
-const SAMPLE: Duration = Duration::from_millis(700);
+const SAMPLE: Duration = Duration::from_millis(400);
 /// Another model starts if the processors were idle for this share of a sample.
-const IDLE_PERCENT: u64 = 15;
+const IDLE_PERCENT: u64 = 5;
 
 static RUNNING: AtomicUsize = AtomicUsize::new(0);
 /// Held by the model that starts next.

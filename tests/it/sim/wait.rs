@@ -1,29 +1,34 @@
 //! Waits for a condition, never longer than a limit.
 
+use std::process::Child;
 use std::time::{Duration, Instant};
 
 use super::driver::Model;
 
 /// Maximum time for a model to settle. Two cores run two models at once.
 const SETTLE: Duration = Duration::from_secs(240);
-/// The same with `FAULTS_ROTATION=all`: hooks are killed at every call, so they run once for each.
+/// The same with `TEST_ROTATION=all`: hooks are killed at every call, so they run once for each.
 const SETTLE_KILLED: Duration = Duration::from_secs(900);
 
 /// How long a model may take to settle.
 pub fn patience() -> Duration {
-    let every_call = std::env::var("FAULTS_ROTATION").is_ok_and(|asked| asked == "all");
+    let every_call = std::env::var("TEST_ROTATION").is_ok_and(|asked| asked == "all");
     if every_call { SETTLE_KILLED } else { SETTLE }
 }
 
-/// Polls a condition for a limited time.
+/// Polls a condition for a limited time, less often the longer it takes.
 #[track_caller]
 pub fn wait_until(what: &str, patience: Duration, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + patience;
+    let begun = Instant::now();
     while !holds() {
-        assert!(Instant::now() < deadline, "waited {patience:?} for {what}");
-        std::thread::sleep(Duration::from_millis(100));
+        assert!(begun.elapsed() < patience, "waited {patience:?} for {what}");
+        std::thread::sleep((begun.elapsed() / 5).clamp(Duration::from_millis(100), Duration::from_secs(1)));
     }
 }
+
+/// Bash: `within CONDITION` looks every 5 ms, for at most 200 s, and starts no process for the pauses.
+const WITHIN: &str = r#"exec 9<> <(:)
+within() { SECONDS=0; until eval "$1"; do [ $SECONDS -lt 200 ] || return; read -rt 0.005 -u 9; done; true; }"#;
 
 /// A unit's workload status.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +38,16 @@ pub enum Status {
 }
 
 impl Model {
+    /// Starts a shell line on a unit that waits for moments too short to see from here; see [`WITHIN`].
+    pub fn watch(&self, unit: &str, line: &str) -> Child {
+        self.start(&["ssh", unit, &format!("{WITHIN}\n{line}")])
+    }
+
+    /// Kills the unit's hook or action once a shell condition holds. Fails if it never does, or if none runs.
+    pub fn kill_when(&self, unit: &str, moment: &str) -> Child {
+        self.watch(unit, &format!("within '{moment}' && pkill -9 -x dispatch"))
+    }
+
     /// Waits until a unit, or all units of an application, have this status, a message that contains this
     /// text, and nothing left to do.
     #[track_caller]

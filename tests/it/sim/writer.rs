@@ -18,9 +18,12 @@ pub struct Writer<'a> {
     child: Child,
 }
 
-const WRITER: &str = "/var/lib/juju/agents/unit-{tag}/charm/writer.py";
+const WRITER: &str = "/var/lib/juju/agents/unit-{tag}/charm/writer";
 /// The longest interruption that a client may see during one member's restart, for [`Writer::stop`].
 pub const RESTART_MS: u64 = 2000;
+/// The time between two writes, unless `WRITER_MS` says otherwise. The long runs use 10, which keeps a sixth of
+/// a processor busy.
+const INTERVAL_MS: u64 = 30;
 /// Minimum number of acknowledged writes for a meaningful result; a slow machine takes longer.
 const ENOUGH: u64 = 100;
 
@@ -36,13 +39,24 @@ impl<'a> Writer<'a> {
         let script = WRITER.replace("{tag}", &unit.replace('/', "-"));
         // Files of an earlier writer would be mistaken for this one's.
         model.shell(unit, &format!("rm -f {DATA}/stop {DATA}/acknowledged"));
-        let child = model.start(&["ssh", unit, &format!("exec python3 {script} write {DATA}")]);
+        let interval_ms = std::env::var("WRITER_MS").unwrap_or_else(|_| INTERVAL_MS.to_string());
+        let child = model.start(&["ssh", unit, &format!("exec {script} write {DATA} {interval_ms}")]);
         let writer = Writer { model, unit: unit.to_owned(), child };
         wait_until("the first acknowledged write", Duration::from_secs(30), || {
             !model.shell(unit, &format!("cat {DATA}/acknowledged 2>/dev/null || true")).is_empty()
         });
         model.ledger.begin();
         writer
+    }
+
+    /// The number of acknowledged writes so far.
+    pub fn acknowledged(&self) -> u64 {
+        self.model.shell(&self.unit, &format!("wc -l < {DATA}/acknowledged")).trim().parse().unwrap()
+    }
+
+    /// Waits until more than this many writes are acknowledged.
+    pub fn wait_for(&self, count: u64) {
+        wait_until("enough acknowledged writes", Duration::from_secs(60), || self.acknowledged() > count);
     }
 
     /// Stops writing and compares every acknowledged write with what etcd has now.
@@ -54,7 +68,7 @@ impl<'a> Writer<'a> {
         let summary = written.summary.clone();
         written.verify();
         assert!(
-            summary["unexplained-ms"].as_i64().unwrap() <= gap_ms.cast_signed(),
+            summary["worst"]["unexplained-ms"].as_u64().unwrap() <= gap_ms,
             "writes paused too long: {summary}"
         );
     }
@@ -66,10 +80,7 @@ impl<'a> Writer<'a> {
 
     /// The same after a fault that ends all writes, and that strikes while some are under way.
     pub fn pause_after(self, fault: impl FnOnce()) -> Written<'a> {
-        wait_until("enough acknowledged writes", Duration::from_secs(60), || {
-            let lines = self.model.shell(&self.unit, &format!("wc -l < {DATA}/acknowledged"));
-            lines.trim().parse::<u64>().unwrap() > ENOUGH
-        });
+        self.wait_for(ENOUGH);
         fault();
         self.model.shell(&self.unit, &format!("touch {DATA}/stop"));
         let output = self.child.wait_with_output().unwrap();
@@ -92,13 +103,13 @@ impl Written<'_> {
     /// Fails the test if an acknowledged write is missing.
     pub fn verify(&self) {
         let script = WRITER.replace("{tag}", &self.unit.replace('/', "-"));
-        let verified = self.model.shell(&self.unit, &format!("python3 {script} verify {DATA}"));
+        let verified = self.model.shell(&self.unit, &format!("{script} verify {DATA}"));
         let verified: Value = serde_json::from_str(&verified).unwrap();
         eprintln!("writer: {} {verified}", self.summary);
         let count = |from: &Value, key: &str| from[key].as_u64().unwrap();
         let acknowledged = count(&self.summary, "acknowledged");
         let lost = count(&verified, "missing-count");
-        let gap_ms = Some(count(&self.summary, "worst-gap-ms"));
+        let gap_ms = Some(count(&self.summary, "longest-gap-ms"));
         if lost > 0 || !self.is_noted.replace(true) {
             self.model.ledger.note_writes(Writes { acknowledged, lost, gap_ms });
         }

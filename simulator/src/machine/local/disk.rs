@@ -15,7 +15,7 @@ use super::{mounts, network};
 use crate::files;
 
 /// Size of a machine's disk. Memory is used only as it fills up.
-pub const DISK_KIB: u64 = 4 * 1024 * 1024;
+pub const DISK_KIB: u64 = 10 * 1024 * 1024;
 
 /// A directory tree of the host that a machine sees with its own changes on top.
 #[derive(Debug)]
@@ -108,7 +108,11 @@ pub fn prepare(spec: &BootSpec) -> Result<Vec<Layer>> {
         return Ok(layers);
     }
     files::create_directory(&spec.disk)?;
-    mounts::filesystem("tmpfs", &spec.disk, MsFlags::empty(), &format!("size={DISK_KIB}k,mode=755"))?;
+    let mount = |more| {
+        mounts::filesystem("tmpfs", &spec.disk, MsFlags::empty(), &format!("size={DISK_KIB}k,mode=755{more}"))
+    };
+    // Large files are created faster with huge pages, but not every kernel has them.
+    mount(",huge=within_size").or_else(|_| mount(""))?;
     for layer in &layers {
         files::create_directory(&layer.upper())?;
         files::create_directory(&layer.place.join("work"))?;

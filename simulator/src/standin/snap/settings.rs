@@ -140,12 +140,16 @@ pub fn hold(store: &Store, arguments: &Arguments) -> Done {
     Ok(())
 }
 
-/// `snap ack FILE`: assertions are the store's signatures; here any well-formed one is trusted.
+/// `snap ack FILE`: snapd accepts only what its store has signed. This store has no key: it is enough that the
+/// assertion names it as its authority.
 pub fn acknowledge(store: &Store, arguments: &Arguments) -> Done {
     let file = arguments.snap()?;
     let text = std::fs::read_to_string(file)
         .map_err(|_| error(format!("cannot assert: open {file}: no such file or directory")))?;
     if text.contains("\n\n") && text.starts_with("type: ") {
+        if !text.lines().any(|line| line == "authority-id: juju-sim") {
+            return Err(error("cannot assert: assert failed: the store has not signed it"));
+        }
         let named = text.lines().filter_map(|line| line.strip_prefix("store: ")).map(str::to_owned);
         return store.change("Acknowledge assertions", |state| {
             state.stores.extend(named);

@@ -282,11 +282,14 @@ pub fn settle(front: &Front) -> Done<Record> {
                 numbers.remove(&revision);
             }
         }
-        links.show(numbers)?;
     }
     record.snaps.retain(|_, numbers| !numbers.is_empty());
     if record != found {
         front.records.write(&record)?;
+    }
+    // Last: whoever sees the store's number in a link expects it in `snap list` too.
+    for (name, numbers) in &record.snaps {
+        Links { root: &front.root, name }.show(numbers)?;
     }
     Ok(record)
 }
@@ -311,7 +314,6 @@ fn end(front: &Front, record: &mut Record, pending: &Pending) -> Done {
         front.real.run(&["remove", &pending.name, &format!("--revision={old}")])?;
     }
     numbers.insert(revision, pending.number.clone());
-    links.show(numbers)?;
     let answer = front.real.run(&["switch", &pending.name, &format!("--channel={}", pending.tracking)])?;
     if answer.code == 0 { Ok(()) } else { Err(error(answer.stderr.trim().trim_start_matches("error: "))) }
 }
