@@ -166,7 +166,12 @@ impl<'a> Run<'a> {
             if let Some(members) = world.members() {
                 self.attempts.listen(members);
             }
-            match decide::next(&world) {
+            let next = decide::next(&world);
+            // Steps come first: they may finish what the killed run was doing under its lock.
+            if !matches!(next, Next::Do(_)) {
+                act::give_back_left_lock(&world).await;
+            }
+            match next {
                 Next::Done(reason) => return Ok((world, reason)),
                 Next::Wait(waiting) => {
                     let patience = Duration::from_millis(waiting.patience_ms());

@@ -50,7 +50,7 @@ pub(super) async fn resume(pending: &PendingUpgrade, world: &World) -> Result<()
         await_change(&snap).await?;
         put_into_use(&snap).await?;
     }
-    let ended = if is_gone(&snap, world)? {
+    if is_gone(&snap, world)? {
         Ok(PendingUpgrade::remove()?)
     } else if let Some(why) = &pending.back {
         go_back(pending, why, world).await
@@ -60,9 +60,7 @@ pub(super) async fn resume(pending: &PendingUpgrade, world: &World) -> Result<()
         serves
     } else {
         serve_or_go_back(pending.clone(), world).await
-    };
-    restart::give_back_left_lock(world).await;
-    ended
+    }
 }
 
 /// A release replaces the snap without snapd, whose silence may be the reason for it.

@@ -53,7 +53,14 @@ pub async fn restart_lock(client: &Client, world: &World) -> anyhow::Result<Lock
 
 async fn take_restart_lock(client: &Client, world: &World) -> Result<Taken, etcd::Error> {
     let may_hold = |name: &str| may_hold_lock(world, name);
-    ClusterLock::Restart.try_take(client, &world.unit, may_hold).await
+    let taken = ClusterLock::Restart.try_take(client, &world.unit, may_hold).await?;
+    // The note only saves the others a wait, so a full disk must not prevent the restart.
+    if matches!(taken, Taken::Held(_))
+        && let Err(error) = StateFile::RestartLock.write_text("")
+    {
+        tracing::debug!(%error, "could not note the restart lock");
+    }
+    Ok(taken)
 }
 
 async fn rolling(
@@ -104,11 +111,22 @@ pub async fn give_back_lock(lock: Lock) {
     if let Err(error) = lock.unlock().await {
         tracing::warn!(%error, "could not release the restart lock; it expires with its lease");
     }
+    forget_lock();
+}
+
+fn forget_lock() {
+    if let Err(error) = StateFile::RestartLock.remove() {
+        tracing::debug!(%error, "could not remove the note about the restart lock");
+    }
 }
 
 /// Releases the lock of an earlier run of this unit that was killed, so that nobody has to wait for its lease
-/// to expire.
+/// to expire. Tries once, as soon as there is a quorum.
 pub async fn give_back_left_lock(world: &World) {
+    if world.members().is_none() || !matches!(StateFile::RestartLock.text(), Ok(Some(_))) {
+        return;
+    }
+    forget_lock();
     if Servers::voters(world).others.is_empty() {
         return;
     }

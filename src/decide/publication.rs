@@ -10,13 +10,18 @@ use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use crate::juju::{RelationId, UnitName};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::{Pair, ask_for_clients};
-use crate::relations::cluster::{ClusterRecord, RECOVERY, UnitRecord, leader_settings};
+use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
 use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
 use crate::state::snapd_options;
+use crate::step::StepKind;
 use crate::tls;
 use crate::world::{Consumer, Data, Reading, V2Store, World, generations, quota_restart};
+
+/// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
+/// patience, since their hooks may have begun earlier.
+const SLOW_S: u64 = 25;
 
 /// What to write, already reduced to differences. All of it takes effect when the hook succeeds, except the
 /// leader settings and the version, which do so at once.
@@ -49,7 +54,7 @@ pub fn publication(w: &World, token: &str) -> Publication {
     let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
     let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
     let member = own_record(w).write(&w.own_record()).into_iter();
-    let own = member.chain([request]).chain(ca_rotation::own(w).write()).collect();
+    let own = member.chain([request]).chain(slow_restart(w)).chain(ca_rotation::own(w).write()).collect();
     let cluster = w.peers.relation.clone().map(|id| (id, changes(&w.peers.own, &own)));
     let request = certificate_request(w);
     let unit =
@@ -62,6 +67,14 @@ pub fn publication(w: &World, token: &str) -> Publication {
         ports: open_ports(w),
         version: oldest_version(w).or_else(|| w.installed_version()).map(|version| version.to_string()),
     }
+}
+
+/// Without this, a rolling restart of large databases would pause after each member until the next
+/// `update-status`.
+fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
+    let starts = [StepKind::RestartService, StepKind::MoveData];
+    let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
+    was_slow.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 
 /// All that a departing unit publishes: without it, the members that it has replaced would serve again.

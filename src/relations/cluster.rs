@@ -59,6 +59,9 @@ pub const ROLLOUT: &str = "upgrade";
 pub const LOG: &str = "raft-log";
 /// The key for the number of an inquiry into the logs.
 pub const INQUIRY: &str = "log-inquiry";
+/// The key for the time of a unit's last slow restart (Unix, in seconds). Only its change matters: it runs a
+/// hook on the other units.
+pub const SLOW_RESTART: &str = "slow-restart";
 /// Prefix of the key for an address in one relation; the relation's tag follows.
 const REACHED_AT: &str = "client-address-";
 

@@ -61,6 +61,8 @@ pub enum StateFile {
     AdoptedVolumes,
     /// The running server has not read its configuration yet: where it still answers.
     RestartDue,
+    /// A run of this unit has taken the restart lock and not released it yet.
+    RestartLock,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,
     /// What the snap store had at the last daily check.
@@ -88,6 +90,7 @@ impl StateFile {
             StateFile::Recovery => "recovery.json",
             StateFile::AdoptedVolumes => "adopted-volumes",
             StateFile::RestartDue => "restart-due",
+            StateFile::RestartLock => "restart-lock",
             StateFile::UpgradeRefused => "upgrade-refused",
             StateFile::StoreCheck => "store-check.json",
             StateFile::Upgrade => "upgrade.json",

@@ -44,6 +44,20 @@ fn no_client_keeps_members_from_restarting_and_a_missing_unit_is_named() {
     model.assert_no_hook_failed();
 }
 
+#[test]
+fn the_lock_of_a_hook_that_was_killed_after_its_restart_is_released() {
+    let model = Model::with_quick_retries(PRESENT);
+    model.make_cluster(2);
+    let due = "test -e /var/lib/etcd-charm/restart-due";
+    let old = format!("test -d /proc/{}", model.server_pid("etcd/1").trim());
+    let mut killer = model.kill_when("etcd/1", &format!("! {old} && ! {due}"));
+    model.configure("debug=true");
+    assert!(killer.wait().unwrap().success(), "etcd/1 was not killed");
+    model.settle(2);
+    assert_eq!(model.get("etcd/0", RESTART), "");
+    assert!(!model.log().contains("Restarting etcd: not done"), "etcd/0 waited for the lease to expire");
+}
+
 /// Every member runs with this log level.
 fn all_follow(model: &Model, level: &str) {
     for unit in ["etcd/0", "etcd/1", "etcd/2"] {

@@ -7,6 +7,7 @@ use crate::relations::Changes;
 use crate::relations::authority::OwnRequest;
 use crate::relations::certificates::Request;
 use crate::relations::csr::CsrReplies;
+use crate::step::StepKind;
 use crate::tls::{self, Authority, Validity};
 use crate::world::*;
 
@@ -188,4 +189,16 @@ fn units_answer_an_inquiry_into_their_logs_until_all_have_a_quorum() {
     assert_eq!(told(&w), Some("4".to_owned()));
     w.peers.own.insert("log-inquiry".to_owned(), "7".to_owned());
     assert_eq!((told(&w), own_inquiry(&w)), (None, 7), "it is open already");
+}
+
+#[test]
+fn only_a_slow_restart_wakes_the_other_units() {
+    let wakes = |step: StepKind, run_age_s: u64| {
+        let mut w = settled(0, &three());
+        w.attempts = Attempts { done: [step].into(), run_age_s, ..Attempts::default() };
+        publication(&w, "t").unit.iter().any(|(_, changes)| changes.contains_key("slow-restart"))
+    };
+    assert!(wakes(StepKind::RestartService, 50) && wakes(StepKind::MoveData, 50));
+    assert!(!wakes(StepKind::RestartService, 5));
+    assert!(!wakes(StepKind::WriteConfig, 50), "units that only wait would wake each other forever");
 }

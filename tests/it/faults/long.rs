@@ -1,9 +1,11 @@
 //! What takes minutes: `scripts/test` omits this module, `scripts/faults` runs it.
 
+use std::time::Duration;
+
 use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
 use crate::PRESENT;
 use crate::quorum::log_end;
-use crate::sim::{Model, Writer};
+use crate::sim::{Model, Writer, wait_until};
 
 const CLOCK: &str = include_str!("clock.py");
 const SLOW_LINK: &str = include_str!("slow_link.py");
@@ -122,6 +124,31 @@ fn a_server_that_starts_very_slowly_is_restarted_only_once() {
     model.wait_idle("etcd");
     model.check_all().settle(1);
     assert_eq!(model.server_pid("etcd/0"), pid);
+    writer.pause().verify();
+    model.assert_no_hook_failed();
+}
+
+/// From now on a server starts only once `/run/go` exists; `/run/held` shows that it waits.
+const HOLD_STARTS: &str = r#"echo 'touch /run/held; until [ -e /run/go ]; do sleep 0.2; done' >/run/hold
+    printf '[Service]\nTimeoutStartSec=200\nExecStartPre=/bin/sh /run/hold\n' \
+        >/etc/systemd/system/snap.etcd.etcd.service.d/zz-hold.conf && systemctl daemon-reload"#;
+
+#[test]
+fn a_rolling_restart_goes_on_at_once_after_a_very_slow_member() {
+    let model = cluster(3);
+    let writer = Writer::start(&model, "consumer/0");
+    let units = model.units("etcd");
+    units.iter().for_each(|unit| drop(model.shell(unit, HOLD_STARTS)));
+    model.configure("heartbeat_interval=150");
+    let is_held = |unit: &String| model.attempt(&["ssh", unit, "test -e /run/held"]).status.success();
+    wait_until("the first restart", Duration::from_secs(60), || units.iter().any(is_held));
+    for other in units.iter().filter(|unit| !is_held(unit)) {
+        model.wait_idle(other);
+    }
+    units.iter().for_each(|unit| drop(model.shell(unit, "touch /run/go")));
+    // The next `update-status` is minutes away.
+    wait_until("the other restarts", Duration::from_secs(60), || units.iter().all(is_held));
+    model.settle(3);
     writer.pause().verify();
     model.assert_no_hook_failed();
 }
