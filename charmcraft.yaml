@@ -20,6 +20,7 @@ parts:
   charm:
     plugin: rust
     source: .
+    rust-features: [tracing/release_max_level_debug]
     build-packages: [libprotobuf-dev, protobuf-compiler]
     build-environment:
       - RUSTFLAGS: -C target-feature=+crt-static -C force-unwind-tables=no
