@@ -13,7 +13,7 @@ use crate::{COMING, OLD, PRESENT};
 const BUDGETS: &str = include_str!("budgets.txt");
 
 /// Tools with which a hook changes or reports something.
-const CHANGES: [&str; 11] = [
+const CHANGES: [&str; 10] = [
     "application-version-set",
     "close-port",
     "juju-log",
@@ -24,7 +24,6 @@ const CHANGES: [&str; 11] = [
     "secret-add",
     "secret-set",
     "status-set",
-    "opened-ports",
 ];
 
 /// A hook and the tools that it called.
@@ -131,17 +130,21 @@ fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
         model.exec(unit, &set);
         model.wait_all_idle();
     };
+    let first_after = |command: &[&str]| {
+        let mut runs = runs_of(model, || {
+            model.run(command);
+            model.wait_all_idle();
+        });
+        runs.values_mut().for_each(|of_unit| of_unit.truncate(1));
+        runs
+    };
     vec![
-        (
-            "config-changed",
-            runs_of(model, || {
-                model.configure("nagios_context=other");
-                model.wait_all_idle();
-            }),
-        ),
+        ("config-changed", first_after(&["config", "etcd", "nagios_context=other"])),
         ("db-relation-changed", runs_of(model, || say("consumer/0", "db", "a"))),
         ("certificates-relation-changed", runs_of(model, || say("easyrsa/0", "client", "b"))),
         ("cluster-relation-changed", runs_of(model, || say("etcd/1", "cluster", "c"))),
+        ("db-relation-joined", first_after(&["add-unit", "consumer"])),
+        ("db-relation-departed", first_after(&["remove-unit", "consumer/1", "--no-prompt"])),
     ]
 }
 
@@ -150,6 +153,9 @@ fn changes_cost_little_more(model: &Model) {
     let runs = runs_of(model, || {
         model.configure("port=3379");
         model.wait_active("etcd");
+        for leader in ["etcd/2", "etcd/0"] {
+            model.make_leader(leader).wait_all_idle();
+        }
     });
     for (name, calls) in runs.values().flatten() {
         let changes = calls.len() - questions(calls);
@@ -178,6 +184,9 @@ fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
     forget_status(&model);
     let full = runs_of(&model, || model.check_all());
     assert!(most(&full) <= budget("update-status full") + budget("more for fifty applications"), "{full:?}");
+    let changed = runs_of(&model, || model.configure("nagios_context=other").wait_all_idle());
+    let limit = budget("config-changed") + budget("more for fifty applications in config-changed");
+    assert!(most(&changed) <= limit, "{changed:?}");
 }
 
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
