@@ -344,11 +344,11 @@ mod tests {
 
     #[tokio::test]
     async fn the_time_limit_kills_the_program_and_its_children() {
-        let run = shell("sleep 300 & echo $! >&2; wait").timeout(Duration::from_millis(300));
+        let run = shell("sleep 300 & echo $! >&2; wait").timeout(Duration::from_secs(2));
         let ProcessError::TimedOut { stderr, .. } = run.output().await.unwrap_err() else {
             panic!("not timed out")
         };
-        let grandchild = stderr.trim().to_owned();
+        let grandchild: u32 = stderr.trim().parse().unwrap();
         for _ in 0..100 {
             // A killed process may remain as a zombie if nothing reaps orphans; what matters is that it does
             // not run.

@@ -2,13 +2,12 @@
 //! recovers, and nothing is started that cannot be finished.
 
 use std::path::Path;
-use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, compact_all};
 use super::{defrag, maintain};
 use crate::etcd::test_server::{Binaries, Pki, Server, binaries, eventually, on_every_version, settings};
-use crate::etcd::{Client, ClusterState, Error, MemberId, Settings, commit_all, log_end};
+use crate::etcd::{Client, ClusterState, Error, MemberId, Settings, commit_all, log_end, patience};
 use crate::juju::{Tools, UnitName};
 
 fn unit(name: &str) -> UnitName {
@@ -90,7 +89,9 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
             refused,
             "etcd/0 is running maintenance on this cluster (lock etcd-charm/maintenance); try again once it has finished"
         );
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        for server in &servers {
+            maintain::space_is_freed_inside(&server.client).await.unwrap();
+        }
         let rolled = defrag::roll(&cluster, &exclusive, &no_tools()).await;
         exclusive.release().await;
         assert_eq!(rolled.failure, None);
@@ -228,7 +229,7 @@ fn a_survivor_of_a_power_cut_keeps_what_was_acknowledged() {
         }
         // Wait until the database contains it all, which is the harder case: etcd then considers its own
         // membership change applied.
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        commit_database(&servers[0].client).await;
         for server in &mut servers {
             server.kill().await;
         }
@@ -241,8 +242,7 @@ fn a_survivor_of_a_power_cut_keeps_what_was_acknowledged() {
                 (settings.force_new_cluster, settings.election_timeout_ms) = (true, 500)
             })
             .await;
-        drop(alone(&servers[0], &pki).await);
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        commit_database(&alone(&servers[0], &pki).await).await;
 
         // Now the disk has lost the end of the log, but not the effect of those entries on the database.
         servers[0].kill().await;
@@ -253,6 +253,12 @@ fn a_survivor_of_a_power_cut_keeps_what_was_acknowledged() {
         client.put(b"after", b"the cut").await.unwrap();
         assert!(client.get(b"after").await.unwrap().is_some(), "{}: it was ignored", binaries.version);
     });
+}
+
+/// The read makes the member catch up, and a defragmentation first commits what it has applied.
+async fn commit_database(client: &Client) {
+    eventually(|| client.confirm_quorum()).await.unwrap();
+    client.defragment(patience(0)).await.unwrap();
 }
 
 /// The only member of its cluster, with all keys.

@@ -60,7 +60,7 @@ async fn under_lock(
 /// Members compact on their own, even after the one that was asked has answered, and revisions not removed
 /// yet would survive the defragmentation. Stops waiting when no more space is freed, or after a while: that
 /// costs only space.
-async fn space_is_freed_inside(client: &Client) -> Result<()> {
+pub(super) async fn space_is_freed_inside(client: &Client) -> Result<()> {
     let mut status = client.status().await.context("cannot read the size of the database")?;
     let deadline = Instant::now() + patience(status.db_size_bytes);
     while Instant::now() < deadline {

@@ -81,7 +81,6 @@ fn short_lived_certificates_are_renewed_without_a_restart() {
         }
         seen[2].insert(model.shell("consumer/0", "cat /var/lib/consumer/client.crt"));
         model.check_all();
-        std::thread::sleep(Duration::from_millis(500));
         seen.iter().all(|certificates| certificates.len() >= 7)
     });
     assert_eq!(model.server_pid("etcd/0"), started);

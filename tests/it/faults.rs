@@ -11,9 +11,6 @@ mod long;
 /// An election, and the time that clients take to switch to another member.
 const GAP_MS: u64 = 8000;
 
-/// Much longer than an election takes.
-const CUT: Duration = Duration::from_secs(8);
-
 /// A cluster, and a client's unit with credentials for it.
 fn cluster(units: u32) -> Model {
     let model = Model::with_cluster(PRESENT, units);
@@ -22,13 +19,19 @@ fn cluster(units: u32) -> Model {
     model
 }
 
+/// Waits until the other members have a raft leader among themselves.
+fn the_others_take_a_write(model: &Model, lost: &str) {
+    let other = model.units("etcd").into_iter().find(|unit| unit != lost).unwrap();
+    model.etcdctl(&other, &format!("put without {lost}"));
+}
+
 /// The raft leader's unit loses its network in the given way and gets it back.
 fn the_raft_leader_is_cut_off(how: &[&str], meanwhile: impl FnOnce(&Model, &str)) {
     let model = cluster(3);
     let leader = model.raft_leader(&model.units("etcd"));
     let writer = Writer::start(&model, "consumer/0");
     model.run(&[&["lab", "cut", &leader], how].concat());
-    std::thread::sleep(CUT);
+    the_others_take_a_write(&model, &leader);
     meanwhile(&model, &leader);
     model.run(&["lab", "heal", &leader]);
     model.check_all().settle(3);
@@ -88,7 +91,7 @@ fn the_raft_leaders_machine_dies_during_a_rolling_restart() {
         units.iter().zip(&before).any(|(unit, before)| model.server_pid(unit) != *before)
     });
     model.kill_machines([&leader]);
-    std::thread::sleep(Duration::from_secs(5));
+    the_others_take_a_write(&model, &leader);
     model.start_machines([&leader]).settle(3);
     model.check_all().settle(3);
     for unit in &units {
@@ -100,12 +103,18 @@ fn the_raft_leaders_machine_dies_during_a_rolling_restart() {
     model.assert_one_cluster();
 }
 
-/// Fills the disks of these units for a while, and waits until all members are healthy again.
+/// Makes the database grow, then counts the server's restarts. Small writes fit into space that etcd already has.
+const GROW: &str = ". /etc/profile.d/etcd.sh; head -c 700000 /dev/zero | tr '\\0' x | \
+    etcdctl --command-timeout=1s put big >/dev/null 2>&1; systemctl show -p NRestarts --value snap.etcd.etcd";
+
+/// Fills the disks of these units until a server keeps exiting, then waits until all members are healthy again.
 fn disks_are_full(model: &Model, full: &[String]) {
     for unit in full {
         model.run(&["lab", "fill-disk", unit]);
     }
-    std::thread::sleep(CUT);
+    wait_until("a server to exit twice", Duration::from_secs(120), || {
+        full.iter().any(|unit| model.shell(unit, GROW).trim().parse::<u32>().unwrap() >= 2)
+    });
     for unit in full {
         model.run(&["lab", "free-disk", unit]);
     }

@@ -78,12 +78,15 @@ fn a_snap_that_is_mounted_late_is_waited_for() {
     let model = Model::with_cluster(PRESENT, 1);
     let writer = Writer::deploy(&model);
     let late = "d=/etc/systemd/system; m=snap-etcd-$(readlink /snap/etcd/current).mount; mkdir -p $d/$m.d; \
-                printf '[Service]\\nType=oneshot\\nExecStart=/bin/sleep 8\\n' > $d/late.service; \
+                printf '[Service]\\nType=oneshot\\nExecStart=/bin/sh -c \"until test -e /run/go; do sleep 0.2; done\"\\n' \
+                > $d/late.service; \
                 printf '[Unit]\\nRequires=late.service\\nAfter=late.service\\n' > $d/$m.d/late.conf";
     model.shell("etcd/0", late);
-    model.reboot("etcd/0").settle(1);
-    let log = model.run(&["debug-log", "--replay", "--include", "etcd/0"]);
-    assert!(log.contains("is not mounted"), "the hook ran too late to see it");
+    model.reboot("etcd/0");
+    wait_until("a hook to miss the snap", Duration::from_secs(60), || model.log().contains("is not mounted"));
+    model.shell("etcd/0", "touch /run/go");
+    model.settle(1);
+    let log = model.log();
     let is_alarming = |line: &&str| line.contains("blocked") && line.contains("is not mounted");
     assert_eq!(log.lines().find(is_alarming), None);
     writer.pause().verify();

@@ -88,9 +88,11 @@ async fn services_are_refused_reloaded_and_stopped_as_by_systemd() {
     a_unit_that_is_not_loaded_cannot_be_reset(machine).await;
 
     // A service that ignores its signal is killed, along with everything that it has left in the background.
-    let stubborn = "[Service]\nTimeoutStopSec=300ms\nExecStart=/bin/sh -c 'trap \"\" TERM; setsid sleep 987 & while :; do sleep 0.1; done'";
+    let stubborn = "[Service]\nTimeoutStopSec=300ms\nExecStart=/bin/sh -c 'trap \"\" TERM; setsid sleep 987 & touch /run/deaf; while :; do sleep 0.1; done'";
     unit(machine, "stubborn.service", stubborn).await;
-    said(machine, "systemctl start stubborn; sleep 0.2; systemctl stop stubborn").await;
+    said(machine, "systemctl start stubborn").await;
+    until(machine, "ls /run/deaf", "/run/deaf").await;
+    said(machine, "systemctl stop stubborn").await;
     assert_eq!(said(machine, "systemctl show stubborn -p Result --value").await, "timeout");
     assert_eq!(said(machine, "pgrep -f '[s]leep 987' || echo none").await, "none");
 }
@@ -134,8 +136,10 @@ async fn transitional_states_are_reported_as_by_systemd_252() {
     };
 
     // A start that is requested between two activations waits for the second one.
-    unit(machine, "again.service", "[Service]\nExecStart=/bin/false\nRestart=always\nRestartSec=2s").await;
-    said(machine, "systemctl start again; sleep 0.2; systemctl start --no-block again").await;
+    unit(machine, "again.service", "[Service]\nExecStart=/bin/false\nRestart=always\nRestartSec=5s").await;
+    said(machine, "systemctl start again").await;
+    until(machine, "systemctl show again -p SubState --value", "auto-restart").await;
+    said(machine, "systemctl start --no-block again").await;
     assert_eq!(
         said(machine, "systemctl show again -p SubState,NRestarts").await,
         "NRestarts=0\nSubState=auto-restart"

@@ -7,6 +7,9 @@ use crate::PRESENT;
 use crate::quorum::log_end;
 use crate::sim::{Model, Writer, wait_until};
 
+/// How long each fault of a series lasts: much longer than an election takes.
+const FAULT: Duration = Duration::from_secs(8);
+
 const CLOCK: &str = include_str!("clock.py");
 const SLOW_LINK: &str = include_str!("slow_link.py");
 
@@ -239,7 +242,7 @@ fn one_fault_follows_another_for_minutes() {
         let unit = format!("etcd/{}", round % 3);
         for (begin, end) in [("cut", "heal"), ("kill-machine", "start-machine"), ("fill-disk", "free-disk")] {
             model.run(&["lab", begin, &unit]);
-            std::thread::sleep(super::CUT);
+            std::thread::sleep(FAULT);
             model.run(&["lab", end, &unit]);
             model.check_all().settle(3);
         }
