@@ -32,12 +32,27 @@ struct Entry {
 /// its last line. A run that has just started has said nothing yet.
 pub fn telling(journal: &str) -> Option<String> {
     let lines: Vec<&str> = journal.lines().filter(|line| !line.trim().is_empty()).collect();
-    let runs = lines.split(|line| line.starts_with("Started ")).rev();
-    // The last one if several are equally telling.
-    let heaviest = |run: &[&str]| run.iter().map(|line| weigh(line)).max_by_key(|(weight, _)| *weight);
-    let found = runs.filter_map(heaviest).find(|(weight, _)| *weight >= Weight::End).map(|(_, text)| text);
+    let mut runs: Vec<&[&str]> = lines.split(|line| line.starts_with("Started ")).collect();
+    if matches!(runs[..], [.., before, last] if is_retrying(before, last)) {
+        runs.pop();
+    }
+    let mut latest_first = runs.into_iter().rev().filter_map(heaviest);
+    let found = latest_first.find(|(weight, _)| *weight >= Weight::End).map(|(_, text)| text);
     let text = found.or_else(|| Some(weigh(lines.last()?).1))?;
     Some(text.chars().take(CHARS_MAX).collect())
+}
+
+/// Whether systemd has restarted a server after a fatal message, and that run has not ended yet. Its errors
+/// explain less: etcd logs harmless ones while it replays its log.
+fn is_retrying(before: &[&str], last: &[&str]) -> bool {
+    let has = |run: &[&str], weight: Weight| run.iter().any(|line| weigh(line).0 == weight);
+    let is_automatic = before.iter().any(|line| line.contains(".service: Scheduled restart job"));
+    is_automatic && has(before, Weight::Fatal) && !has(last, Weight::Fatal) && !has(last, Weight::End)
+}
+
+/// The last one if several are equally telling.
+fn heaviest(run: &[&str]) -> Option<(Weight, String)> {
+    run.iter().map(|line| weigh(line)).max_by_key(|(weight, _)| *weight)
 }
 
 fn weigh(line: &str) -> (Weight, String) {
@@ -96,6 +111,17 @@ Started snap.etcd.etcd.service - Service for snap application etcd.etcd.
         assert_eq!(telling(LOOP).as_deref(), Some(panic));
         let begun = LOOP.lines().take(4).collect::<Vec<_>>().join("\n");
         assert_eq!(telling(&begun).as_deref(), Some("an earlier error"));
+    }
+
+    #[test]
+    fn an_error_of_the_next_attempt_does_not_hide_the_cause() {
+        let replaying = format!("{LOOP}error: too many learners\n");
+        assert_eq!(telling(&replaying), telling(LOOP));
+        let ended = format!("{replaying}a.service: Main process exited\n");
+        let by_hand = replaying.replace("Scheduled restart job", "Stopped");
+        for log in [ended, by_hand] {
+            assert_eq!(telling(&log).as_deref(), Some("error: too many learners"));
+        }
     }
 
     #[test]
