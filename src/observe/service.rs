@@ -85,7 +85,10 @@ pub(super) fn reading_s(place: &Place) -> u64 {
 
 /// Only now is it known whether the server answers. One that does not, and has exited repeatedly, will not.
 pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
-    if matches!(etcd.own_server, OwnServer::Answering(_)) || host.service != Service::Running {
+    if matches!(etcd.own_server, OwnServer::Answering(_)) {
+        return confirm_place(host).await;
+    }
+    if host.service != Service::Running {
         return;
     }
     let lifetime = &mut host.lifetime;
@@ -94,6 +97,16 @@ pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
         etcd.own_server = OwnServer::Down;
     } else if lifetime.up_s >= SILENT_S {
         lifetime.words = Some(log_excerpt().await);
+    }
+}
+
+/// A server that has just started may have opened its data between the look at its files and its answer.
+async fn confirm_place(host: &mut Host) {
+    if host.runs_in.is_none()
+        && host.place.is_elsewhere()
+        && let Ok(state) = host::etcd_service().state().await
+    {
+        host.runs_in = state.main_pid.and_then(runs_in).filter(|place| *place == host.place);
     }
 }
 
