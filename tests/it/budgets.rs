@@ -139,7 +139,7 @@ fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
         runs
     };
     vec![
-        ("config-changed", first_after(&["config", "etcd", "nagios_context=other"])),
+        ("config-changed", runs_of(model, || model.configure("nagios_context=other").wait_all_idle())),
         ("db-relation-changed", runs_of(model, || say("consumer/0", "db", "a"))),
         ("certificates-relation-changed", runs_of(model, || say("easyrsa/0", "client", "b"))),
         ("cluster-relation-changed", runs_of(model, || say("etcd/1", "cluster", "c"))),
