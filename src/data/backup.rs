@@ -41,6 +41,8 @@ const SLOWEST: u64 = 1 << 20;
 const NAMES: u64 = 5;
 /// Size of tar's blocks.
 const BLOCK: u64 = 512;
+/// Bytes to read or write at a time. Unpacking is slower in pieces smaller than gzip's window of 32 KiB.
+const BUFFER: usize = 256 << 10;
 
 /// An archive that was read back and found complete.
 #[derive(Debug)]
@@ -189,7 +191,7 @@ fn create(path: &Path) -> Result<GzEncoder<BufWriter<File>>> {
     files::give_open_file_to("ubuntu", &file)?;
     // The server keeps old pages for as long as it streams, so speed matters more than size. Level 1 would
     // make encrypted values 5% larger, which `check_space` does not allow for.
-    Ok(GzEncoder::new(BufWriter::with_capacity(128 << 10, file), Compression::new(2)))
+    Ok(GzEncoder::new(BufWriter::with_capacity(BUFFER, file), Compression::new(2)))
 }
 
 fn finish(gzip: GzEncoder<BufWriter<File>>) -> io::Result<()> {
@@ -225,7 +227,7 @@ async fn read_again(path: &Path, snapshot: &SnapshotSummary, progress: &Progress
 
 /// What an archive contains, and its own size and SHA-256.
 fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
-    let file = BufReader::with_capacity(128 << 10, File::open(path)?);
+    let file = BufReader::with_capacity(BUFFER, File::open(path)?);
     let mut archive = tar::Archive::new(GzDecoder::new(file));
     let mut found = Content::new();
     for entry in archive.entries()? {
@@ -239,7 +241,8 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
 }
 
 /// Size and SHA-256 of all that can be read.
-fn hashed(mut from: impl Read, progress: &Progress) -> io::Result<(u64, String)> {
+fn hashed(from: impl Read, progress: &Progress) -> io::Result<(u64, String)> {
+    let mut from = BufReader::with_capacity(BUFFER, from);
     let (mut hash, mut bytes) = (Sha256::new(), 0);
     loop {
         match io::copy(&mut from.by_ref().take(1 << 20), &mut hash)? {

@@ -19,10 +19,12 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
         Ok(options) => options.certificate_authority,
         Err(_) => in_use(&facts.juju.peers.authority, host.credentials.as_ref(), related.relation.is_some()),
     };
+    let older = older_answer(&related.answers, facts.request.as_ref(), now_s);
+    let clients = older.clients.clone();
     let answer = match (kind, &related.signed) {
         (CertificateAuthority::Internal, _) => Ok(internal_answer(facts, host, now_s)),
         (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => Err(why.clone()),
-        (CertificateAuthority::Relation, signed) => Ok(related_answer(signed, facts, host, now_s)),
+        (CertificateAuthority::Relation, signed) => Ok(related_answer(signed, older, facts, host, now_s)),
     };
     Authority {
         kind,
@@ -34,7 +36,7 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
         },
         signed: related.signed.clone(),
         refusals: related.refusals.clone(),
-        clients: older_answer(&related.answers, facts.request.as_ref(), now_s).clients,
+        clients,
         request: facts.request.clone(),
     }
 }
@@ -54,7 +56,13 @@ fn in_use(
 }
 
 /// The related authority's answer, in whichever protocol it is complete.
-fn related_answer(signed: &CsrReplies, facts: &Facts, host: &Host, now_s: u64) -> LegacyReply {
+fn related_answer(
+    signed: &CsrReplies,
+    older: LegacyReply,
+    facts: &Facts,
+    host: &Host,
+    now_s: u64,
+) -> LegacyReply {
     let own = host.request.as_ref();
     let server = own.and_then(|own| Some((own, signed.to(&own.request)?)));
     let leads = facts.juju.leadership == Leadership::Leader;
@@ -66,7 +74,6 @@ fn related_answer(signed: &CsrReplies, facts: &Facts, host: &Host, now_s: u64) -
         client: client.pair(),
         clients: BTreeMap::new(),
     };
-    let older = older_answer(&facts.authority.answers, facts.request.as_ref(), now_s);
     if newer.is_complete() || (*signed != CsrReplies::Silent && !older.is_complete()) {
         return newer;
     }
@@ -78,6 +85,10 @@ fn related_answer(signed: &CsrReplies, facts: &Facts, host: &Host, now_s: u64) -
 /// count too.
 fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> LegacyReply {
     let Some((together, each)) = all.split_last() else { return LegacyReply::default() };
+    // Usually there is nothing to choose from, and so no signature to check here.
+    if each.iter().all(|answer| answer == together) {
+        return together.clone();
+    }
     let lasts_s = |answer: &LegacyReply| {
         let AuthorityReply::Usable(found) = answered(answer.clone(), request, now_s) else { return None };
         Some(installed(&found)?.not_after_s)
