@@ -3,12 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getsid};
 
 /// How many times to search the process table for processes started in the meantime.
 const ROUNDS_MAX: u32 = 50;
+/// A killed process needs a processor to exit, and searching again at once would keep it from getting one.
+const DYING: Duration = Duration::from_millis(3);
 
 /// A row of the process table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +72,7 @@ pub fn kill_tree(root: u32) {
             return;
         }
         alive.into_iter().for_each(end);
+        std::thread::sleep(DYING);
     }
 }
 

@@ -20,8 +20,8 @@ use super::limits::Exit;
 /// The search path of a service.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin";
 /// Dozens of machines share the host's processors. A Go program that counts on all of them wastes much of its
-/// time looking for work.
-const ONE_PROCESSOR: (&str, &str) = ("GOMAXPROCS", "1");
+/// time looking for work, and one with a small heap collects garbage all the time.
+pub const GO_SETTINGS: [(&str, &str); 2] = [("GOMAXPROCS", "1"), ("GOGC", "300")];
 
 /// How to start a process.
 #[derive(Debug, Clone, Default)]
@@ -56,7 +56,8 @@ impl Reaper {
         command
             .args(arguments)
             .env_clear()
-            .envs([("LANG", "C.UTF-8"), ("PATH", PATH), ONE_PROCESSOR])
+            .envs([("LANG", "C.UTF-8"), ("PATH", PATH)])
+            .envs(GO_SETTINGS)
             .envs(&launch.environment)
             .current_dir(launch.directory.as_deref().unwrap_or(Path::new("/")))
             .process_group(0)

@@ -15,6 +15,7 @@ use super::meta::{App, Meta};
 use super::state::{Installed, Store, place};
 use super::{Done, activate, error};
 use crate::machine::local::mounts;
+use crate::standin::service::spawn::GO_SETTINGS;
 use crate::standin::units::words;
 
 /// `run SNAP[.APP] ARGUMENT…`: returns only on failure.
@@ -32,7 +33,7 @@ pub fn run(given: &[String]) -> Done {
         confine(snap, installed)?;
     }
     let (program, rest) = words.split_first().ok_or_else(|| error("cannot run an empty command"))?;
-    let failure = Command::new(program).args(rest).args(arguments).envs(&variables).exec();
+    let failure = Command::new(program).args(rest).args(arguments).envs(GO_SETTINGS).envs(&variables).exec();
     Err(error(format!("cannot run {program}: {failure}")))
 }
 

@@ -2,6 +2,7 @@
 //! is always complete, because it is renamed into place at the end.
 
 use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -23,7 +24,7 @@ pub fn content(hash: &str) -> PathBuf {
 /// Unpacks a file unless that has already been done; returns its hash.
 pub fn unpack(file: &Path) -> Done<String> {
     let failed = || format!("cannot open snap file \"{}\"", file.display());
-    let hash = hash(file).with_context(failed)?;
+    let hash = known_hash(file).with_context(failed)?;
     let directory = content(&hash);
     if !directory.exists() {
         unpack_to(&directory, file).with_context(failed)?;
@@ -43,6 +44,20 @@ fn unpack_to(directory: &Path, file: &Path) -> Result<()> {
     let mut unsquashfs = Command::new("unsquashfs");
     run(unsquashfs.args(["-no-progress", "-quiet", "-dest"]).arg(&beside).arg(file), "")?;
     Ok(fs::rename(&beside, directory)?)
+}
+
+/// Most machines install the same few files, so a link in the cache remembers the hash of each until it changes.
+fn known_hash(file: &Path) -> Result<String> {
+    let meta = fs::metadata(file)?;
+    let name = format!("{}-{}-{}-{}.{}", meta.dev(), meta.ino(), meta.len(), meta.ctime(), meta.ctime_nsec());
+    let link = Path::new(CACHE).join(name);
+    if let Ok(known) = fs::read_link(&link) {
+        return Ok(known.display().to_string());
+    }
+    let hash = hash(file)?;
+    // Another machine may have been faster.
+    drop(symlink(&hash, link));
+    Ok(hash)
 }
 
 /// SHA-256 in hex.
