@@ -35,7 +35,7 @@ charm: basics ## build and pack the charm: etcd_<platform>.charm (PLATFORM=amd64
 
 # Built with the features of the whole workspace, so that the tests do not have to rebuild its libraries.
 sim: basics ## build juju-sim, the small local Juju, and the charms that etcd is related to there
-	@cargo build --locked --quiet --workspace --bin juju-sim --bin easyrsa --bin consumer --bin writer
+	@cargo build --locked --workspace --bin juju-sim --bin easyrsa --bin consumer --bin writer
 	@scripts/pack tests
 
 image: sim ## build the image for booted machines (about 4 minutes, once)

@@ -26,7 +26,7 @@ fn upgrade(model: &Model, unit: &str, words: &[&str]) -> Value {
 /// A store whose 3.5/stable is an older patch release, with a later one in 3.5/candidate and one that does
 /// not serve in 3.5/beta.
 fn store() -> tempfile::TempDir {
-    let store = tempfile::Builder::new().prefix("store-").tempdir_in("/var/tmp").unwrap();
+    let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), ENDS);
     let tracks = store.path().join("etcd/3.5");
     std::fs::rename(tracks.join("stable.snap"), tracks.join("beta.snap")).unwrap();

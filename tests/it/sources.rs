@@ -48,7 +48,7 @@ pub fn options(place: &str, (name, sum): &(String, String)) -> [String; 2] {
 }
 
 pub fn folder() -> tempfile::TempDir {
-    tempfile::Builder::new().prefix("releases-").tempdir_in("/var/tmp").unwrap()
+    tempfile::Builder::new().prefix("releases-").tempdir().unwrap()
 }
 
 /// Copies the tarballs to a machine's `/srv`.

@@ -58,7 +58,7 @@ pub fn version(model: &Model, unit: &str) -> String {
 
 #[test]
 fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
-    let store = tempfile::Builder::new().prefix("store-").tempdir_in("/var/tmp").unwrap();
+    let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), ENDS);
     let model = with_a_consumer(OLD, store.path());
     let writer = Writer::start(&model, "consumer/0");
@@ -99,7 +99,7 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
 /// The old server continues with the new one's data, since the cluster has not adopted the new version.
 #[test]
 fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
-    let store = tempfile::Builder::new().prefix("store-").tempdir_in("/var/tmp").unwrap();
+    let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), SERVES_NOBODY);
     let model = with_a_consumer(OLD, store.path());
     let writer = Writer::start(&model, "consumer/0");
@@ -124,7 +124,7 @@ fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
 /// Storage has no copy of the earlier data.
 #[test]
 fn a_member_on_storage_is_rolled_back_although_its_machine_loses_power() {
-    let store = tempfile::Builder::new().prefix("store-").tempdir_in("/var/tmp").unwrap();
+    let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
     store_with_a_broken_version(store.path(), SERVES_NOBODY);
     let model = with_a_consumer(OLD, store.path());
     model.run(&["add-storage", "etcd/0", "data=loop,1G"]);

@@ -32,7 +32,7 @@ impl Model {
 
     /// With its own snap store, in the layout that juju-sim expects.
     pub fn with_store(kind: Kind, snaps: PathBuf) -> Model {
-        let home = tempfile::Builder::new().prefix("juju-sim-").tempdir_in("/var/tmp").unwrap();
+        let home = tempfile::Builder::new().prefix("juju-sim-").tempdir().unwrap();
         Model { home, kind, snaps, ledger: Ledger::default(), _turn: Turn::wait() }
     }
 
