@@ -116,7 +116,8 @@ fn whatever_ends_it_old_or_new_data_is_whole(model: &Model, count: usize) {
 fn the_disk_fills_in_the_middle(model: &Model) {
     let told = (0..5).find_map(|_| restored_while_the_disk_fills(model));
     let told = told.expect("the disk was never full in time");
-    assert!(told.contains("no space left on device"), "{told}");
+    // Either etcd's tool or the charm is the first to notice.
+    assert!(told.to_lowercase().contains("no space left on device"), "{told}");
     assert!(keys(model, "fresh/0", "compare", 500, "old-"));
 }
 

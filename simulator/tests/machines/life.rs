@@ -174,7 +174,8 @@ async fn a_machine_with_a_stopped_program_can_still_be_killed(kind: MachineKind)
     let machine = &*model.machine(0).await;
     for power_off in ["kill", "destroy"] {
         let mut command = machine.command(Path::new("/bin/sh"), Path::new("/"));
-        let mut outside = command.args(["-c", "kill -STOP $$"]).spawn().unwrap();
+        // Waking the process outside wakes the program too, which must not end by itself then.
+        let mut outside = command.args(["-c", "while :; do kill -STOP $$; done"]).spawn().unwrap();
         let stat = format!("/proc/{}/stat", outside.id().unwrap());
         let end = Instant::now() + Duration::from_secs(20);
         while !std::fs::read_to_string(&stat).unwrap().contains(") T ") {
