@@ -65,7 +65,7 @@ fn budget(name: &str) -> usize {
 }
 
 fn most(runs: &Runs) -> usize {
-    runs.values().flatten().map(|(_, calls)| calls.len()).max().unwrap_or_default()
+    runs.values().flatten().map(|(_, calls)| calls.len()).max().expect("no hook has run")
 }
 
 fn questions(calls: &[String]) -> usize {
@@ -123,13 +123,15 @@ fn forget_status(model: &Model) {
     }
 }
 
+/// Changes a unit's databags on an endpoint in a way that means nothing to etcd.
+fn say(model: &Model, unit: &str, endpoint: &str, word: &str) {
+    model
+        .exec(unit, &format!("for r in $(relation-ids {endpoint}); do relation-set -r $r word={word}; done"));
+    model.wait_all_idle();
+}
+
 /// Hooks that have nothing to do.
 fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
-    let say = |unit: &str, endpoint: &str, word: &str| {
-        let set = format!("for r in $(relation-ids {endpoint}); do relation-set -r $r word={word}; done");
-        model.exec(unit, &set);
-        model.wait_all_idle();
-    };
     let first_after = |command: &[&str]| {
         let mut runs = runs_of(model, || {
             model.run(command);
@@ -140,9 +142,9 @@ fn each_hook(model: &Model) -> Vec<(&'static str, Runs)> {
     };
     vec![
         ("config-changed", runs_of(model, || model.configure("nagios_context=other").wait_all_idle())),
-        ("db-relation-changed", runs_of(model, || say("consumer/0", "db", "a"))),
-        ("certificates-relation-changed", runs_of(model, || say("easyrsa/0", "client", "b"))),
-        ("cluster-relation-changed", runs_of(model, || say("etcd/1", "cluster", "c"))),
+        ("db-relation-changed", runs_of(model, || say(model, "consumer/0", "db", "a"))),
+        ("certificates-relation-changed", runs_of(model, || say(model, "easyrsa/0", "client", "b"))),
+        ("cluster-relation-changed", runs_of(model, || say(model, "etcd/1", "cluster", "c"))),
         ("db-relation-joined", first_after(&["add-unit", "consumer"])),
         ("db-relation-departed", first_after(&["remove-unit", "consumer/1", "--no-prompt"])),
     ]
@@ -167,26 +169,36 @@ fn changes_cost_little_more(model: &Model) {
 #[test]
 fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
     let model = Model::with_cluster(PRESENT, 1);
-    for number in 0..50 {
-        model.deploy_consumer_without_unit(&format!("c{number}"));
+    model.make_consumer("consumer");
+    let with_one = costs(&model, "one");
+    for number in 1..50 {
+        model.deploy_consumer(&format!("c{number}"));
     }
-    model.wait_all_idle();
-    let say = |word: &str| {
-        let set = format!("for r in $(relation-ids client); do relation-set -r $r word={word}; done");
-        model.exec("easyrsa/0", &set);
-        model.wait_all_idle();
+    for ((hook, one), (_, fifty)) in with_one.iter().zip(&costs(&model, "fifty")) {
+        let more = match *hook {
+            "config-changed" => budget("more for fifty applications in config-changed"),
+            _ => budget("more for fifty applications"),
+        };
+        assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
+    }
+}
+
+/// Hooks that have nothing to do. `word` must be new, or Juju runs none.
+fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
+    let check_in_full = || {
+        forget_status(model);
+        model.check_all().wait_all_idle();
     };
+    model.wait_all_idle();
     // The first hook afterwards reads what was written last.
-    say("a");
-    let one = runs_of(&model, || say("b"));
-    let limit = budget("certificates-relation-changed") + budget("more for fifty applications");
-    assert!(most(&one) <= limit, "{one:?}");
-    forget_status(&model);
-    let full = runs_of(&model, || model.check_all());
-    assert!(most(&full) <= budget("update-status full") + budget("more for fifty applications"), "{full:?}");
-    let changed = runs_of(&model, || model.configure("nagios_context=other").wait_all_idle());
-    let limit = budget("config-changed") + budget("more for fifty applications in config-changed");
-    assert!(most(&changed) <= limit, "{changed:?}");
+    check_in_full();
+    let option = format!("nagios_context={word}");
+    [
+        ("certificates-relation-changed", runs_of(model, || say(model, "easyrsa/0", "client", word))),
+        ("db-relation-changed", runs_of(model, || say(model, "consumer/0", "db", word))),
+        ("update-status", runs_of(model, check_in_full)),
+        ("config-changed", runs_of(model, || model.configure(&option).wait_all_idle())),
+    ]
 }
 
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
@@ -238,7 +250,9 @@ fn assert_at_rest(model: &Model) {
     forget_status(model);
     let older = |log: &str| log.lines().filter(|line| line.contains("is older than Juju's")).count();
     let before = older(&model.log());
-    model.check_all();
+    let checks = runs_of(model, || model.check_all());
+    let limit = budget("questions of a hook that changes something") + budget("confirmed");
+    assert!(most(&checks) > limit, "remembered answers are not being verified: {checks:?}");
     let log = model.log();
     assert_eq!(older(&log), before, "{}", model.story());
 }

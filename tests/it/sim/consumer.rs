@@ -13,12 +13,6 @@ use super::wait::wait_until;
 pub const DATA: &str = "/var/lib/consumer";
 
 impl Model {
-    /// A consumer without units yet: only its relation exists.
-    pub fn deploy_consumer_without_unit(&self, name: &str) {
-        self.run(&["deploy", &test_charm("consumer"), name, "-n", "0"]);
-        self.integrate(&format!("{name}:db"), "etcd:db");
-    }
-
     pub fn deploy_consumer(&self, name: &str) {
         self.deploy_charm("consumer", name);
         self.integrate(&format!("{name}:db"), "etcd:db");
