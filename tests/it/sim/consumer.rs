@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::driver::Model;
-use super::test_charm;
 use super::wait::wait_until;
 
 /// Where a consumer stores what it was given and what it writes.
