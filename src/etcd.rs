@@ -36,7 +36,7 @@ pub use config::{
     knows_min_version, quota_bytes, read_config, same_at_run_time,
 };
 pub use damage::{damage, was_removed};
-pub use database::{has_users, removed_member, storage_version};
+pub use database::{Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version};
 pub use error::Error;
 pub use lock::{Holder, Lock, Taken};
 pub use log::telling;

@@ -1,31 +1,79 @@
 //! Reads from a database file which etcd it was written for, what its cluster has agreed on, whom it lists as
-//! removed, whether users and roles are on, and how much of the log it contains. This parses just enough of
-//! bbolt's pages to find one small value. The file is not trusted: every length is checked and every loop is
-//! bounded. Reading can fail while etcd writes to the file.
+//! removed, whether users and roles are on, its alarms, and how much of the log it contains. The file is not
+//! trusted. Reading can fail while etcd writes to the file.
 //!
-//! Source: bbolt's `page.go`, `bucket.go` and `db.go`; etcd's `server/storage/schema` (`storageVersion` and
-//! `consistent_index` in bucket `meta`, `clusterVersion` in bucket `cluster`, `authEnabled` in bucket `auth`,
-//! and bucket `members_removed`).
+//! Source: etcd's `server/storage/schema` (`storageVersion` and `consistent_index` in bucket `meta`,
+//! `clusterVersion` in bucket `cluster`, `authEnabled` in bucket `auth`, and the buckets `members_removed` and
+//! `alarm`).
 
-use std::fs::File;
+#[cfg(test)]
+mod against_etcd;
+#[cfg(test)]
+pub(crate) mod fixtures;
+mod keys;
+mod pages;
+mod revisions;
+
+pub use keys::count_keys;
+pub use revisions::raise_revision;
+
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::member::MemberId;
+use self::pages::{Pages, damaged};
+use super::member::{Alarm, AlarmKind, MemberId};
 use super::version::{Minor, Version};
+use super::wal::protobuf;
 
-const MAGIC: u32 = 0xED0C_DAED;
-/// The header of every page: number, kind, count of elements, count of overflow pages.
-const HEADER: usize = 16;
-/// The size of an element, in branches and leaves alike.
-const ELEMENT: usize = 16;
-const BRANCH: u16 = 1;
-const LEAF: u16 = 2;
-/// A tree with this many levels would not fit on any disk.
-const DEPTH_MAX: usize = 32;
-/// Large values take overflow pages, but the value that is looked up here is small.
-const PAGE_BYTES_MAX: usize = 16 << 20;
+/// A member has at most one alarm of each kind, and no cluster has had nearly this many members.
+const ALARMS_MAX: usize = 10_000;
+
+/// What a database brings with it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// The minor version for which it was written, if it says so.
+    pub version: Option<Minor>,
+    /// The key-value revision that etcd would serve.
+    pub revision: i64,
+    /// The last revision of which it has a record; 0 if it has none. A compaction may have gone beyond it.
+    pub last_key_revision: i64,
+    /// etcd's users and roles are on.
+    pub has_users: bool,
+    /// The alarms that are raised, in a fixed order.
+    pub alarms: Vec<Alarm>,
+}
+
+/// Reads only a few pages, whatever the size of the database.
+pub fn describe(database: &Path) -> io::Result<Contents> {
+    let pages = Pages::open(database)?;
+    let last_key_revision = revisions::of_last_key(&pages)?;
+    Ok(Contents {
+        version: storage_version(database)?,
+        // An empty store is at revision 1.
+        revision: last_key_revision.max(revisions::compacted(&pages)?).max(1),
+        last_key_revision,
+        has_users: has_users(database)?,
+        alarms: alarms(&pages)?,
+    })
+}
+
+/// Each key of the bucket is an `AlarmMember` of etcd's `rpc.proto`.
+fn alarms(pages: &Pages) -> io::Result<Vec<Alarm>> {
+    let mut alarms = Vec::new();
+    let Some(top) = pages.bucket(b"alarm")? else { return Ok(alarms) };
+    pages.walk(&top, &mut |item| {
+        let field = |name| protobuf::number(item.key, name).map_err(|_| damaged("an alarm cannot be read"));
+        let kind = match field(2)? {
+            1 => AlarmKind::NoSpace,
+            2 => AlarmKind::Corrupt,
+            _ => return Ok(()),
+        };
+        alarms.push(Alarm { member: Some(field(1)?).filter(|id| *id != 0).map(MemberId), kind });
+        if alarms.len() > ALARMS_MAX { Err(damaged("it has too many alarms")) } else { Ok(()) }
+    })?;
+    alarms.sort();
+    Ok(alarms)
+}
 
 /// The minor version for which the file was written. From 3.6 on etcd records that separately, but only a
 /// moment after the cluster's version has changed, and a server refuses the file if either is newer than itself.
@@ -65,133 +113,8 @@ pub(super) fn consistent_index(database: &Path) -> io::Result<u64> {
 }
 
 /// The value of a key in one of etcd's buckets.
-fn value(database: &Path, name: &[u8], key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-    let pages = Pages::open(database)?;
-    let Some(found) = pages.find(pages.page(pages.root)?, name)? else { return Ok(None) };
-    // A small bucket is stored inside the value that names it.
-    let bucket = match u64_at(&found, 0)? {
-        0 => found.get(16..).unwrap_or_default().to_vec(),
-        page => pages.page(page)?,
-    };
-    pages.find(bucket, key)
-}
-
-fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the database is damaged: {what}"))
-}
-
-struct Pages {
-    file: File,
-    size: usize,
-    root: u64,
-}
-
-impl Pages {
-    /// Both of the first two pages describe the file; the newest valid one counts.
-    fn open(path: &Path) -> io::Result<Pages> {
-        let file = File::open(path)?;
-        let mut found: Option<(u64, Pages)> = None;
-        // The page size says where the second one is. It is usually readable even if the first one is
-        // damaged.
-        let mut size = 4096;
-        for number in 0..2_u64 {
-            let mut head = [0; HEADER + 64];
-            file.read_exact_at(&mut head, number * size as u64)?;
-            let meta = &head[HEADER..];
-            if u32_at(meta, 0)? != MAGIC {
-                continue;
-            }
-            size = usize::try_from(u32_at(meta, 8)?).unwrap_or_default();
-            if !(512..=1 << 16).contains(&size) || u64_at(meta, 56)? != checksum(&meta[..56]) {
-                size = if (512..=1 << 16).contains(&size) { size } else { 4096 };
-                continue;
-            }
-            let written = u64_at(meta, 48)?;
-            if found.as_ref().is_none_or(|(before, _)| *before < written) {
-                found = Some((written, Pages { file: file.try_clone()?, size, root: u64_at(meta, 16)? }));
-            }
-        }
-        found.map(|(_, pages)| pages).ok_or_else(|| damaged("neither of its first two pages is valid"))
-    }
-
-    fn page(&self, number: u64) -> io::Result<Vec<u8>> {
-        let at = number.checked_mul(self.size as u64).ok_or_else(|| damaged("a page number is too large"))?;
-        let mut head = [0; HEADER];
-        self.file.read_exact_at(&mut head, at)?;
-        let more = usize::try_from(u32_at(&head, 12)?).unwrap_or(usize::MAX);
-        let bytes = more.saturating_add(1).saturating_mul(self.size);
-        if bytes > PAGE_BYTES_MAX {
-            return Err(damaged("a page is too large"));
-        }
-        let mut page = vec![0; bytes];
-        self.file.read_exact_at(&mut page, at)?;
-        Ok(page)
-    }
-
-    /// The value of a key in the bucket whose tree starts with this page.
-    fn find(&self, mut page: Vec<u8>, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        for _ in 0..DEPTH_MAX {
-            let head = u32_at(&page, 8)?;
-            let count = (head >> 16) as usize;
-            match head as u16 {
-                LEAF => return leaf(&page, count, key),
-                BRANCH => match branch(&page, count, key)? {
-                    Some(next) => page = self.page(next)?,
-                    None => return Ok(None),
-                },
-                _ => return Err(damaged("a page has an unknown kind")),
-            }
-        }
-        Err(damaged("its tree is too deep"))
-    }
-}
-
-fn leaf(page: &[u8], count: usize, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-    for at in (0..count).map(|index| HEADER + index * ELEMENT) {
-        let begin = at + length_at(page, at + 4)?;
-        let (key_end, value_bytes) = (begin + length_at(page, at + 8)?, length_at(page, at + 12)?);
-        if slice(page, begin, key_end)? == key {
-            return Ok(Some(slice(page, key_end, key_end + value_bytes)?.to_vec()));
-        }
-    }
-    Ok(None)
-}
-
-/// The last child that does not start after the key.
-fn branch(page: &[u8], count: usize, key: &[u8]) -> io::Result<Option<u64>> {
-    let mut next = None;
-    for at in (0..count).map(|index| HEADER + index * ELEMENT) {
-        let begin = at + length_at(page, at)?;
-        if slice(page, begin, begin + length_at(page, at + 4)?)? > key {
-            break;
-        }
-        next = Some(u64_at(page, at + 8)?);
-    }
-    Ok(next)
-}
-
-fn slice(bytes: &[u8], begin: usize, end: usize) -> io::Result<&[u8]> {
-    bytes.get(begin..end).ok_or_else(|| damaged("an element is larger than its page"))
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> io::Result<u32> {
-    Ok(u32::from_le_bytes(slice(bytes, at, at + 4)?.try_into().unwrap_or_default()))
-}
-
-fn u64_at(bytes: &[u8], at: usize) -> io::Result<u64> {
-    Ok(u64::from_le_bytes(slice(bytes, at, at + 8)?.try_into().unwrap_or_default()))
-}
-
-/// 32 bits, so that sums of a few lengths never overflow.
-fn length_at(bytes: &[u8], at: usize) -> io::Result<usize> {
-    usize::try_from(u32_at(bytes, at)?).map_err(|_| damaged("a length is too large"))
-}
-
-/// FNV-1a, 64 bits.
-fn checksum(bytes: &[u8]) -> u64 {
-    bytes
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
+fn value(database: &Path, bucket: &[u8], key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+    Ok(Pages::open(database)?.value(bucket, key)?.map(|value| value.bytes))
 }
 
 #[cfg(test)]
@@ -202,26 +125,9 @@ pub(super) mod tests {
         file_with("meta", "storageVersion", version)
     }
 
-    /// Two first pages, and a leaf with one small bucket.
+    /// A database with one small bucket.
     pub(in crate::etcd) fn file_with(name: &str, key: &str, text: &str) -> Vec<u8> {
-        let leaf = |kind: u32, key: &str, value: &[u8]| {
-            let lengths = [kind, 16, key.len() as u32, value.len() as u32];
-            let element: Vec<u8> = lengths.iter().flat_map(|number| number.to_le_bytes()).collect();
-            [&[0; 8][..], &[2, 0, 1, 0, 0, 0, 0, 0], &element, key.as_bytes(), value].concat()
-        };
-        let inside = leaf(0, key, text.as_bytes());
-        let root = leaf(1, name, &[&[0; 16][..], &inside].concat());
-        let first = |written: u64| {
-            let head = [u64::from(MAGIC) | 2 << 32, 4096, 2, 0, 0, 4, written];
-            let head: Vec<u8> = head.iter().flat_map(|number| number.to_le_bytes()).collect();
-            [vec![0; HEADER], head.clone(), checksum(&head).to_le_bytes().to_vec()].concat()
-        };
-        let mut file = Vec::new();
-        for page in [first(7), first(8), root] {
-            file.extend(page);
-            file.resize(file.len().next_multiple_of(4096), 0);
-        }
-        file
+        fixtures::file(&[(name, vec![(key.into(), text.into())])])
     }
 
     fn read(file: &[u8]) -> io::Result<Option<Minor>> {

@@ -20,7 +20,7 @@ mod end;
 mod identity;
 mod log;
 mod old_records;
-mod protobuf;
+pub(super) mod protobuf;
 mod request;
 
 pub use agreed_version::agreed_version;

@@ -1,4 +1,4 @@
-//! As much of protobuf as etcd's log needs: messages with numbers and bytes.
+//! As much of protobuf as etcd's log and database need: messages with numbers and bytes.
 
 use std::io::{Error, ErrorKind, Result};
 
@@ -34,13 +34,13 @@ fn fields(mut message: &[u8]) -> Result<Vec<Field<'_>>> {
 }
 
 /// The first bytes field with this name.
-pub(super) fn bytes(message: &[u8], name: u64) -> Result<Option<&[u8]>> {
+pub(in crate::etcd) fn bytes(message: &[u8], name: u64) -> Result<Option<&[u8]>> {
     let mut named = fields(message)?.into_iter().filter(|field| field.name == name);
     Ok(named.find_map(|field| field.bytes))
 }
 
 /// The first number field with this name; 0 if it is missing, as protobuf defines it.
-pub(super) fn number(message: &[u8], name: u64) -> Result<u64> {
+pub(in crate::etcd) fn number(message: &[u8], name: u64) -> Result<u64> {
     let mut named = fields(message)?.into_iter().filter(|field| field.name == name);
     Ok(named.find_map(|field| field.number).unwrap_or(0))
 }

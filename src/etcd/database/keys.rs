@@ -1,0 +1,63 @@
+//! Reads all records of keys in a database, with constant memory.
+//!
+//! Source: `KeyValue` in etcd's `kv.proto`.
+
+use std::collections::HashSet;
+use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+
+use super::pages::{Item, Pages, damaged};
+use super::revisions::{RECORDS, Revision};
+use crate::etcd::wal::protobuf;
+
+/// Bytes of a database whose keys are counted together: at most some 300,000.
+const SHARE: u64 = 16 << 20;
+/// Well below the usual limit of open files.
+const SHARES_MAX: u64 = 512;
+
+/// The key that a record is about. The one with which etcd's tool bumps the revision has none.
+fn key_of<'a>(record: &Item<'a>) -> io::Result<Option<&'a [u8]>> {
+    protobuf::bytes(record.value, 1).map_err(|_| damaged("the record of a key cannot be read"))
+}
+
+/// How many keys etcd would serve. That takes a set of all keys, which may not fit in memory: so their hashes
+/// are dealt out to nameless files beside the database, 17 bytes for each record, and each file is counted alone.
+pub fn count_keys(database: &Path) -> io::Result<u64> {
+    count_in_shares(database, SHARE)
+}
+
+pub(super) fn count_in_shares(database: &Path, share: u64) -> io::Result<u64> {
+    let pages = Pages::open(database)?;
+    let Some(top) = pages.bucket(RECORDS)? else { return Ok(0) };
+    let create = |_| tempfile::tempfile_in(database.parent().unwrap_or(database)).map(BufWriter::new);
+    let shares = pages.bytes()?.div_ceil(share).clamp(1, SHARES_MAX);
+    let mut files = (0..shares).map(create).collect::<io::Result<Vec<_>>>()?;
+    pages.walk(&top, &mut |record| {
+        let Some(key) = key_of(&record)? else { return Ok(()) };
+        let hash = Sha256::digest(key);
+        let file = &mut files[usize::from(u16::from_le_bytes([hash[30], hash[31]])) % shares as usize];
+        file.write_all(&hash[..16])?;
+        file.write_all(&[u8::from(Revision::read(record.key)?.is_deletion)])
+    })?;
+    let mut count = 0;
+    for file in files {
+        let mut file = file.into_inner()?;
+        let records = file.stream_position()? / 17;
+        file.rewind()?;
+        let (mut file, mut live) = (BufReader::new(file), HashSet::new());
+        for _ in 0..records {
+            let mut record = [0; 17];
+            file.read_exact(&mut record)?;
+            let [hash @ .., is_deletion] = record;
+            if is_deletion == 0 {
+                live.insert(hash);
+            } else {
+                live.remove(&hash);
+            }
+        }
+        count += live.len() as u64;
+    }
+    Ok(count)
+}

@@ -1,0 +1,269 @@
+//! Just enough of bbolt to find a value and to walk through a bucket. The file is not trusted: every length is
+//! checked and every loop is bounded. Only the pages between the root and one leaf are in memory.
+//!
+//! Source: bbolt's `page.go`, `bucket.go`, `db.go` and `tx_check.go`.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+pub(super) const MAGIC: u32 = 0xED0C_DAED;
+/// The header of every page: number, kind, count of elements, count of overflow pages.
+pub(super) const HEADER: usize = 16;
+/// The size of an element, in branches and leaves alike.
+pub(super) const ELEMENT: usize = 16;
+/// The start of the value that names a bucket: its first page, and a counter.
+const BUCKET: usize = 16;
+const BRANCH: u16 = 1;
+const LEAF: u16 = 2;
+/// A tree with this many levels would not fit on any disk.
+const DEPTH_MAX: usize = 16;
+/// bbolt does not split a leaf of up to four values, and etcd advises against values above 10 MiB.
+const LEAF_BYTES_MAX: usize = 64 << 20;
+/// Branches have only keys, and those are short in all of etcd's large buckets.
+const BRANCH_BYTES_MAX: usize = 1 << 20;
+
+pub(super) fn damaged(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("the database is damaged: {what}"))
+}
+
+/// A database file.
+pub(super) struct Pages {
+    file: File,
+    /// Bytes of a page.
+    size: usize,
+    root: u64,
+    /// How many pages it claims to have.
+    count: u64,
+}
+
+/// A value, and its position in the file.
+pub(super) struct Value {
+    pub bytes: Vec<u8>,
+    pub at: u64,
+}
+
+/// An element of a leaf.
+pub(super) struct Item<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
+    /// The value's position in the file.
+    at: u64,
+}
+
+/// A branch or a leaf, with its overflow pages.
+pub(super) struct Node {
+    bytes: Vec<u8>,
+    /// Its position in the file.
+    at: u64,
+}
+
+/// Gets the items of a bucket, in the order of their keys.
+pub(super) type Visitor<'a> = &'a mut dyn FnMut(Item<'_>) -> io::Result<()>;
+
+/// The keys that a node may have: from the first, and below the second.
+type Bounds<'a> = (&'a [u8], Option<&'a [u8]>);
+
+impl Pages {
+    /// Both of the first two pages describe the file; the newest valid one counts.
+    pub fn open(path: &Path) -> io::Result<Pages> {
+        let file = File::open(path)?;
+        let mut found: Option<(u64, Pages)> = None;
+        // The page size says where the second one is. It is usually readable even if the first one is
+        // damaged.
+        let mut size = 4096;
+        for number in 0..2_u64 {
+            let mut head = [0; HEADER + 64];
+            read(&file, &mut head, number * size as u64)?;
+            let meta = &head[HEADER..];
+            if u32_at(meta, 0)? != MAGIC {
+                continue;
+            }
+            size = usize::try_from(u32_at(meta, 8)?).unwrap_or_default();
+            if !(512..=1 << 16).contains(&size) || u64_at(meta, 56)? != checksum(&meta[..56]) {
+                size = if (512..=1 << 16).contains(&size) { size } else { 4096 };
+                continue;
+            }
+            let written = u64_at(meta, 48)?;
+            if found.as_ref().is_none_or(|(before, _)| *before < written) {
+                let (root, count) = (u64_at(meta, 16)?, u64_at(meta, 40)?);
+                found = Some((written, Pages { file: file.try_clone()?, size, root, count }));
+            }
+        }
+        found.map(|(_, pages)| pages).ok_or_else(|| damaged("neither of its first two pages is valid"))
+    }
+
+    /// Bytes of the pages that it claims to have, all of which the file has too.
+    pub fn bytes(&self) -> io::Result<u64> {
+        let (needed, there) = (self.count.saturating_mul(self.size as u64), self.file.metadata()?.len());
+        if there < needed {
+            return Err(damaged(&format!("it is truncated, after {there} of {needed} bytes")));
+        }
+        Ok(needed)
+    }
+
+    /// The top of the tree that lists the buckets.
+    pub fn root(&self) -> io::Result<Node> {
+        self.node(self.root)
+    }
+
+    /// The top of a bucket's tree.
+    pub fn bucket(&self, name: &[u8]) -> io::Result<Option<Node>> {
+        let Some(Value { bytes, at }) = self.find(self.root()?, name)? else { return Ok(None) };
+        match u64_at(&bytes, 0)? {
+            // A small bucket is stored inside the value that names it.
+            0 => Ok(Some(Node { bytes: slice(&bytes, BUCKET, bytes.len())?.to_vec(), at: at + BUCKET as u64 })),
+            page => self.node(page).map(Some),
+        }
+    }
+
+    /// The value of a key in a bucket.
+    pub fn value(&self, bucket: &[u8], key: &[u8]) -> io::Result<Option<Value>> {
+        self.bucket(bucket)?.map_or(Ok(None), |top| self.find(top, key))
+    }
+
+    /// The highest key in a bucket.
+    pub fn last_key(&self, bucket: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        let Some(top) = self.bucket(bucket)? else { return Ok(None) };
+        let leaf = self.descend(top, None)?;
+        leaf.count()?.checked_sub(1).map(|last| Ok(leaf.item(last)?.key.to_vec())).transpose()
+    }
+
+    /// Reads a whole tree, and checks that its keys are in order. That also means that no leaf is read twice.
+    pub fn walk(&self, top: &Node, visit: Visitor<'_>) -> io::Result<()> {
+        self.walk_below(top, (&[], None), 0, visit)
+    }
+
+    fn walk_below(&self, node: &Node, bounds: Bounds<'_>, depth: usize, visit: Visitor<'_>) -> io::Result<()> {
+        let (count, is_leaf) = (node.count()?, node.is_leaf()?);
+        if depth == DEPTH_MAX {
+            return Err(damaged("its tree is too deep"));
+        }
+        if count == 0 && (depth > 0 || !is_leaf) {
+            return Err(damaged("a page in its tree is empty"));
+        }
+        let key_of = |index| if is_leaf { Ok(node.item(index)?.key) } else { node.child(index).map(|to| to.0) };
+        for index in 0..count {
+            let key = key_of(index)?;
+            let next = if index + 1 < count { Some(key_of(index + 1)?) } else { bounds.1 };
+            if key < bounds.0 || next.is_some_and(|next| next <= key) {
+                return Err(damaged("its keys are out of order"));
+            }
+            if is_leaf {
+                visit(node.item(index)?)?;
+            } else {
+                self.walk_below(&self.node(node.child(index)?.1)?, (key, next), depth + 1, visit)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn node(&self, number: u64) -> io::Result<Node> {
+        let at = number.checked_mul(self.size as u64).filter(|_| number < self.count);
+        let at = at.ok_or_else(|| damaged("a page number is too large"))?;
+        let mut node = Node { bytes: vec![0; self.size], at };
+        read(&self.file, &mut node.bytes, at)?;
+        if u64_at(&node.bytes, 0)? != number {
+            return Err(damaged("a page was overwritten"));
+        }
+        let bytes = length_at(&node.bytes, 12)?.saturating_add(1).saturating_mul(self.size);
+        if bytes > if node.is_leaf()? { LEAF_BYTES_MAX } else { BRANCH_BYTES_MAX } {
+            return Err(damaged("a page is too large"));
+        }
+        node.bytes.resize(bytes, 0);
+        read(&self.file, &mut node.bytes[self.size..], at + self.size as u64)?;
+        Ok(node)
+    }
+
+    fn find(&self, top: Node, key: &[u8]) -> io::Result<Option<Value>> {
+        let leaf = self.descend(top, Some(key))?;
+        for index in 0..leaf.count()? {
+            let item = leaf.item(index)?;
+            if item.key == key {
+                return Ok(Some(Value { bytes: item.value.to_vec(), at: item.at }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The leaf in which a key would be; without a key, the last one.
+    fn descend(&self, mut node: Node, key: Option<&[u8]>) -> io::Result<Node> {
+        for _ in 0..DEPTH_MAX {
+            if node.is_leaf()? {
+                return Ok(node);
+            }
+            let mut next = node.child(0)?.1;
+            for index in 1..node.count()? {
+                let (first, page) = node.child(index)?;
+                if key.is_some_and(|key| first > key) {
+                    break;
+                }
+                next = page;
+            }
+            node = self.node(next)?;
+        }
+        Err(damaged("its tree is too deep"))
+    }
+}
+
+impl Node {
+    fn is_leaf(&self) -> io::Result<bool> {
+        match u32_at(&self.bytes, 8)? as u16 {
+            LEAF => Ok(true),
+            BRANCH => Ok(false),
+            _ => Err(damaged("a page has an unknown kind")),
+        }
+    }
+
+    fn count(&self) -> io::Result<usize> {
+        Ok((u32_at(&self.bytes, 8)? >> 16) as usize)
+    }
+
+    /// An element of a leaf.
+    fn item(&self, index: usize) -> io::Result<Item<'_>> {
+        let (page, at) = (&self.bytes, HEADER + index * ELEMENT);
+        let begin = at + length_at(page, at + 4)?;
+        let key_end = begin + length_at(page, at + 8)?;
+        let value = slice(page, key_end, key_end + length_at(page, at + 12)?)?;
+        Ok(Item { key: slice(page, begin, key_end)?, value, at: self.at + key_end as u64 })
+    }
+
+    /// An element of a branch: the first key of a child, and its page.
+    fn child(&self, index: usize) -> io::Result<(&[u8], u64)> {
+        let (page, at) = (&self.bytes, HEADER + index * ELEMENT);
+        let begin = at + length_at(page, at)?;
+        Ok((slice(page, begin, begin + length_at(page, at + 4)?)?, u64_at(page, at + 8)?))
+    }
+}
+
+fn read(file: &File, buffer: &mut [u8], at: u64) -> io::Result<()> {
+    file.read_exact_at(buffer, at).map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => damaged("it is truncated"),
+        _ => error,
+    })
+}
+
+fn slice(bytes: &[u8], begin: usize, end: usize) -> io::Result<&[u8]> {
+    bytes.get(begin..end).ok_or_else(|| damaged("an element is larger than its page"))
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> io::Result<u32> {
+    Ok(u32::from_le_bytes(slice(bytes, at, at + 4)?.try_into().unwrap_or_default()))
+}
+
+fn u64_at(bytes: &[u8], at: usize) -> io::Result<u64> {
+    Ok(u64::from_le_bytes(slice(bytes, at, at + 8)?.try_into().unwrap_or_default()))
+}
+
+/// 32 bits, so that sums of a few lengths never overflow.
+fn length_at(bytes: &[u8], at: usize) -> io::Result<usize> {
+    usize::try_from(u32_at(bytes, at)?).map_err(|_| damaged("a length is too large"))
+}
+
+/// FNV-1a, 64 bits.
+pub(super) fn checksum(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
+}
