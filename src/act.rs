@@ -52,6 +52,14 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
     }
 }
 
+async fn finish_recovery(mut recovery: Recovery, world: &World, tools: &Tools) -> Result<()> {
+    let rebuild = Rebuild::prepare(&world.host, tools)?;
+    if recovery.is_half_done() {
+        rebuild.serve_alone(&mut recovery, i64::try_from(crate::clock::now_s())? * 1_000_000).await?;
+    }
+    rebuild.open(recovery).await
+}
+
 /// Performs one step in the `world` in which it was decided.
 ///
 /// # Errors
@@ -118,9 +126,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::NoteDispensable(member) => Ok(StateFile::Dispensable.write_record(member)?),
         Step::RemoveMember { member, reason } => membership::remove((*member, *reason), world, tools).await,
         Step::EndRecovery => Ok(Recovery::end()?),
-        Step::FinishRecovery(recovery) => {
-            Ok(Rebuild::prepare(&world.host, tools)?.go_on(recovery.clone()).await?)
-        }
+        Step::FinishRecovery(recovery) => Ok(finish_recovery(recovery.clone(), world, tools).await?),
         Step::UndoRecovery(recovery) => {
             Ok(Rebuild::prepare(&world.host, tools)?.put_back(&mut recovery.clone()).await?)
         }

@@ -1,6 +1,8 @@
-//! What the charm does with data: save it in snapshots ([`backup`]), restore it ([`restoring`]), and pack it
-//! for an operator ([`archive`]).
+//! What the charm does with data: save it in snapshots ([`backup`]), restore it ([`restoring`]), make a
+//! survivor's the only copy ([`recovering`]), and pack it for an operator ([`archive`]).
 
 pub mod archive;
 pub mod backup;
+mod private;
+pub mod recovering;
 pub mod restoring;

@@ -24,10 +24,11 @@ mod support;
 #[cfg(test)]
 pub(crate) mod test_server;
 mod url;
+mod users;
 mod version;
 mod wal;
 
-pub use alone::{loopback, replaced_by_start_alone, start_alone, start_beside};
+pub use alone::{loopback, replaced_by_start_alone, start_alone, start_private};
 pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
 pub use client::{Client, Credentials, Permission};
@@ -36,7 +37,9 @@ pub use config::{
     knows_min_version, quota_bytes, read_config, same_at_run_time,
 };
 pub use damage::{damage, was_removed};
-pub use database::{Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version};
+pub use database::{
+    Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version,
+};
 pub use error::Error;
 pub use lock::{Holder, Lock, Taken};
 pub use log::telling;
@@ -46,10 +49,14 @@ pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::concern;
 pub use url::{host_of, port_of, tls_listener, url};
+pub use users::{ROOT, is_root};
 pub use version::{Minor, Version, VersionError};
 #[cfg(test)]
 pub(crate) use wal::log_that_sets;
-pub use wal::{Identity, LogEnd, OldRecords, agreed_version, commit_all, identity, log_end, old_records};
+pub use wal::{
+    Identity, LogEnd, OldRecords, agreed_version, commit_all, cut_torn_end, identity, log_end, old_records,
+    raft_snapshot,
+};
 
 /// The result of a call to etcd.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::files::{SPARE_BYTES, write_settings};
 use crate::clock;
-use crate::data::backup;
 use crate::data::restoring::swap::{start, stop};
+use crate::data::{backup, recovering};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::{self, directory, files};
 use crate::juju::Tools;
@@ -23,6 +23,8 @@ use crate::world::{ConfigFile, Host};
 const PAUSE: Duration = Duration::from_millis(300);
 /// After more failed starts than this, waiting does not help.
 const RESTARTS_MAX: u32 = 3;
+/// For the files of the private server: out of etcd's reach, and gone after a boot.
+const WORKSHOP: &str = "/run/etcd-charm.private";
 
 /// Everything that is needed, collected before anything is changed.
 pub(crate) struct Rebuild<'a> {
@@ -61,9 +63,8 @@ impl<'a> Rebuild<'a> {
         Ok(Rebuild { data: PathBuf::from(&host.place.data), usual, alone, credentials, tools })
     }
 
-    /// Does the whole recovery. Returns the path of the previous data. If it fails, everything is as before,
-    /// unless the message says otherwise.
-    pub async fn run(&self, generation: Generation) -> Result<PathBuf> {
+    /// Writes the mark, stops the server and copies its data. If it fails, everything is as before.
+    pub async fn begin(&self, generation: Generation) -> Result<Recovery> {
         self.check_space()?;
         let kept = backup::name_before("recovery", &self.data, clock::now_s())?;
         let mut recovery = Recovery::of(&kept, generation);
@@ -73,35 +74,35 @@ impl<'a> Rebuild<'a> {
             self.put_back(&mut recovery).await?;
             return Err(error.context("nothing was changed"));
         }
-        self.go_on(recovery).await?;
-        Ok(kept)
+        Ok(recovery)
     }
 
-    /// Continues once the copy is complete, until the member serves all clients. If a run is killed after
-    /// that copy, the next one continues here. If it fails, everything is as before, unless the message says
-    /// otherwise.
-    pub async fn go_on(&self, mut recovery: Recovery) -> Result<()> {
-        if recovery.phase != Phase::Recovered
-            && let Err(error) = self.prove_alone(&mut recovery).await
-        {
-            self.tell("putting the previous data back").await;
-            return Err(match self.put_back(&mut recovery).await {
-                Ok(()) => error.context("the previous data was put back"),
-                Err(worse) => error.context(format!(
-                    "cannot put the previous data back: {worse:#}; it is in {}, and the next hook will retry",
-                    recovery.kept.display()
-                )),
-            });
-        }
-        // From here on clients may have reached the member and had writes acknowledged: there is no way back.
+    /// Once the copy is complete: makes the member serve alone, on loopback only, at `revision` or above and
+    /// with everything before it compacted. The phase is then [`Phase::Alone`]. If a run is killed, the next
+    /// one repeats this. If it fails, everything is as before, unless the message says otherwise.
+    pub async fn serve_alone(&self, recovery: &mut Recovery, revision: i64) -> Result<()> {
+        ensure!(recovery.is_half_done(), "the recovered member already serves");
+        let Err(error) = self.prove_alone(recovery, revision).await else { return Ok(()) };
+        self.tell("putting the previous data back").await;
+        Err(match self.put_back(recovery).await {
+            Ok(()) => error.context("the previous data was put back"),
+            Err(worse) => error.context(format!(
+                "cannot put the previous data back: {worse:#}; it is in {}, and the next hook will retry",
+                recovery.kept.display()
+            )),
+        })
+    }
+
+    /// Opens a member that has served alone to all clients. They may have writes acknowledged from here on, so
+    /// there is no way back. The mark stays until the other units can see it in the databag.
+    pub async fn open(&self, mut recovery: Recovery) -> Result<()> {
+        recovery.reach(Phase::Recovered)?;
         self.tell("starting etcd with its usual configuration").await;
         stop().await?;
-        let served =
-            self.start_with(&self.usual, async |client| Ok(client.prove_quorum().await.map(drop)?));
-        // The mark stays until the other units can see it in the databag.
-        served
-            .await
-            .context("the member is recovered but not healthy yet; every hook retries, see its status")
+        // After a power cut the database may be ahead of the log, and etcd would ignore the next writes.
+        self.keep_log().await;
+        let served = self.start_with(&self.usual).await;
+        served.context("the member is recovered but not healthy yet; every hook retries, see its status")
     }
 
     /// Puts the previous data back and starts etcd on it as before. If it fails, running it again continues.
@@ -142,40 +143,40 @@ impl<'a> Rebuild<'a> {
     /// The configuration is written before the log is changed: an ordinary start on a log whose end was
     /// declared committed would send the other members entries that they never agreed on. The service is
     /// enabled only when both are done.
-    async fn prove_alone(&self, recovery: &mut Recovery) -> Result<()> {
+    async fn prove_alone(&self, recovery: &mut Recovery, revision: i64) -> Result<()> {
         host::etcd_service().disable_now().await.context("cannot stop etcd")?;
         recovery.reach(Phase::Alone)?;
         write_settings(&self.alone.config)?;
-        self.commit_all(&recovery.member()).await?;
+        self.keep_log().await;
+        self.tell("removing the other members from this unit's data and raising its revision").await;
+        let programs = host::etcd_programs();
+        recovering::leave_alone(&programs, &self.data, Path::new(WORKSHOP), revision, self.patience())
+            .await?;
         self.tell("starting etcd as a cluster of one with this unit's data").await;
-        self.start_with(&self.alone, serves_alone).await?;
-        recovery.reach(Phase::Recovered)
+        self.start_with(&self.alone).await
     }
 
-    /// Declares all of this member's entries committed. Otherwise etcd would discard the last writes of a
-    /// server that was cut off.
-    async fn commit_all(&self, member: &Path) -> Result<()> {
-        let (log, database) = (member.join("wal"), member.join("snap/db"));
-        let told = match tokio::task::spawn_blocking(move || etcd::commit_all(&log, &database)).await? {
-            Ok(0) => return Ok(()),
-            Ok(entries) => format!("keeping {entries} log entries not yet recorded as committed"),
-            // etcd itself will say whether it can use the log; it then keeps only what is recorded as
-            // committed.
-            Err(error) => format!("the last writes may be missing: {error}"),
-        };
-        self.tell(&told).await;
-        Ok(())
+    async fn keep_log(&self) {
+        for line in recovering::keep_log(&self.data) {
+            self.tell(&line).await;
+        }
     }
 
-    async fn start_with(&self, how: &Start, serves: impl AsyncFn(&Client) -> Result<()>) -> Result<()> {
+    /// How long a start on this unit's data may take.
+    fn patience(&self) -> Duration {
+        let bytes = directory::size(self.data.join("member")).unwrap_or(0);
+        etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX))
+    }
+
+    async fn start_with(&self, how: &Start) -> Result<()> {
         write_settings(&how.config)?;
         start().await?;
         let client = Client::connect(&how.endpoint, &self.credentials)?;
-        let bytes = directory::size(self.data.join("member")).unwrap_or(0);
-        let deadline = Instant::now() + etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX));
+        let deadline = Instant::now() + self.patience();
         let says = loop {
             tokio::time::sleep(PAUSE).await;
-            let Err(error) = serves(&client).await else { return Ok(()) };
+            // etcd's own users and roles may lock the charm out.
+            let Err(error) = client.prove_quorum().await else { return Ok(()) };
             if host::etcd_service().state().await?.restarts > RESTARTS_MAX {
                 break observe::log_excerpt().await;
             }
@@ -229,14 +230,6 @@ fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
     let attempt = attempt.context("cannot set the data of the failed attempt aside")?;
     files::publish(kept, member).with_context(|| format!("cannot move {} back", kept.display()))?;
     Ok(attempt)
-}
-
-/// etcd's own users and roles may lock the charm out, and could only be changed with a quorum.
-async fn serves_alone(client: &Client) -> Result<()> {
-    client.prove_quorum().await?;
-    let members = client.members().await?.len();
-    ensure!(members == 1, "it still has {members} members");
-    Ok(())
 }
 
 #[cfg(test)]
@@ -307,22 +300,6 @@ mod tests {
             assert_eq!(usual.config, file);
             assert_eq!(usual.endpoint, "https://127.0.0.9:2379");
             assert_eq!(alone.endpoint, "https://127.0.0.1:2379");
-        }
-    }
-
-    mod against_etcd {
-        use super::*;
-        use crate::etcd::test_server::{Pki, Server, binaries};
-
-        #[tokio::test]
-        async fn a_member_that_locks_the_charm_out_can_serve_alone() {
-            let pki = Pki::new();
-            for binaries in binaries() {
-                let server = Server::alone(&binaries, &pki).await;
-                serves_alone(&server.client).await.unwrap();
-                server.lock_out().await;
-                serves_alone(&server.client).await.unwrap();
-            }
         }
     }
 }

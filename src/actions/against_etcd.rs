@@ -6,8 +6,10 @@ use std::path::Path;
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, compact_all};
 use super::{defrag, maintain};
-use crate::etcd::test_server::{Binaries, Pki, Server, binaries, eventually, on_every_version, settings};
-use crate::etcd::{Client, ClusterState, Error, MemberId, Settings, commit_all, log_end, patience};
+use crate::etcd::test_server::{
+    Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
+};
+use crate::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
 use crate::juju::{Tools, UnitName};
 
 fn unit(name: &str) -> UnitName {
@@ -17,27 +19,6 @@ fn unit(name: &str) -> UnitName {
 /// Without any hook tools: progress is not shown.
 fn no_tools() -> Tools {
     Tools::with_path("/no/such/place")
-}
-
-/// Adds a voter or a learner.
-async fn join(binaries: &Binaries, pki: &Pki, servers: &[Server], wanted: Settings, vote: bool) -> Server {
-    let first = &servers[0].client;
-    let peer_url = wanted.initial_advertise_peer_urls[0].clone();
-    let (id, _) = eventually(|| first.add_learner(&peer_url)).await.unwrap();
-    // A new server exits if the member that it asks has not applied its addition yet.
-    for server in servers {
-        eventually(|| server.client.confirm_quorum()).await.unwrap();
-    }
-    let mut wanted = Settings { initial_cluster_state: ClusterState::Existing, ..wanted };
-    let others = servers.iter().map(|server| (server.settings.name.clone(), server.peer_url().to_owned()));
-    wanted.initial_cluster.extend(others);
-    let server = Server::start(binaries, wanted, pki);
-    eventually(|| server.client.status()).await.unwrap();
-    if vote {
-        eventually(|| first.promote(id)).await.unwrap();
-        eventually(|| server.client.confirm_quorum()).await.unwrap();
-    }
-    server
 }
 
 async fn trio(binaries: &Binaries, pki: &Pki, change: impl Fn(Settings) -> Settings) -> Vec<Server> {

@@ -72,7 +72,14 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
 }
 
 async fn rebuild(world: &World, tools: &Tools) -> Result<PathBuf> {
-    let kept = Rebuild::prepare(&world.host, tools)?.run(decide::next_generation(world)).await;
+    let rebuild = Rebuild::prepare(&world.host, tools)?;
+    let kept = async {
+        let mut recovery = rebuild.begin(decide::next_generation(world)).await?;
+        rebuild.serve_alone(&mut recovery, i64::try_from(crate::clock::now_s())? * 1_000_000).await?;
+        let kept = recovery.kept.clone();
+        rebuild.open(recovery).await.map(|()| kept)
+    };
+    let kept = kept.await;
     tell_others(&kept, Recovery::read().unwrap_or_default().as_ref(), world, tools).await?;
     kept
 }

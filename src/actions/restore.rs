@@ -14,10 +14,10 @@ use super::parameters::Parameters;
 use super::report::{HOME, Report, Results, tell, why_half_done};
 use crate::clock;
 use crate::data::backup::{self, Progress};
-use crate::data::restoring::archive::{self, Content, Database};
+use crate::data::restoring::archive::{self, Content};
 use crate::data::restoring::{swap, v2, v3, versions};
 use crate::decide;
-use crate::etcd::{ClusterId, Credentials, OnDisk};
+use crate::etcd::{ClusterId, OnDisk};
 use crate::event::Event;
 use crate::host::directory::Workshop;
 use crate::host::{self, files};
@@ -65,23 +65,24 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
     let bytes = content.bytes();
     tell(tools, &format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
         .await;
-    let (bumped, warning) = match &content {
-        Content::Database(Database { is_proved, .. }) => {
-            let member = v3::Member {
-                programs: &host::etcd_programs(),
-                name: &plan.name,
-                peer_url: &plan.peer_url,
-                token: &plan.token,
-                patience: patience(bytes),
-            };
-            let bumped = v3::build(&member, &database, *is_proved, &data).await?;
-            let warning = "this etcd cannot bump revisions: restart every client that watches keys";
-            (bumped, (!bumped).then_some(warning))
+    let user = look.host.credentials.as_ref().and_then(|own| own.user());
+    let member = v3::Member {
+        programs: &host::etcd_programs(),
+        name: &plan.name,
+        peer_url: &plan.peer_url,
+        token: &plan.token,
+        user: user.as_deref(),
+        revision: i64::try_from(clock::now_s())? * 1_000_000,
+        patience: patience(bytes),
+    };
+    let warning = match &content {
+        Content::Database(_) => {
+            v3::build(&member, &database, &data).await?;
+            None
         }
         Content::V2Store { .. } => {
-            build_v2(&look, &plan, bytes, (&workshop.path().join(archive::V2_STORE), &data)).await?;
-            // There is no bump, since v2 has no revisions.
-            (false, Some("only the v2 keys, and the v3 keys that the backup contains, were restored"))
+            build_v2(&look, &plan, &member, (&workshop.path().join(archive::V2_STORE), &data)).await?;
+            Some("only the v2 keys, and the v3 keys that the backup contains, were restored")
         }
     };
     let saved = if from_nothing { None } else { save_old_data(&look, parameters, tools).await? };
@@ -92,7 +93,7 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
     let mut results = Results::from([
         ("restore.db-size-bytes".to_owned(), bytes.to_string()),
         ("restore.hash-checked".to_owned(), content.is_proved().to_string()),
-        ("restore.revision-bumped".to_owned(), bumped.to_string()),
+        ("restore.revision-bumped".to_owned(), true.to_string()),
     ]);
     let optional = [
         ("restore.old-data", (!from_nothing).then(|| kept.display().to_string())),
@@ -213,7 +214,12 @@ fn patience(bytes: u64) -> Duration {
 }
 
 /// Like [`v3::build`], for a backup of the v2 store.
-async fn build_v2(look: &Local, plan: &Plan, bytes: u64, (backup, data): (&Path, &Path)) -> Result<()> {
+async fn build_v2(
+    look: &Local,
+    plan: &Plan,
+    member: &v2::Member<'_>,
+    (backup, data): (&Path, &Path),
+) -> Result<()> {
     if let Some(why) = look.host.installed_version().as_ref().and_then(versions::why_no_v2) {
         bail!(why);
     }
@@ -221,15 +227,7 @@ async fn build_v2(look: &Local, plan: &Plan, bytes: u64, (backup, data): (&Path,
         plan.serves_v2,
         "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again"
     );
-    let pem = look.host.credentials.as_ref().context("this unit has no certificates")?;
-    let member = v2::Member {
-        programs: &host::etcd_programs(),
-        config: look.host.config_text().unwrap_or_default(),
-        credentials: &Credentials::from(pem),
-        peer_url: &plan.peer_url,
-        patience: patience(bytes),
-    };
-    let cluster = v2::rebuild(&member, backup, data).await?;
+    let (cluster, _) = v2::rebuild(member, backup, data).await?;
     // Its members would be indistinguishable from those of the cluster that it replaces.
     ensure!(
         old_cluster(look) != Some(cluster),

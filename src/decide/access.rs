@@ -4,8 +4,7 @@
 use super::{Next, wording};
 use crate::etcd::Permission;
 use crate::reason::{HealthReason, Reason};
-use crate::tls::Certificate;
-use crate::world::{Data, OwnServer, World};
+use crate::world::{Credentials, Data, OwnServer, World};
 
 /// Every later rule needs permissions in etcd, except starting a member that has its data.
 pub(super) fn next(w: &World) -> Option<Next> {
@@ -18,9 +17,8 @@ pub fn why_refused(w: &World) -> Option<Reason> {
     if w.etcd.permission == Permission::Granted {
         return None;
     }
-    let certificate = w.host.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
-    // etcd knows the charm by this name. If it cannot be read, the operator has to fill it in.
-    let user = certificate.and_then(|own| own.common_name);
+    // If the name cannot be read, the operator has to fill it in.
+    let user = w.host.credentials.as_ref().and_then(Credentials::user);
     let user = user.unwrap_or_else(|| "COMMON_NAME".to_owned());
     let locked_out = Reason::from(HealthReason::LockedOut { user });
     Some(locked_out.after(wording::sick_members(w)))

@@ -1,5 +1,4 @@
-//! The configuration for the one start that makes a member the only one of its cluster (etcd's
-//! `force-new-cluster`).
+//! The configurations that make a member the only one of its cluster (etcd's `force-new-cluster`).
 //!
 //! Each start with it removes all other members again. So its listeners are on loopback only: nobody can join
 //! while it is in place, and repeating it changes nothing, however often a crash makes etcd start with it.
@@ -7,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::config::{ConfigError, OnDisk, read_config};
+use super::config::{ClientTls, ConfigError, OnDisk, read_config};
 use super::url::port_of;
 use crate::yaml;
 
@@ -35,17 +34,35 @@ pub fn replaced_by_start_alone(config: &str) -> Option<String> {
     (!kept.is_empty()).then_some(kept)
 }
 
-/// A configuration for a second instance of the running member: data in `data`, TLS listeners on loopback at
-/// `[client, peer]`, alone in its cluster, with the v2 store.
-pub fn start_beside(config: &str, data: &Path, [client, peer]: [u16; 2]) -> Result<String, ConfigError> {
-    let mut keys: BTreeMap<String, Value> = yaml::from_str(config)?;
-    keys.remove("listen-metrics-urls");
-    keys.insert("data-dir".to_owned(), data.display().to_string().into());
-    keys.insert("enable-v2".to_owned(), true.into());
-    keys.insert("force-new-cluster".to_owned(), true.into());
-    keys.insert("listen-client-urls".to_owned(), loopback(client).into());
-    keys.insert("listen-peer-urls".to_owned(), loopback(peer).into());
-    Ok(yaml::to_string(&keys)?)
+/// The configuration of a server that only prepares the data in `data`: alone in its cluster, on loopback at
+/// `[client, peer]`, and with `tls` for both. It owes nothing to the member's own configuration, which etcd
+/// may have written. The member gets its name and client URLs back at its next start.
+pub fn start_private(data: &Path, tls: &ClientTls, [client, peer]: [u16; 2]) -> Result<String, ConfigError> {
+    let (client, peer) = (loopback(client), loopback(peer));
+    Ok(yaml::to_string(&json!({
+        "name": "private",
+        "data-dir": data.display().to_string(),
+        "listen-client-urls": client,
+        "advertise-client-urls": client,
+        "listen-peer-urls": peer,
+        "initial-advertise-peer-urls": peer,
+        "initial-cluster": format!("private={peer}"),
+        "initial-cluster-state": "existing",
+        "force-new-cluster": true,
+        "strict-reconfig-check": false,
+        "heartbeat-interval": 50,
+        "election-timeout": 500,
+        // Every other entry is followed by a raft snapshot.
+        "snapshot-count": 1,
+        // No quota, so it raises no alarm of its own.
+        "quota-backend-bytes": -1,
+        "enable-grpc-gateway": false,
+        "client-transport-security": tls.keys(),
+        "peer-transport-security": tls.keys(),
+        "logger": "zap",
+        "log-outputs": ["stderr"],
+        "log-level": "warn",
+    }))?)
 }
 
 /// The address of a loopback listener with TLS.
@@ -80,17 +97,17 @@ mod tests {
     }
 
     #[test]
-    fn a_second_server_shares_neither_data_nor_listeners() {
-        let metrics = format!("{CONFIG}listen-metrics-urls: http://127.0.0.1:2381\n");
-        let beside = start_beside(&metrics, Path::new("/d"), [7, 8]).unwrap();
-        let on_disk = read_config(&beside).unwrap();
-        assert!(on_disk.force_new_cluster && on_disk.enable_v2);
+    fn a_private_server_is_closed_to_other_machines_and_authorities() {
+        let tls = ClientTls { certificate: "/c".into(), key: "/k".into(), ca: "/a".into() };
+        let private = start_private(Path::new("/d"), &tls, [7, 8]).unwrap();
+        let on_disk = read_config(&private).unwrap();
         assert_eq!(on_disk.listen_client_urls, ["https://127.0.0.1:7"]);
         assert_eq!(on_disk.listen_peer_urls, ["https://127.0.0.1:8"]);
-        let keys: BTreeMap<String, Value> = yaml::from_str(&beside).unwrap();
-        assert_eq!(keys["data-dir"], "/d");
-        assert_eq!(keys["client-transport-security"]["key-file"], "/k");
-        assert!(!keys.contains_key("listen-metrics-urls"));
+        let keys: BTreeMap<String, Value> = yaml::from_str(&private).unwrap();
+        for listener in ["client-transport-security", "peer-transport-security"] {
+            assert_eq!(keys[listener]["trusted-ca-file"], "/a");
+            assert_eq!(keys[listener]["client-cert-auth"], true);
+        }
     }
 
     #[test]

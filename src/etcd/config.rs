@@ -100,7 +100,7 @@ pub struct Compaction {
 }
 
 impl ClientTls {
-    fn keys(&self) -> Option<Value> {
+    pub(super) fn keys(&self) -> Option<Value> {
         let keys: [(&str, Value); 4] = [
             ("cert-file", self.certificate.as_str().into()),
             ("key-file", self.key.as_str().into()),

@@ -113,7 +113,7 @@ pub(super) fn consistent_index(database: &Path) -> io::Result<u64> {
 }
 
 /// The value of a key in one of etcd's buckets.
-fn value(database: &Path, bucket: &[u8], key: &[u8]) -> io::Result<Option<Vec<u8>>> {
+pub(super) fn value(database: &Path, bucket: &[u8], key: &[u8]) -> io::Result<Option<Vec<u8>>> {
     Ok(Pages::open(database)?.value(bucket, key)?.map(|value| value.bytes))
 }
 

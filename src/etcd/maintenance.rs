@@ -124,18 +124,24 @@ impl Client {
         Ok(alarms)
     }
 
+    /// Raises an alarm. When this returns, a quorum has it in its log.
+    pub async fn raise(&self, alarm: &Alarm) -> Result<()> {
+        self.change_alarm("alarm raise", AlarmAction::Activate, alarm).await
+    }
+
     /// Disarms one alarm. A full database raises it again at the next write unless space was freed before.
     pub async fn disarm(&self, alarm: &Alarm) -> Result<()> {
+        self.change_alarm("alarm disarm", AlarmAction::Deactivate, alarm).await
+    }
+
+    async fn change_alarm(&self, call: &'static str, action: AlarmAction, alarm: &Alarm) -> Result<()> {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => AlarmType::Nospace,
             AlarmKind::Corrupt => AlarmType::Corrupt,
         };
         let mut options = AlarmOptions::new();
         options.with_member(alarm.member.map_or(0, |id| id.0));
-        let disarm = async |mut client: etcd_client::Client| {
-            client.alarm(AlarmAction::Deactivate, kind, Some(options)).await
-        };
-        self.call("alarm disarm", disarm).await.map(drop)
+        self.call(call, async |mut client| client.alarm(action, kind, Some(options)).await).await.map(drop)
     }
 
     /// Drops the history before `revision` on all members. `physical`: waits until this member has freed the

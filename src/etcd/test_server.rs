@@ -24,6 +24,12 @@ pub(crate) struct Binaries {
     pub version: Version,
 }
 
+impl Binaries {
+    pub fn has_v2(&self) -> bool {
+        self.version.minor < 6
+    }
+}
+
 /// All available minor versions.
 pub(crate) fn binaries() -> Vec<Binaries> {
     let Some(root) = std::env::var_os("ETCD_BINARIES") else {
@@ -222,9 +228,62 @@ impl Server {
         lines.into_iter().find(starting).unwrap_or_else(|| panic!("no such line in\n{log}"))
     }
 
+    /// Asserts that it serves at this revision with all earlier ones compacted, that a crash changes nothing,
+    /// and that a member that joins has the same data, also after a write. Returns both members.
+    pub async fn assert_raised(mut self, revision: i64, binaries: &Binaries, pki: &Pki) -> [Server; 2] {
+        let (version, before) = (&binaries.version, self.client.hashed().await);
+        assert_eq!((before.0, before.1), (revision, revision), "{version}");
+        self.restart(binaries).await;
+        assert_eq!(self.client.hashed().await, before, "{version}: after a crash");
+        let joined = join(binaries, pki, std::slice::from_ref(&self), settings("joined", pki), true).await;
+        assert_eq!(joined.client.hashed().await, before, "{version}: on a new member");
+        assert_eq!(eventually(|| joined.client.put(b"later", b"")).await.unwrap(), revision + 1);
+        assert_eq!(joined.client.hashed().await, self.client.hashed().await, "{version}: after a write");
+        [self, joined]
+    }
+
+    /// Runs a command of etcdctl for the v2 store, and returns its output.
+    pub async fn v2(&self, binaries: &Binaries, words: &[&str]) -> String {
+        let ClientTls { certificate, key, ca } = &self.settings.client_tls;
+        let mut etcdctl = Command::new(binaries.etcd.with_file_name("etcdctl"));
+        etcdctl.env("ETCDCTL_API", "2").args(["--no-sync", "--timeout", "30s", "--total-timeout", "30s"]);
+        etcdctl.args(["--endpoints", &self.client_url, "--ca-file", ca]);
+        etcdctl.args(["--cert-file", certificate, "--key-file", key]);
+        let output = etcdctl.args(words).output().await.unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     pub fn peer_url(&self) -> &str {
         &self.settings.initial_advertise_peer_urls[0]
     }
+}
+
+/// Adds a voter or a learner.
+pub(crate) async fn join(
+    binaries: &Binaries,
+    pki: &Pki,
+    servers: &[Server],
+    wanted: Settings,
+    vote: bool,
+) -> Server {
+    let first = &servers[0].client;
+    let peer_url = wanted.initial_advertise_peer_urls[0].clone();
+    let (id, _) = eventually(|| first.add_learner(&peer_url)).await.unwrap();
+    // A new server exits if the member that it asks has not applied its addition yet.
+    for server in servers {
+        eventually(|| server.client.confirm_quorum()).await.unwrap();
+    }
+    let mut wanted = Settings { initial_cluster_state: ClusterState::Existing, ..wanted };
+    let others = servers.iter().map(|server| (server.settings.name.clone(), server.peer_url().to_owned()));
+    wanted.initial_cluster.extend(others);
+    let server = Server::start(binaries, wanted, pki);
+    eventually(|| server.client.status()).await.unwrap();
+    if vote {
+        eventually(|| first.promote(id)).await.unwrap();
+        eventually(|| server.client.confirm_quorum()).await.unwrap();
+    }
+    server
 }
 
 fn run(binaries: &Binaries, dir: &TempDir) -> Child {
@@ -244,6 +303,18 @@ impl Client {
     pub(crate) async fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         let answer = self.call("get", async |mut client| client.get(key, None).await).await?;
         Ok(answer.kvs().first().map(|pair| pair.value().to_vec()))
+    }
+
+    /// This member's revision, its last compaction, and the hash of its keys, once it has caught up.
+    pub(crate) async fn hashed(&self) -> (i64, i64, u32) {
+        let revision = eventually(|| self.confirm_quorum()).await.unwrap();
+        let hashed = eventually(|| self.call("hash", async |mut raw| raw.hash_kv(0).await)).await.unwrap();
+        (revision, hashed.compact_version(), hashed.hash())
+    }
+
+    /// The library's own client, for calls that the charm never makes.
+    pub(crate) async fn raw(&self) -> etcd_client::Client {
+        self.call("connect", async |raw| Ok(raw)).await.unwrap()
     }
 }
 

@@ -10,8 +10,8 @@
 //!
 //! A raft leader applies entries while it is still writing them to its log, so after a power cut the database
 //! may contain more than the log. Started alone on that, etcd would leave a gap in the log and never start
-//! again, ignore the next writes, or refuse to start, depending on its version. So empty entries replace the
-//! missing ones, whose effect is in the database.
+//! again, ignore the next writes, or refuse to start, depending on its version (etcd's change 22686). So empty
+//! entries replace the missing ones, whose effect is in the database.
 //!
 //! Reading a log can fail while its last record is being written.
 
@@ -22,14 +22,16 @@ mod log;
 mod old_records;
 pub(super) mod protobuf;
 mod request;
+mod torn;
 
 pub use agreed_version::agreed_version;
 #[cfg(test)]
 pub(crate) use agreed_version::tests::log_that_sets;
-pub use end::log_end;
+pub use end::{log_end, raft_snapshot};
 pub use identity::{Identity, identity};
 pub use log::LogEnd;
 pub use old_records::{OldRecords, old_records};
+pub use torn::cut_torn_end;
 
 use std::fs::OpenOptions;
 use std::io::{Result, Seek as _, SeekFrom, Write as _};

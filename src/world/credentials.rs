@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::tls::Certificate;
+
 /// The five credential files of etcd and its clients, PEM, each ending with a newline.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
@@ -15,6 +17,13 @@ pub struct Credentials {
     pub client_certificate: String,
     /// Its key.
     pub client_key: String,
+}
+
+impl Credentials {
+    /// The name by which etcd's users and roles know this charm, if its certificate has one.
+    pub fn user(&self) -> Option<String> {
+        Certificate::leaf(&self.client_certificate)?.common_name
+    }
 }
 
 impl From<&Credentials> for crate::etcd::Credentials {

@@ -1,16 +1,21 @@
-//! Turns a database into a member's data directory with etcd's own tool.
+//! Turns a database into a member's data directory with etcd's own tool, and makes it fit to serve: at a higher
+//! revision, without the old cluster's alarms, and open to the charm.
+//!
+//! A private server runs on it only if the tool leaves something to do, since that loads all keys again. Members
+//! that join get the whole database, because the new log starts with a raft snapshot.
+
+#[cfg(test)]
+mod against_etcd;
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
+use crate::data::private::{self, Private};
+use crate::etcd::{self, Client};
 use crate::host::directory;
 use crate::process::Run;
-
-/// Watchers of the old cluster must notice that it is gone: no etcd writes this many revisions between a
-/// snapshot and its restore. Source: etcd's guide to restoring with a revision bump.
-const BUMP: &str = "1000000000";
 
 /// The only member of the new cluster.
 #[derive(Debug)]
@@ -23,14 +28,50 @@ pub struct Member<'a> {
     pub peer_url: &'a str,
     /// The new cluster's token.
     pub token: &'a str,
-    /// How long the tool may take.
+    /// The common name of the client pair that the charm uses on all units, if it has one.
+    pub user: Option<&'a str>,
+    /// It serves at this revision or above, with everything before it compacted.
+    pub revision: i64,
+    /// Time limit for each step.
     pub patience: Duration,
 }
 
-/// Creates the data directory `data`, which must not exist yet; a failure may leave files there. `is_proved`:
-/// the database ends with a digest. Returns whether revisions were bumped, which the tool can do from 3.4.27
-/// and 3.5.10 on.
-pub async fn build(member: &Member<'_>, database: &Path, is_proved: bool, data: &Path) -> Result<bool> {
+/// What the operator cannot tell from the snapshot.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Built {
+    /// The charm's user, if the snapshot has users and roles on and did not give it the role `root`.
+    pub admitted: Option<String>,
+}
+
+/// Creates the data directory `data`, which must not exist yet; a failure may leave files there. The caller has
+/// checked the database's digest, if it has one.
+pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<Built> {
+    let contents = etcd::describe(database).context("cannot read the snapshot; nothing was changed")?;
+    let is_fit = member.locked_out(database)?.is_none() && contents.alarms.is_empty();
+    // The tool counts from the last key, which a compaction may have left far behind.
+    let bump = private::revision_for(&contents, member.revision) - contents.last_key_revision;
+    let is_raised = run_tool(member, database, data, bump).await?
+        || private::try_to_raise_revision(data, member.revision)?;
+    if is_fit && is_raised {
+        return Ok(Built { admitted: None });
+    }
+    let prepare = async |client: &Client| {
+        let built = member.prepare(client, data).await?;
+        if !is_raised {
+            private::compact_once(client).await?;
+        }
+        Ok(built)
+    };
+    let built = member.privately(data, prepare).await;
+    let built = built.context("cannot prepare the restored data; nothing was changed")?;
+    if !is_raised {
+        private::raise_revision(data, member.revision)?;
+    }
+    Ok(built)
+}
+
+/// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.
+async fn run_tool(member: &Member<'_>, database: &Path, data: &Path, bump: i64) -> Result<bool> {
     let utility = member.programs.join("etcdutl");
     let tool = if utility.exists() { utility } else { member.programs.join("etcdctl") };
     let restore = Run::new(&tool).env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
@@ -43,14 +84,48 @@ pub async fn build(member: &Member<'_>, database: &Path, is_proved: bool, data: 
         .args(["--initial-cluster", &format!("{}={}", member.name, member.peer_url)])
         .args(["--initial-advertise-peer-urls", member.peer_url])
         .args(["--initial-cluster-token", member.token])
+        .arg("--skip-hash-check")
         .timeout(member.patience);
     if can_bump {
-        run = run.args(["--bump-revision", BUMP, "--mark-compacted"]);
-    }
-    if !is_proved {
-        run = run.arg("--skip-hash-check");
+        run = run.args(["--bump-revision", &bump.to_string(), "--mark-compacted"]);
     }
     run.output().await.context("etcd's own tool rejected the snapshot; nothing was changed")?;
     directory::sync(data).context("cannot sync the restored data to disk")?;
     Ok(can_bump)
+}
+
+impl Member<'_> {
+    /// The charm's user, if this database would lock it out.
+    fn locked_out(&self, database: &Path) -> Result<Option<&str>> {
+        let unreadable = "cannot read the snapshot's users and roles";
+        if !etcd::has_users(database).context(unreadable)? {
+            return Ok(None);
+        }
+        let user = self.user.context(
+            "the snapshot has etcd's users and roles on, and the charm's client certificate has no common name to let in: use an authority that sets one",
+        )?;
+        Ok((!etcd::is_root(database, user).context(unreadable)?).then_some(user))
+    }
+
+    /// Does the `work` on a private server with the data directory `data`.
+    pub(super) async fn privately<T>(
+        &self,
+        data: &Path,
+        work: impl AsyncFnOnce(&Client) -> Result<T>,
+    ) -> Result<T> {
+        let workshop = &data.with_extension("private");
+        Private { programs: self.programs, data, workshop, patience: self.patience }.run(work).await
+    }
+
+    /// Disarms all alarms of the private server on `data`, and lets the charm in.
+    pub(super) async fn prepare(&self, client: &Client, data: &Path) -> Result<Built> {
+        for alarm in client.alarms().await? {
+            client.disarm(&alarm).await?;
+        }
+        let admitted = self.locked_out(&private::database(data))?;
+        if let Some(user) = admitted {
+            client.make_root(user).await.with_context(|| format!("cannot give {user} the role root"))?;
+        }
+        Ok(Built { admitted: admitted.map(str::to_owned) })
+    }
 }

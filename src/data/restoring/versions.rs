@@ -133,9 +133,11 @@ mod tests {
                 name: "restored",
                 peer_url: &wanted.initial_advertise_peer_urls[0],
                 token: "restored",
+                user: None,
+                revision: 1000,
                 patience: Duration::from_secs(60),
             };
-            v3::build(&member, database, true, data).await.unwrap();
+            v3::build(&member, database, data).await.unwrap();
             let server = Server::start_on(data, by, wanted, pki).serving().await;
             assert_eq!(
                 server.client.get(b"kept").await.unwrap().as_deref(),

@@ -39,7 +39,8 @@ async fn fill(client: &Client) {
 async fn all_keys(client: &Client) -> Vec<(Vec<u8>, Vec<u8>, [i64; 4])> {
     let all = GetOptions::new().with_all_keys();
     let answer = client.call("get", async |mut raw| raw.get("", Some(all)).await).await.unwrap();
-    let numbers = |kv: &etcd_client::KeyValue| [kv.create_revision(), kv.mod_revision(), kv.version(), kv.lease()];
+    let numbers =
+        |kv: &etcd_client::KeyValue| [kv.create_revision(), kv.mod_revision(), kv.version(), kv.lease()];
     answer.kvs().iter().map(|kv| (kv.key().to_vec(), kv.value().to_vec(), numbers(kv))).collect()
 }
 
@@ -82,7 +83,9 @@ fn a_database_is_described_as_its_server_would() {
         for (member, kind) in [(0xabc, AlarmType::Nospace), (0, AlarmType::Nospace)] {
             let mut options = AlarmOptions::new();
             options.with_member(member);
-            let raise = async |mut raw: etcd_client::Client| raw.alarm(AlarmAction::Activate, kind, Some(options)).await;
+            let raise = async |mut raw: etcd_client::Client| {
+                raw.alarm(AlarmAction::Activate, kind, Some(options)).await
+            };
             client.call("alarm", raise).await.unwrap();
         }
         let (alarms, keys) = (client.alarms().await.unwrap(), all_keys(&client).await.len() as u64);

@@ -113,7 +113,9 @@ impl Pages {
         let Some(Value { bytes, at }) = self.find(self.root()?, name)? else { return Ok(None) };
         match u64_at(&bytes, 0)? {
             // A small bucket is stored inside the value that names it.
-            0 => Ok(Some(Node { bytes: slice(&bytes, BUCKET, bytes.len())?.to_vec(), at: at + BUCKET as u64 })),
+            0 => {
+                Ok(Some(Node { bytes: slice(&bytes, BUCKET, bytes.len())?.to_vec(), at: at + BUCKET as u64 }))
+            }
             page => self.node(page).map(Some),
         }
     }
@@ -135,7 +137,13 @@ impl Pages {
         self.walk_below(top, (&[], None), 0, visit)
     }
 
-    fn walk_below(&self, node: &Node, bounds: Bounds<'_>, depth: usize, visit: Visitor<'_>) -> io::Result<()> {
+    fn walk_below(
+        &self,
+        node: &Node,
+        bounds: Bounds<'_>,
+        depth: usize,
+        visit: Visitor<'_>,
+    ) -> io::Result<()> {
         let (count, is_leaf) = (node.count()?, node.is_leaf()?);
         if depth == DEPTH_MAX {
             return Err(damaged("its tree is too deep"));
@@ -143,7 +151,8 @@ impl Pages {
         if count == 0 && (depth > 0 || !is_leaf) {
             return Err(damaged("a page in its tree is empty"));
         }
-        let key_of = |index| if is_leaf { Ok(node.item(index)?.key) } else { node.child(index).map(|to| to.0) };
+        let key_of =
+            |index| if is_leaf { Ok(node.item(index)?.key) } else { node.child(index).map(|to| to.0) };
         for index in 0..count {
             let key = key_of(index)?;
             let next = if index + 1 < count { Some(key_of(index + 1)?) } else { bounds.1 };

@@ -5,7 +5,7 @@
 use std::io::Result;
 use std::path::Path;
 
-use super::log::{Log, LogEnd, files};
+use super::log::{Log, LogEnd, files, last_file};
 use super::protobuf::odd;
 
 /// Reads it from the log in `directory`, starting with the newest files; its server may be running. Entries
@@ -20,6 +20,15 @@ pub fn log_end(directory: &Path) -> Result<LogEnd> {
         }
     }
     snapshot.filter(|snapshot| snapshot.index > 0).ok_or_else(|| odd("it has no entry"))
+}
+
+/// The index of the raft snapshot from which the member would start, if the newest file in `directory`
+/// records one; its server may be running. etcd ignores a snapshot that is not recorded as committed.
+pub fn raft_snapshot(directory: &Path) -> Result<Option<u64>> {
+    let (path, first) = last_file(directory)?;
+    let log = Log::new(first).read(&path)?;
+    let commit = log.state.map_or(0, |[_, _, commit]| commit);
+    Ok(log.snapshot.map(|snapshot| snapshot.index).filter(|index| *index <= commit))
 }
 
 #[cfg(test)]
@@ -63,6 +72,15 @@ mod tests {
         assert_eq!(log_end(home.path()).unwrap(), end(8, 500), "another member's snapshot");
         std::fs::write(home.path().join(format!("{SECOND}.wal")), [0x55; 64]).unwrap();
         assert!(log_end(home.path()).is_err());
+    }
+
+    #[test]
+    fn a_raft_snapshot_counts_once_it_is_committed() {
+        let home = tempfile::tempdir().unwrap();
+        for (commit, found) in [(8, None), (9, Some(9))] {
+            written(home.path(), FIRST, &[(STATE, [2, 0, commit]), (SNAPSHOT, [9, 2, 0])]);
+            assert_eq!(raft_snapshot(home.path()).unwrap(), found);
+        }
     }
 
     #[test]

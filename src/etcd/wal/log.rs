@@ -46,7 +46,7 @@ pub(super) const SUM: u64 = 4;
 pub(super) const SNAPSHOT: u64 = 5;
 
 /// No record is larger: etcd's own limit for a request is far lower.
-const RECORD_MAX: usize = 256 << 20;
+pub(super) const RECORD_MAX: usize = 256 << 20;
 
 /// The newest file and the index of its first entry, both from its name.
 pub(super) fn last_file(directory: &Path) -> Result<(PathBuf, u64)> {
@@ -105,7 +105,7 @@ impl Log {
         Ok(self)
     }
 
-    fn take(&mut self, record: &[u8]) -> Result<()> {
+    pub(super) fn take(&mut self, record: &[u8]) -> Result<()> {
         let kind = number(record, 1)?;
         let sum = u32::try_from(number(record, 2)?).map_err(|_| odd("a checksum cannot be read"))?;
         let data = bytes(record, 3)?.unwrap_or_default();
@@ -188,8 +188,8 @@ pub(super) fn next_record(file: &mut impl Read, bytes_max: usize) -> Result<Opti
     Ok(Some((record, (8 + size + padding) as u64)))
 }
 
-/// An incomplete record, which etcd would truncate, is better left to etcd.
-fn nothing_but_zeros(file: &mut impl Read) -> Result<()> {
+/// Anything else is an incomplete record.
+pub(super) fn nothing_but_zeros(file: &mut impl Read) -> Result<()> {
     // Up to 64 MB: comparing slices is many times as fast as looking at each byte.
     let (mut buffer, zeros) = (vec![0; 64 << 10], vec![0; 64 << 10]);
     loop {

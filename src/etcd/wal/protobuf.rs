@@ -35,8 +35,13 @@ fn fields(mut message: &[u8]) -> Result<Vec<Field<'_>>> {
 
 /// The first bytes field with this name.
 pub(in crate::etcd) fn bytes(message: &[u8], name: u64) -> Result<Option<&[u8]>> {
-    let mut named = fields(message)?.into_iter().filter(|field| field.name == name);
-    Ok(named.find_map(|field| field.bytes))
+    Ok(repeated(message, name)?.next())
+}
+
+/// All bytes fields with this name.
+pub(in crate::etcd) fn repeated(message: &[u8], name: u64) -> Result<impl Iterator<Item = &[u8]>> {
+    let named = fields(message)?.into_iter().filter(move |field| field.name == name);
+    Ok(named.filter_map(|field| field.bytes))
 }
 
 /// The first number field with this name; 0 if it is missing, as protobuf defines it.
