@@ -30,6 +30,11 @@ restore:
     first. The previous data is kept beside the new data, and put back if the restore fails. If all data of the
     cluster is lost, this starts a new cluster from the snapshot.
   params:
+    check:
+      type: boolean
+      default: false
+      description: |
+        Change nothing: say what the file is and what a restore would do, and fail if it would be refused.
     target:
       type: string
       default: /home/ubuntu
@@ -154,8 +159,8 @@ recover-quorum:
     After most members are lost for good: make this unit's member the only one of the cluster, with the data it has.
     New units then join it; units that come back set their old data aside and join too. Run it on one survivor only.
     Without confirm it changes nothing, shows where each survivor's log ends, and names the one with the most recent
-    data. It refuses to run on any other, while a quorum answers or another unit reports one, and while the log of a
-    reachable unit cannot be compared. The previous data is kept at kept.path.
+    data. It refuses to run on any other, while a quorum answers or another unit reports one, while the units that are
+    up are a majority, and while the log of a reachable unit cannot be compared. The previous data is kept at kept.path.
   params:
     confirm:
       type: boolean

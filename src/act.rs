@@ -4,6 +4,7 @@
 mod authority;
 mod download;
 mod error;
+mod fence;
 mod files;
 mod membership;
 mod recovery;
@@ -17,6 +18,7 @@ mod storage;
 mod upgrade;
 
 pub use error::StepError;
+pub use fence::set as set_fence;
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
 pub use restart::{give_back_left_lock, give_back_lock, restart_lock};
@@ -50,14 +52,6 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
         Change::RemoveSnap => remove_snap::resume(world).await,
         Change::Etcd | Change::SnapByRelease => replace_etcd::resume(pending, world).await,
     }
-}
-
-async fn finish_recovery(mut recovery: Recovery, world: &World, tools: &Tools) -> Result<()> {
-    let rebuild = Rebuild::prepare(&world.host, tools)?;
-    if recovery.is_half_done() {
-        rebuild.serve_alone(&mut recovery, i64::try_from(crate::clock::now_s())? * 1_000_000).await?;
-    }
-    rebuild.open(recovery).await
 }
 
 /// Performs one step in the `world` in which it was decided.
@@ -126,7 +120,13 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::NoteDispensable(member) => Ok(StateFile::Dispensable.write_record(member)?),
         Step::RemoveMember { member, reason } => membership::remove((*member, *reason), world, tools).await,
         Step::EndRecovery => Ok(Recovery::end()?),
-        Step::FinishRecovery(recovery) => Ok(finish_recovery(recovery.clone(), world, tools).await?),
+        Step::LiftFence(number) => fence::lift(world, *number).await,
+        Step::ServeAlone { recovery, revision } => {
+            Ok(Rebuild::prepare(&world.host, tools)?.serve_alone(&mut recovery.clone(), *revision).await?)
+        }
+        Step::FinishRecovery(recovery) => {
+            Ok(Rebuild::prepare(&world.host, tools)?.open(recovery.clone()).await?)
+        }
         Step::UndoRecovery(recovery) => {
             Ok(Rebuild::prepare(&world.host, tools)?.put_back(&mut recovery.clone()).await?)
         }

@@ -31,14 +31,18 @@ mod ports;
 mod preparing;
 pub mod publication;
 mod recovering;
+pub mod recovery_plan;
 mod related_authority;
 mod release;
+pub mod restore_plan;
 mod restoring;
+mod revision;
 mod service;
 mod snapd;
 mod starting;
 mod status;
 mod storage;
+pub mod survey;
 mod upgrade;
 mod upgrade_window;
 mod version_skew;
@@ -60,15 +64,12 @@ pub(crate) mod worlds;
 pub use access::why_refused;
 pub use client_certificates::{forgets_authority, to_share};
 pub use downgrade::{is_prepared as is_prepared_for_downgrade, may_go_back, target as downgrade_target};
-pub use generation::{later_unit, next_generation, rivals};
 pub use leaving::nobody_stays;
-pub use loss::{is_total as is_all_lost, who_may_have_data};
 pub use monitoring::has_open_requests;
 pub use outcome::{Next, Waiting};
 pub use ownership::{claim_of, foreign};
 pub use ports::{peer_url, port_change_pending};
 pub use preparing::{goal as prepares_for, why_not_yet};
-pub use service::own_file as first_file;
 pub use status::{alarm_first, certificates_need_a_look, filling, has_no_alarms};
 pub use upgrade::why_no_rollout;
 pub use version_skew::needs_preparation;
@@ -150,6 +151,7 @@ fn decided(world: &World) -> Next {
         .or_else(|| storage::why_not_start(world))
         .or_else(|| access::next(world))
         .or_else(|| membership::next(world))
+        .or_else(|| restoring::under_way(world).map(Next::Done))
         .or_else(|| release::next(world))
         .or_else(|| service::next(world))
         .or_else(|| preparing::next(world))

@@ -14,6 +14,7 @@ mod config;
 mod damage;
 mod database;
 mod error;
+mod fence;
 mod lock;
 mod log;
 mod maintenance;
@@ -38,7 +39,7 @@ pub use config::{
 };
 pub use damage::{damage, was_removed};
 pub use database::{
-    Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version,
+    Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version, voters,
 };
 pub use error::Error;
 pub use lock::{Holder, Lock, Taken};

@@ -223,7 +223,17 @@ pub enum Step {
     },
     /// End the restore: all units have been told.
     EndRestore,
-    /// Finish an interrupted recovery of the quorum; if that fails, put the previous data back.
+    /// Let the cluster accept writes again: the restore on the unit with this number has not replaced it.
+    LiftFence(u32),
+    /// Continue an interrupted recovery of the quorum until the member serves alone, out of everybody's reach;
+    /// if that fails, put the previous data back.
+    ServeAlone {
+        /// The mark of the recovery.
+        recovery: Recovery,
+        /// The key-value revision at which its data starts.
+        revision: i64,
+    },
+    /// Finish that recovery: open the member to clients.
     FinishRecovery(Recovery),
     /// Put back the data from before an unfinished recovery of the quorum.
     UndoRecovery(Recovery),
@@ -262,7 +272,7 @@ kinds! {
     ReleaseStorage WriteChecks AddLearner WriteConfig StartService RestartService Promote MovePeerUrl
     MoveLeadership NoteDispensable RemoveMember SwitchChannel UpgradeSnap InstallAttached ResumeUpgrade
     ForgetRefusedUpgrade StopService UndoRestore AcceptRestore EndRestore FinishRecovery UndoRecovery
-    EndRecovery
+    EndRecovery LiftFence ServeAlone
 }
 
 /// Why a member is removed.
@@ -293,6 +303,8 @@ impl Step {
             Step::UndoRestore(_) => "Rolling back the unfinished restore",
             Step::AcceptRestore { .. } => "Accepting the restored data",
             Step::EndRestore => "Finishing the restore: the other units know about it",
+            Step::LiftFence(_) => "Lifting the fence of an unfinished restore",
+            Step::ServeAlone { .. } => "Continuing the interrupted recovery of the quorum",
             Step::FinishRecovery(_) => "Finishing the interrupted recovery of the quorum",
             Step::UndoRecovery(_) => "Rolling back the unfinished recovery",
             Step::EndRecovery => "Finishing the recovery: the recovered member serves",

@@ -11,6 +11,7 @@ mod config_file;
 mod credentials;
 mod data;
 pub mod generations;
+mod heard;
 mod host;
 mod inherited;
 mod kept;
@@ -38,6 +39,7 @@ pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Place, SetAside, V2Store};
+pub use heard::Heard;
 pub use host::{Checks, Host, Releases};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
@@ -322,8 +324,13 @@ impl Peers {
     }
 
     /// Every other unit whose databag may describe a member, including those that Juju no longer lists.
+    pub fn visible(&self) -> impl Iterator<Item = (&UnitName, &Peer)> {
+        self.units.iter().chain(&self.departing)
+    }
+
+    /// The same, without their names.
     pub fn all(&self) -> impl Iterator<Item = &Peer> {
-        self.units.values().chain(self.departing.values())
+        self.visible().map(|(_, peer)| peer)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::world::World;
 use crate::world::orphans::may_retire;
 
 /// Changes go through a server with a quorum behind it: this unit's own if it votes, otherwise another's.
-async fn cluster(world: &World) -> Result<Client, StepError> {
+pub(super) async fn cluster(world: &World) -> Result<Client, StepError> {
     Ok(Servers::voters(world).any_voter(&credentials(world)?).await?)
 }
 

@@ -44,9 +44,10 @@ pub(super) async fn disarm_all(cluster: &Cluster, alarms: &[Alarm]) -> Result<()
 
 /// `NOSPACE on member 8e9e05c52164694d`, or `none`.
 pub(super) fn in_words(alarms: &[Alarm]) -> String {
-    let words = alarms.iter().map(|alarm| match alarm.member {
-        Some(member) => format!("{} on member {member}", alarm.kind),
-        None => alarm.kind.to_string(),
+    let words = alarms.iter().map(|alarm| match (alarm.fenced_by(), alarm.member) {
+        (Some(number), _) => format!("{} as the fence of a restore on unit {number}", alarm.kind),
+        (None, Some(member)) => format!("{} on member {member}", alarm.kind),
+        (None, None) => alarm.kind.to_string(),
     });
     let words: Vec<String> = words.collect();
     if words.is_empty() { "none".to_owned() } else { words.join(", ") }

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 
 use super::cluster::current_world;
-use super::report::{Report, Results, tell, why_half_done};
+use super::report::{Report, Results, tell};
 use crate::act;
 use crate::decide;
 use crate::etcd::Version;
@@ -47,7 +47,9 @@ pub(super) async fn run(context: &Context, tools: &Tools) -> Result<Report> {
 /// to keep it down, such as data from before a recovery of the quorum, or could not see whether it serves.
 fn why_not(world: &World) -> Option<String> {
     let is_kept_down = world.host.service == Service::Stopped && world.host.data == Data::Present;
-    why_half_done(&world.host)
+    world
+        .host
+        .why_half_done()
         .or_else(|| decide::why_refused(world).map(|refused| refused.to_string()))
         .or_else(|| is_kept_down.then(|| "etcd is stopped on this unit; its status says why".to_owned()))
 }

@@ -22,6 +22,9 @@ pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<
 
 pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {
     let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
+    if alarms.iter().any(|alarm| alarm.fenced_by().is_some()) {
+        bail!("a restore is under way: see juju status, and run this action again once it has ended");
+    }
     if !of_kind(&alarms, AlarmKind::Corrupt).is_empty() {
         bail!(
             "the members disagree about the data (CORRUPT), which maintenance cannot fix: take a snapshot of each member and restore the correct one"

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 
 use super::parameters::Parameters;
-use super::report::{Report, Results, why_half_done};
+use super::report::{Report, Results};
 use crate::etcd::Version;
 use crate::host::directory;
 use crate::observe::Local;
@@ -38,7 +38,7 @@ pub(super) fn run(look: &Local, parameters: &Parameters) -> Result<Report> {
 
 /// Why a copy may be the last usable one.
 fn why_needed(look: &Local) -> Option<String> {
-    if let Some(why) = why_half_done(&look.host) {
+    if let Some(why) = look.host.why_half_done() {
         return Some(why);
     }
     let mut minors = look.etcd.versions.values().map(Version::minor_version);

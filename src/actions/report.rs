@@ -8,7 +8,6 @@ use crate::event::Event;
 use crate::host::files;
 use crate::juju::{Context, Tools};
 use crate::reconcile;
-use crate::world::Host;
 
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;
@@ -48,13 +47,6 @@ pub(super) async fn tell(tools: &Tools, line: &str) {
     if let Err(error) = tools.action_log(line).await {
         tracing::debug!(%error, line, "could not show the action's progress");
     }
-}
-
-/// Why an action that changes this unit's data or its etcd has to wait.
-pub(super) fn why_half_done(host: &Host) -> Option<String> {
-    host.half_done().map(|what| {
-        format!("{what} has not finished on this unit: see its status, and run this action again afterwards")
-    })
 }
 
 /// Saves an archive for the operator, readable only by root and the user `ubuntu`.

@@ -1,107 +1,100 @@
 //! `restore`: replaces the cluster's data with the `snapshot` resource.
 //!
-//! Everything is first checked and built beside the running server. Then the data is swapped, with a journal
-//! that lets any later run finish or undo it. Once the restored member serves, the other units are told and
-//! rejoin on their own.
+//! Everything is first checked and built beside the running server. Then the old cluster is fenced and the data
+//! is swapped, with a journal that lets any later run finish or undo it. Once the restored member serves, the
+//! other units are told and rejoin on their own. [`restore_plan`] decides.
+
+mod attached;
+mod check;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Error, Result, bail, ensure};
 
+use self::attached::Attached;
 use super::cluster::{current_world, insist, own_client};
 use super::parameters::Parameters;
-use super::report::{HOME, Report, Results, tell, why_half_done};
+use super::report::{HOME, Report, tell, tell_what_stands_now};
+use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
-use crate::data::restoring::archive::{self, Content};
-use crate::data::restoring::{swap, v2, v3, versions};
-use crate::decide;
-use crate::etcd::{ClusterId, OnDisk};
+use crate::data::restoring::{swap, v2, v3};
+use crate::decide::restore_plan::{self, Fence, Plan, Swap, unfenced};
+use crate::etcd::ClusterId;
 use crate::event::Event;
-use crate::host::directory::Workshop;
 use crate::host::{self, files};
 use crate::juju::{Context, Tools};
-use crate::observe::{self, Local};
+use crate::observe;
 use crate::paths;
 use crate::reconcile;
 use crate::state::recovery::Recovery;
 use crate::state::restore::{Journal, Phase};
-use crate::world::{ConfigFile, Data, Membership};
+use crate::world::{ConfigFile, Data, Host, World};
 
-/// Bytes that a restored member needs besides its database: etcd allocates 64 MB for its log at once.
-const BESIDE: u64 = 96 << 20;
 /// Bytes per second that even a slow disk manages.
 const SLOWEST: u64 = 1 << 20;
-
-/// What is restored, and where.
-struct Plan {
-    name: String,
-    peer_url: String,
-    token: String,
-    serves_v2: bool,
-}
+/// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
+const FENCING: Duration = Duration::from_secs(15);
 
 pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    if !tools.is_leader().await.context("cannot ask Juju who is leader")? {
-        bail!("this unit is not the leader: run restore on the leader, which juju status marks with *");
+    if parameters.flag("check")? {
+        return check::run(&look(context, tools).await?, parameters, tools).await;
     }
     finish_interrupted(context, tools).await?;
-    let resource = resource(context.unit.application(), tools).await?;
-    let mut look = observe::local().await?;
-    let from_nothing = look.host.data == Data::Empty;
-    if from_nothing {
-        look.host.config = Some(ConfigFile::new(file_for_nothing(context, tools).await?));
+    let world = look(context, tools).await?;
+    if let Some(why) = restore_plan::why_not_here(&world) {
+        bail!(why);
     }
-    let plan = plan(&look)?;
-    let may_lack_digest = parameters.flag("skip-hash-check")?;
-    let home = Path::new(&look.host.place.data).join(swap::WORKSHOP);
-    let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
-    let (database, data) = (workshop.path().join(archive::DATABASE), workshop.path().join("data"));
-    let content = extract(resource, workshop.path().to_owned(), may_lack_digest).await?;
-    if let Content::Database(_) = content {
-        versions::check(&database, look.host.installed_version().as_ref())?;
+    let resource = attached::resource(context.unit.application(), tools).await?;
+    if let Some(why) = restore_plan::why_not(&world) {
+        bail!(why);
     }
-    let bytes = content.bytes();
+    let target = backup_target(parameters)?;
+    let attached = Attached::unpack(resource, &world, parameters).await?;
+    let plan = attached.plan(&world).await?;
+    if let Fence::Impossible(why) = plan.fence {
+        tell(tools, &unfenced(why)).await;
+    }
+    let (bytes, token) = (attached.content.bytes(), uuid::Uuid::new_v4().simple().to_string());
     tell(tools, &format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
         .await;
-    let user = look.host.credentials.as_ref().and_then(|own| own.user());
-    let member = v3::Member {
-        programs: &host::etcd_programs(),
-        name: &plan.name,
-        peer_url: &plan.peer_url,
-        token: &plan.token,
-        user: user.as_deref(),
-        revision: i64::try_from(clock::now_s())? * 1_000_000,
-        patience: patience(bytes),
+    let (data, built) = build(&world, &attached, &plan, &token).await?;
+    let saved = match target.filter(|_| world.host.data == Data::Present) {
+        Some(target) => Some(save_old_data(&world, &target, tools).await?),
+        None => None,
     };
-    let warning = match &content {
-        Content::Database(_) => {
-            v3::build(&member, &database, &data).await?;
-            None
-        }
-        Content::V2Store { .. } => {
-            build_v2(&look, &plan, &member, (&workshop.path().join(archive::V2_STORE), &data)).await?;
-            Some("only the v2 keys, and the v3 keys that the backup contains, were restored")
-        }
-    };
-    let saved = if from_nothing { None } else { save_old_data(&look, parameters, tools).await? };
-    let kept = exchange(&look, plan.token, bytes, &data, tools).await?;
+
+    let world = look(context, tools).await?;
+    let kept = backup::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
+    let Swap { journal, fence } =
+        restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
+            .map_err(|why| Error::msg(why).context("nothing was changed"))?;
+    journal.write()?;
+    let exposed = set_fence(&world, fence, tools).await;
+    let exchanged = exchange(&world, &journal, (&plan.config, &data), bytes, tools).await;
+    let mut results = attached.results(&plan, built.admitted.as_deref());
+    let warnings: Vec<String> = attached.warnings().into_iter().chain(exposed).collect();
     // Otherwise the unit's status would count it as old data.
-    drop(workshop);
+    drop(attached);
+    if exchanged.is_err() {
+        // That lifts the fence.
+        tell_what_stands_now("restore", context, tools).await;
+    }
+    exchanged?;
     tell_others(context, tools).await?;
-    let mut results = Results::from([
-        ("restore.db-size-bytes".to_owned(), bytes.to_string()),
-        ("restore.hash-checked".to_owned(), content.is_proved().to_string()),
-        ("restore.revision-bumped".to_owned(), true.to_string()),
-    ]);
     let optional = [
-        ("restore.old-data", (!from_nothing).then(|| kept.display().to_string())),
+        ("restore.old-data", (!journal.from_nothing).then(|| journal.kept.display().to_string())),
         ("restore.backup", saved.map(|saved| saved.display().to_string())),
-        ("restore.warning", warning.map(str::to_owned)),
+        ("restore.warning", (!warnings.is_empty()).then(|| warnings.join("; "))),
     ];
     results.extend(optional.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
     Ok(Report::of(results))
+}
+
+/// Juju is asked again each time: leadership and the units may change while a large snapshot is read.
+async fn look(context: &Context, tools: &Tools) -> Result<World> {
+    current_world(&observe::facts(context, Event::Action("restore".to_owned()), tools).await?, tools).await
 }
 
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only
@@ -133,79 +126,9 @@ async fn tell_others(context: &Context, tools: &Tools) -> Result<()> {
 fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
     ensure!(
         leads && journal.is_some_and(|journal| journal.phase == Phase::Restored),
-        "this unit is no longer the leader or is being removed, so the previous data is put back: run restore on the leader, which juju status marks with *"
+        "this unit is no longer the leader or is being removed, so the previous data is put back: restart the clients that cache keys, which may have seen the restored data, and run restore on the leader, which juju status marks with *"
     );
     Ok(())
-}
-
-async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
-    tools.resource("snapshot").await.with_context(|| {
-        format!(
-            "no snapshot is attached, or the file is empty: juju attach-resource {application} snapshot=FILE.gz, then run restore again"
-        )
-    })
-}
-
-/// Nothing changes unless all of this holds.
-fn plan(look: &Local) -> Result<Plan> {
-    if let Some(why) = why_half_done(&look.host) {
-        bail!(why);
-    }
-    let config = look.host.config.as_ref().map(ConfigFile::parsed).transpose()?;
-    let config =
-        config.context("this unit has never run etcd: wait until it is active, then run restore again")?;
-    if !matches!(look.host.data, Data::Present | Data::Empty) {
-        bail!("the data on this unit is damaged or cannot be read: see its status, then run restore again");
-    }
-    if look.host.place.log.is_some() || !Journal::can_be_in(Path::new(&look.host.place.data)) {
-        bail!(
-            "etcd's data is in {}: wait until the charm has moved it to its usual place, then run restore again",
-            look.host.place
-        );
-    }
-    // Without a quorum a learner never votes.
-    if let Membership::Confirmed(members) = &look.etcd.membership
-        && let Some(learner) = members.iter().find(|member| member.learner)
-    {
-        let joining = format!("member {}", learner.id);
-        let name = if learner.is_started() { &learner.name } else { &joining };
-        bail!("{name} is joining: wait until it votes, then run restore again");
-    }
-    let OnDisk { name, initial_advertise_peer_urls, enable_v2: serves_v2, .. } = config.clone();
-    let peer_url = initial_advertise_peer_urls.into_iter().next();
-    Ok(Plan {
-        name: name.context("cannot find this member's name in etcd's configuration")?,
-        peer_url: peer_url.context("cannot find this member's peer URL in etcd's configuration")?,
-        token: uuid::Uuid::new_v4().simple().to_string(),
-        serves_v2,
-    })
-}
-
-/// Returns etcd's configuration for a restore on a unit without data. That is allowed only if no unit has any
-/// of the cluster's data left.
-async fn file_for_nothing(context: &Context, tools: &Tools) -> Result<String> {
-    let facts = observe::facts(context, Event::Action("restore".to_owned()), tools).await?;
-    let world = current_world(&facts, tools).await?;
-    if world.peers.cluster.cluster.is_some()
-        && let Some((unit, why)) = decide::who_may_have_data(&world)
-    {
-        bail!(
-            "this unit has no data, and {unit} may have some: {why}; bring it back, or remove it if it is lost for good (juju remove-unit {unit} --force), then run restore again"
-        );
-    }
-    if !decide::is_all_lost(&world) {
-        bail!("this unit has no member: wait until it is active, then run restore again");
-    }
-    decide::first_file(&world).context("this unit has no address, or an option is invalid: see its status")
-}
-
-/// The disk must hold the database twice: as received and as restored.
-async fn extract(resource: PathBuf, into: PathBuf, may_lack_digest: bool) -> Result<Content> {
-    let free = files::free_bytes(&into).context("cannot read the free disk space")?;
-    let limit = free.saturating_sub(BESIDE) / 2;
-    let extracting =
-        tokio::task::spawn_blocking(move || archive::extract(&resource, &into, limit, may_lack_digest));
-    extracting.await?
 }
 
 /// Time for a step that reads or writes `bytes`.
@@ -213,147 +136,106 @@ fn patience(bytes: u64) -> Duration {
     Duration::from_secs(120 + bytes / SLOWEST)
 }
 
-/// Like [`v3::build`], for a backup of the v2 store.
-async fn build_v2(
-    look: &Local,
-    plan: &Plan,
-    member: &v2::Member<'_>,
-    (backup, data): (&Path, &Path),
-) -> Result<()> {
-    if let Some(why) = look.host.installed_version().as_ref().and_then(versions::why_no_v2) {
-        bail!(why);
-    }
-    ensure!(
-        plan.serves_v2,
-        "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again"
-    );
-    let (cluster, _) = v2::rebuild(member, backup, data).await?;
+/// Builds the new data directory beside the attached file, and returns where.
+async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
+    let user = world.host.credentials.as_ref().and_then(|own| own.user());
+    let member = v3::Member {
+        programs: &host::etcd_programs(),
+        name: &plan.name,
+        peer_url: &plan.peer_url,
+        token,
+        user: user.as_deref(),
+        revision: plan.revision,
+        patience: patience(attached.content.bytes()),
+    };
+    let data = attached.workshop.path().join("data");
+    let Some(backup) = attached.v2_store() else {
+        return Ok((data.clone(), v3::build(&member, &attached.database(), &data).await?));
+    };
+    let (cluster, built) = v2::rebuild(&member, &backup, &data).await?;
     // Its members would be indistinguishable from those of the cluster that it replaces.
     ensure!(
-        old_cluster(look) != Some(cluster),
+        world.own_cluster() != Some(cluster) && !world.peers.cluster.replaced.contains(&cluster),
         "the backup of v2 keys was taken from this cluster, and etcd 3.5 cannot give it a new identity: deploy a new application with enable_v2=true and restore it there"
     );
-    Ok(())
+    Ok((data, built))
 }
 
-/// The cluster that is about to be replaced, according to its server or, if that does not answer, to its log.
-fn old_cluster(look: &Local) -> Option<ClusterId> {
-    let served = look.etcd.own_server.status().map(|status| status.cluster);
-    served.or(look.host.identity.map(|identity| identity.cluster))
+/// `skip-backup=false`: where a snapshot of the data that is about to be replaced is saved first.
+fn backup_target(parameters: &Parameters) -> Result<Option<PathBuf>> {
+    (!parameters.flag_or("skip-backup", true)?).then(|| parameters.directory("target", HOME)).transpose()
 }
 
-/// `skip-backup=false`: first saves a snapshot of the data that is about to be replaced.
-async fn save_old_data(look: &Local, parameters: &Parameters, tools: &Tools) -> Result<Option<PathBuf>> {
-    if parameters.flag_or("skip-backup", true)? {
-        return Ok(None);
-    }
-    let target = parameters.directory("target", HOME)?;
-    let client = own_client(&look.host, None).await.context(
+async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<PathBuf> {
+    let client = own_client(&world.host, None).await.context(
         "cannot save the old data: etcd does not answer; with skip-backup=true it is still kept beside the new data",
     )?;
     tell(tools, &format!("saving the current data in {}", target.display())).await;
-    let saved = backup::save(&client, &target, clock::now_s(), &Progress::default()).await?;
-    Ok(Some(saved.path))
+    Ok(backup::save(&client, target, clock::now_s(), &Progress::default()).await?.path)
 }
 
-/// Returns the name under which the old data is kept.
-async fn exchange(
-    look: &Local,
-    token: String,
-    bytes: u64,
-    restored: &Path,
-    tools: &Tools,
-) -> Result<PathBuf> {
-    let old_cluster = old_cluster(look).map(|cluster| cluster.to_string());
-    let kept = backup::name_before("restore", Path::new(&look.host.place.data), clock::now_s())?;
-    let journal = Journal {
-        phase: Phase::Swapping,
-        kept: kept.clone(),
-        old_cluster,
-        token,
-        restored: None,
-        from_nothing: look.host.data == Data::Empty,
+/// Returns a warning if the old cluster stays open. That does not stop the restore, which is the way out of
+/// a cluster that no longer works.
+async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Option<String> {
+    let why = match fence {
+        Fence::Needless => return None,
+        Fence::Impossible(why) => why.to_owned(),
+        Fence::Alarm => {
+            tell(tools, "fencing the old cluster: it accepts no more writes").await;
+            insist(FENCING, async || Ok(act::set_fence(world).await?)).await.err()?.to_string()
+        }
     };
-    journal.write()?;
-    tell(tools, "swapping the data and starting etcd on it").await;
-    match put_into_service(look, &journal, restored, bytes).await {
-        Ok(cluster) => {
-            journal.accept(cluster)?;
-            Ok(kept)
-        }
-        Err(error) => {
-            let outcome = match swap::go_back(&journal).await {
-                Ok(()) if journal.from_nothing => "this unit has no data, as before".to_owned(),
-                Ok(()) => "the old data is back and etcd runs on it".to_owned(),
-                Err(trouble) => format!(
-                    "putting the old data back failed too ({trouble:#}): it is in {}, and the next hook will retry",
-                    kept.display()
-                ),
-            };
-            Err(error.context(format!("cannot restore; {outcome}")))
-        }
-    }
+    let warning = unfenced(&why);
+    tell(tools, &warning).await;
+    Some(warning)
 }
 
-async fn put_into_service(look: &Local, journal: &Journal, restored: &Path, bytes: u64) -> Result<ClusterId> {
+/// Puts the data directory `restored` into service with this configuration, or else the old data back.
+async fn exchange(
+    world: &World,
+    journal: &Journal,
+    new: (&str, &Path),
+    bytes: u64,
+    tools: &Tools,
+) -> Result<()> {
+    tell(tools, "swapping the data and starting etcd on it").await;
+    let error = match put_into_service(world, journal, new, bytes).await {
+        Ok(cluster) => return journal.accept(cluster),
+        Err(error) => error,
+    };
+    let outcome = match swap::go_back(journal).await {
+        Ok(()) if journal.from_nothing => "this unit has no data, as before".to_owned(),
+        Ok(()) => "the old data is back and etcd runs on it".to_owned(),
+        Err(trouble) => format!(
+            "putting the old data back failed too ({trouble:#}): it is in {}, and the next hook will retry",
+            journal.kept.display()
+        ),
+    };
+    Err(error.context(format!("cannot restore; {outcome}")))
+}
+
+async fn put_into_service(
+    world: &World,
+    journal: &Journal,
+    (config, restored): (&str, &Path),
+    bytes: u64,
+) -> Result<ClusterId> {
     swap::stop().await?;
-    if journal.from_nothing {
-        let file = look.host.config_text().unwrap_or_default();
-        files::write_atomic(format!("{}/etcd.conf.yml", paths::COMMON), file.as_bytes(), 0o600)
+    if world.host.config_text() != Some(config) {
+        files::write_atomic(format!("{}/etcd.conf.yml", paths::COMMON), config.as_bytes(), 0o600)
             .context("cannot write etcd's configuration")?;
     }
     swap::exchange(&journal.kept, &restored.join("member"))?;
     swap::start().await?;
+    let host = Host { config: Some(ConfigFile::new(config)), restart_due: None, ..world.host.clone() };
     let served =
-        insist(patience(bytes), async || swap::restored(&own_client(&look.host, None).await?, journal).await);
+        insist(patience(bytes), async || swap::restored(&own_client(&host, None).await?, journal).await);
     served.await.context("etcd does not serve the restored data")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{CLUSTER, member, settled, three};
-    use crate::etcd::{Identity, MemberId};
-    use crate::host::Installed;
-    use crate::juju::FakeTools;
-    use crate::state::installation::Installation;
-    use crate::state::upgrade::PendingUpgrade;
-    use crate::world::OwnServer;
-
-    /// snapd may be copying the data, and a rollback would mistake the restored data for the old etcd's.
-    #[test]
-    fn nothing_is_restored_while_etcd_is_being_replaced() {
-        let w = settled(0, &three());
-        let mut look = Local { host: w.host, etcd: w.etcd };
-        let why = |look: &Local| plan(look).err().map(|error| error.to_string());
-        assert_eq!(why(&look), None);
-        let old = Installed { revision: "230".into(), version: "3.4.23".into() };
-        look.host.pending_upgrade =
-            Some(PendingUpgrade::new(&Installation::Channel("3.5/stable".parse().unwrap()), old, None));
-        assert!(why(&look).unwrap().starts_with("an upgrade of etcd has not finished on this unit"));
-    }
-
-    #[test]
-    fn a_joining_member_delays_a_restore_only_while_it_can_be_promoted() {
-        let members = vec![member(0, false), member(1, false), member(2, true)];
-        let w = settled(0, &members);
-        let mut look = Local { host: w.host, etcd: w.etcd };
-        assert!(plan(&look).err().unwrap().to_string().starts_with("etcd2 is joining"));
-        look.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: members };
-        assert!(plan(&look).is_ok());
-    }
-
-    /// A backup of v2 keys from this very cluster is refused before the server is stopped.
-    #[test]
-    fn the_replaced_cluster_is_known_even_if_its_server_is_silent() {
-        let w = settled(0, &three());
-        let mut look = Local { host: w.host, etcd: w.etcd };
-        assert_eq!(old_cluster(&look), Some(CLUSTER));
-        look.etcd.own_server = OwnServer::Silent("it waits for its quorum".into());
-        assert_eq!(old_cluster(&look), None);
-        look.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
-        assert_eq!(old_cluster(&look), Some(CLUSTER));
-    }
 
     #[test]
     fn a_restore_that_a_new_leader_undoes_has_failed() {
@@ -364,12 +246,5 @@ mod tests {
             let told = check_in_effect(journal, leads).unwrap_err().to_string();
             assert!(told.contains("run restore on the leader"), "{told}");
         }
-    }
-
-    #[tokio::test]
-    async fn the_suggested_command_names_this_application() {
-        let fake = FakeTools::new().tool("resource-get", "exit 1");
-        let error = resource("backup", &fake.tools()).await.unwrap_err().to_string();
-        assert!(error.contains("juju attach-resource backup snapshot="), "{error}");
     }
 }

@@ -2,13 +2,14 @@
 //! second time, simply, without calling the rules it checks. Every decision of [`next`](super::next) in any
 //! test passes through it, and one that breaks an invariant fails that test.
 
+pub(super) mod actions;
 mod data;
 mod members;
 mod words;
 
 use super::{Next, Waiting};
 use crate::etcd::{Member, Version};
-use crate::step::Step;
+use crate::step::{Step, StepKind};
 use crate::world::{Data, Leadership, Membership, World};
 
 /// Whether a decision is safe; if not, why.
@@ -80,7 +81,13 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::UndoRestore(_) | Step::AcceptRestore { .. } | Step::EndRestore => {
             demand(w.host.restore.is_some(), "no restore is under way")
         }
-        Step::FinishRecovery(recovery) => data::check_finished_recovery(w, recovery),
+        Step::LiftFence(number) => actions::check_lift(w, *number),
+        Step::ServeAlone { recovery, .. } => data::check_finished_recovery(w, recovery),
+        Step::FinishRecovery(recovery) => {
+            let is_proved = !recovery.is_half_done() || w.attempts.done(StepKind::ServeAlone);
+            demand(is_proved, "the member has not served alone")?;
+            data::check_finished_recovery(w, recovery)
+        }
         Step::UndoRecovery(recovery) => data::check_undone_recovery(w, recovery),
         Step::EndRecovery => {
             demand(w.host.recovery.as_ref().is_some_and(|one| !one.is_half_done()), "a recovery is half done")

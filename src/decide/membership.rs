@@ -49,9 +49,12 @@ pub(super) fn next(w: &World) -> Option<Next> {
 /// This machine has run a member before.
 fn member(w: &World) -> Option<Next> {
     match &w.etcd.own_server {
-        OwnServer::Answering(status) if status.learner => Some(promote(w, status.member)),
-        OwnServer::Answering(status) => restoring::leave_old_cluster(w, status.cluster),
+        OwnServer::Answering(status) => restoring::leave_old_cluster(w, status.cluster)
+            .or_else(|| status.learner.then(|| promote(w, status.member))),
         OwnServer::Down | OwnServer::Silent(_) if was_removed(w) => Some(make_way_for_a_new_member(w)),
+        OwnServer::Down | OwnServer::Silent(_) if restoring::is_replaced(w) => {
+            Some(restoring::await_restored(w))
+        }
         OwnServer::Silent(says) => healing::next(w).or_else(|| Some(await_answer(w, says))),
         OwnServer::Down => healing::next(w).or_else(|| Some(service::start(w))),
     }

@@ -255,6 +255,7 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
         let restored = w.host.restore.as_ref().map(|journal| journal.token.clone());
         return Some(ClusterRecord {
             cluster: Some(cluster),
+            replaced: restoring::replaced(w, cluster),
             generation: generation::agreed(w),
             rollout: upgrade_window::rollout(w).or_else(|| agreed.rollout.clone()),
             token: restored.or_else(|| agreed.token.clone()),

@@ -1,11 +1,11 @@
 //! Finishes an interrupted recovery of the quorum, or puts the previous data back. Invariant: no other rule
 //! starts that member meanwhile.
 
-use super::{Next, generation, starting};
+use super::{Next, generation, revision, starting};
 use crate::etcd::replaced_by_start_alone;
 use crate::reason::HealthReason;
 use crate::state::recovery::{Phase, Recovery};
-use crate::step::Step;
+use crate::step::{Step, StepKind};
 use crate::world::World;
 
 pub(super) fn next(w: &World) -> Option<Next> {
@@ -48,7 +48,11 @@ fn step(w: &World, recovery: &Recovery) -> Option<Step> {
     match recovery.phase {
         Phase::Copying | Phase::GoingBack => Some(Step::UndoRecovery(recovery.clone())),
         Phase::Alone if w.members().is_some() || is_overtaken => Some(Step::UndoRecovery(recovery.clone())),
-        Phase::Alone => Some(Step::FinishRecovery(recovery.clone())),
+        // Two steps, so that the others are asked again after the slow one.
+        Phase::Alone if w.attempts.done(StepKind::ServeAlone) => Some(Step::FinishRecovery(recovery.clone())),
+        Phase::Alone => {
+            Some(Step::ServeAlone { recovery: recovery.clone(), revision: revision::above(w, 0) })
+        }
         Phase::Recovered if w.host.config_text().and_then(replaced_by_start_alone).is_some() => {
             // No client could reach it yet, so it has nothing that its previous data lacks.
             let undo = Step::UndoRecovery(Recovery { phase: Phase::Alone, ..recovery.clone() });
@@ -69,7 +73,6 @@ mod tests {
     use super::*;
     use crate::etcd::start_alone;
     use crate::juju::StatusKind;
-    use crate::step::StepKind;
     use crate::world::{ConfigFile, Membership, OwnServer, Service};
 
     /// The last of three units, whose run was killed in this phase.
@@ -93,6 +96,8 @@ mod tests {
         assert!(undone(&cut_off(Phase::Copying)));
         assert!(undone(&cut_off(Phase::GoingBack)));
         let mut w = cut_off(Phase::Alone);
+        assert!(matches!(next(&w), Next::Do(Step::ServeAlone { .. })));
+        w.attempts.done.insert(StepKind::ServeAlone);
         assert!(finished(&w));
         w.etcd.membership = Membership::Confirmed(three());
         assert!(undone(&w), "the others have a quorum again");
@@ -126,7 +131,7 @@ mod tests {
     #[test]
     fn a_recovery_that_cannot_finish_is_reported_and_starts_nothing() {
         for (phase, step) in
-            [(Phase::Alone, StepKind::FinishRecovery), (Phase::GoingBack, StepKind::UndoRecovery)]
+            [(Phase::Alone, StepKind::ServeAlone), (Phase::GoingBack, StepKind::UndoRecovery)]
         {
             let mut w = cut_off(phase);
             w.attempts.failed.insert(step, "no space left on device".into());

@@ -1,15 +1,21 @@
 //! An interrupted restore continues if the restored data serves, and is rolled back if not. Once it is
 //! accepted, the leader tells the other units, and they leave their old cluster for the restored one.
+//! Invariant: the old cluster's fence stays while the restored member may serve, and no longer.
 
-use super::{Next, Waiting};
-use crate::etcd::ClusterId;
-use crate::reason::{HealthReason, MembershipReason};
+use std::collections::BTreeSet;
+
+use super::{Next, Waiting, starting};
+use crate::etcd::{Alarm, ClusterId, MemberStatus, Permission};
+use crate::juju::UnitName;
+use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Membership, World};
+use crate::world::{Data, Membership, OwnServer, World};
+
+const STARTING: &str = "it is reading the restored data";
 
 pub(super) fn next(w: &World) -> Option<Next> {
-    let journal = w.host.restore.as_ref()?;
+    let Some(journal) = &w.host.restore else { return afterwards(w) };
     if let Some(stuck) = cannot_go_back(w, journal) {
         return Some(stuck);
     }
@@ -18,6 +24,10 @@ pub(super) fn next(w: &World) -> Option<Next> {
     match (journal.phase, serving) {
         (Phase::Swapping, Some(cluster)) => {
             Some(Next::Do(Step::AcceptRestore { journal: journal.clone(), cluster }))
+        }
+        // After a reboot it may already have acknowledged writes, and is only reading its database.
+        (Phase::Swapping, None) if is_starting(w, journal) => {
+            Some(Next::Wait(Waiting::Start(STARTING.to_owned())))
         }
         (Phase::Swapping, None) => Some(undo()),
         // Whether this unit's server is running at the moment is irrelevant.
@@ -30,9 +40,45 @@ pub(super) fn next(w: &World) -> Option<Next> {
     }
 }
 
+/// The restored data is in place, and its server has not been silent for longer than it needs to read it.
+fn is_starting(w: &World, journal: &Journal) -> bool {
+    let is_in_place = w.host.identity.is_some_and(|identity| journal.is_restored(identity.cluster));
+    is_in_place && matches!(w.etcd.own_server, OwnServer::Silent(_)) && !w.host.lifetime.is_overdue()
+}
+
+/// No restore is under way on this unit. A replaced member stops whether the restored cluster answers or not:
+/// it may not have been fenced, and its readers get outdated data.
+fn afterwards(w: &World) -> Option<Next> {
+    if is_replaced(w) {
+        return starting::stop(w);
+    }
+    w.members().filter(|_| w.etcd.permission == Permission::Granted)?;
+    // This unit's restore was undone, or the other unit will never finish its own.
+    let is_left = |unit: &UnitName| *unit == w.unit || (w.leads() && !w.peers.may_exist(unit));
+    Next::unless_failed(w, Step::LiftFence(fences(w).into_iter().find(is_left)?.number()))
+}
+
+/// The units whose restores have fenced the cluster.
+pub(super) fn fences(w: &World) -> BTreeSet<UnitName> {
+    let own = w.own_status().filter(|own| Some(own.cluster) == w.cluster());
+    let numbers: Vec<u32> = match w.members().and(w.etcd.alarms.known()) {
+        Some(alarms) => alarms.iter().filter_map(Alarm::fenced_by).collect(),
+        None => own.into_iter().flat_map(MemberStatus::fences).collect(),
+    };
+    numbers.into_iter().map(|number| w.unit.sibling(number)).collect()
+}
+
+/// The status while the cluster is fenced. A member that is missing then is the one that is being restored.
+pub(super) fn under_way(w: &World) -> Option<Reason> {
+    Some(HealthReason::RestoreUnderWay { unit: fences(w).pop_first()? }.into())
+}
+
 /// A departing unit leaves with the data that the others know about.
 pub(super) fn before_leaving(w: &World) -> Option<Next> {
-    let journal = w.host.restore.as_ref().filter(|_| !w.had_another_owner())?;
+    if w.had_another_owner() {
+        return None;
+    }
+    let Some(journal) = &w.host.restore else { return afterwards(w) };
     let is_told = journal.is_told(w.peers.cluster.cluster);
     let end = if is_told { Step::EndRestore } else { Step::UndoRestore(journal.clone()) };
     Some(cannot_go_back(w, journal).unwrap_or(Next::Do(end)))
@@ -52,24 +98,42 @@ pub(super) fn cluster(w: &World) -> Option<ClusterId> {
     is_there.then(|| journal.cluster().or_else(restored)).flatten()
 }
 
-/// This unit's server still belongs to the cluster from before a restore.
-pub(super) fn leave_old_cluster(w: &World, own: ClusterId) -> Option<Next> {
-    w.peers.cluster.cluster.filter(|agreed| *agreed != own && w.host.restore.is_none())?;
-    Some(match &w.etcd.membership {
-        Membership::Confirmed(_) => Next::Do(Step::StopService),
-        Membership::Unconfirmed { cause, .. } => {
-            Next::Wait(Waiting::Cluster(MembershipReason::Joining { cause: cause.clone() }))
-        }
-        // The hook that brings the address comes after the one that announces the restore.
-        Membership::NobodyToAsk => Next::done(MembershipReason::AwaitsRestoredCluster),
-    })
+/// What the leader records along with `cluster`: the clusters that it and earlier ones have replaced.
+pub(super) fn replaced(w: &World, cluster: ClusterId) -> BTreeSet<ClusterId> {
+    let agreed = &w.peers.cluster;
+    let own = w.host.restore.as_ref().and_then(|journal| journal.old_cluster.as_ref()?.parse().ok());
+    agreed.replaced.iter().copied().chain(agreed.cluster).chain(own).filter(|old| *old != cluster).collect()
 }
 
-/// The data on this machine belongs to the cluster from before a restore, according to what this unit
-/// published.
+/// The application's databag says that a restore has replaced the cluster of this unit's data.
+pub(super) fn is_replaced(w: &World) -> bool {
+    w.host.restore.is_none() && w.own_cluster().is_some_and(|own| w.peers.cluster.replaced.contains(&own))
+}
+
+/// This unit's server belongs to another cluster than the agreed one. Unless that [`is_replaced`], somebody may
+/// have restored every member by hand, so it goes on serving until the agreed cluster answers.
+pub(super) fn leave_old_cluster(w: &World, own: ClusterId) -> Option<Next> {
+    w.peers.cluster.cluster.filter(|agreed| *agreed != own && w.host.restore.is_none())?;
+    Some(if w.members().is_some() { Next::Do(Step::StopService) } else { await_restored(w) })
+}
+
+/// The old data may be the only copy, so it stays in place until the restored cluster answers.
+pub(super) fn await_restored(w: &World) -> Next {
+    match w.etcd.membership {
+        // The hook that brings the address comes after the one that announces the restore.
+        Membership::NobodyToAsk => {
+            Next::done(MembershipReason::AwaitsRestoredCluster { why: "has not published its address yet" })
+        }
+        _ => Next::Wait(Waiting::Cluster(MembershipReason::AwaitsRestoredCluster { why: "does not answer" })),
+    }
+}
+
+/// The data on this machine belongs to the cluster from before a restore, according to what this unit or
+/// the leader published.
 pub(super) fn is_of_old_cluster(w: &World) -> bool {
     let both = w.own_record().cluster.zip(w.peers.cluster.cluster);
-    both.is_some_and(|(own, agreed)| own != agreed) && w.host.restore.is_none() && w.own_status().is_none()
+    let differs = both.is_some_and(|(own, agreed)| own != agreed) && w.host.restore.is_none();
+    (differs || is_replaced(w)) && w.own_status().is_none()
 }
 
 #[cfg(test)]

@@ -5,16 +5,23 @@
 //!
 //! - every acknowledged write still exists, in one cluster, except for what an operator has replaced or given
 //!   up;
+//! - at no moment did two histories accept writes, nor did a revision get other data (`clients`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
 //!   statuses say.
 
 mod acting;
+mod clients;
+mod deed;
+mod disasters;
+mod disk;
 mod hooks;
 mod model;
 mod observing;
 mod operator;
 mod raft;
+mod recovery;
+mod restore;
 mod scripts;
 
 use std::collections::BTreeSet;
@@ -23,7 +30,6 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use self::model::{Life, Model};
-use self::operator::Deed;
 use self::raft::{Line, Machine};
 use crate::reason::Reason;
 use crate::relations::cluster::ClusterRecord;
@@ -49,6 +55,11 @@ pub(super) enum Op {
     Reboot(usize),
     SwitchOff(usize),
     SwitchOn(usize),
+    /// From its next start on, the server does not get past reading its database.
+    SlowDown(usize),
+    Hurry(usize),
+    /// etcd's users and roles lock the charm out, or let it in.
+    LockOut(bool),
     FillDisk(usize),
     FreeDisk(usize),
     LoseMachine(usize),
@@ -76,6 +87,9 @@ pub(super) fn ops() -> impl Strategy<Value = Op> {
         1 => place().prop_map(Op::Reboot),
         2 => place().prop_map(Op::SwitchOff),
         2 => place().prop_map(Op::SwitchOn),
+        1 => place().prop_map(Op::SlowDown),
+        1 => place().prop_map(Op::Hurry),
+        1 => any::<bool>().prop_map(Op::LockOut),
         1 => place().prop_map(Op::FillDisk),
         1 => place().prop_map(Op::FreeDisk),
         1 => Just(Op::SaveSnapshot),
@@ -132,10 +146,11 @@ fn happen(model: &mut Model, op: Op) {
         Op::SwitchOn(place) => pick(place).into_iter().for_each(|unit| model.switch_on(unit)),
         Op::FillDisk(place) => pick(place).into_iter().for_each(|unit| model.fill_disk(unit)),
         Op::FreeDisk(place) => pick(place).into_iter().for_each(|unit| model.free_disk(unit)),
-        Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_for(unit, Deed::Restore)),
-        Op::RecoverQuorum(place) => {
-            pick(place).into_iter().for_each(|unit| model.ask_for(unit, Deed::RecoverQuorum));
-        }
+        Op::SlowDown(place) => pick(place).into_iter().for_each(|unit| model.slow_down(unit)),
+        Op::Hurry(place) => pick(place).into_iter().for_each(|unit| model.hurry(unit)),
+        Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
+        Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),
+        Op::RecoverQuorum(place) => pick(place).into_iter().for_each(|unit| model.ask_to_recover(unit)),
         Op::LoseMachine(place) => {
             let unit = pick(place).filter(|unit| model.can_bear_the_loss_of(*unit));
             unit.into_iter().for_each(|unit| model.lose(unit));
@@ -145,6 +160,7 @@ fn happen(model: &mut Model, op: Op) {
             all.iter().filter(|unit| Some(**unit) != survivor).for_each(|unit| model.lose(*unit));
         }
     }
+    model.clients.watch(&model.servers);
 }
 
 /// Ends all faults, removes the units of lost machines as an operator would, and then runs hooks until every
@@ -155,6 +171,7 @@ fn settle(model: &mut Model) {
     lost.into_iter().for_each(|unit| model.forget(unit));
     let all: Vec<Machine> = model.units.keys().copied().collect();
     for unit in all {
+        model.hurry(unit);
         model.free_disk(unit);
         if !model.units[&unit].is_up() {
             model.switch_on(unit);
@@ -197,6 +214,9 @@ fn healthy(model: &Model) -> Reason {
 
 /// The first promise that was broken, if any.
 fn verdict(model: &Model) -> Result<(), String> {
+    if let Some(fault) = &model.clients.fault {
+        return Err(fault.clone());
+    }
     if model.units.is_empty() {
         // The whole application was removed intentionally.
         return Ok(());

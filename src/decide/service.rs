@@ -102,7 +102,7 @@ pub(super) fn next(w: &World) -> Option<Next> {
 }
 
 /// The configuration that a member of this unit should have now, with its data where it is.
-pub fn own_file(w: &World) -> Option<String> {
+pub(super) fn own_file(w: &World) -> Option<String> {
     own_settings(w).map(|(settings, version)| settings.render(&version))
 }
 

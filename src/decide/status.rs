@@ -3,7 +3,7 @@
 use super::wording::{list_of_sick, sick_members, voters, wrong_options};
 use super::{
     Next, Waiting, addresses, attached_snap, certificates, client_certificates, generation, healing,
-    inherited, kept, leaving, monitoring, ownership, release, service, snapd, storage, upgrade,
+    inherited, kept, leaving, monitoring, ownership, release, restoring, service, snapd, storage, upgrade,
 };
 use crate::etcd::{AlarmKind, Member, quota_bytes};
 use crate::juju::StatusKind;
@@ -81,6 +81,11 @@ pub fn alarm_first(w: &World, reason: Reason) -> Reason {
     if (w.event.is_leaving() && !leaving::is_needed(w)) || ownership::foreign(w).is_some() {
         return reason;
     }
+    // Members are missing because of it, so advice about them would mislead.
+    if let Some(restore) = restoring::under_way(w) {
+        let says_more = reason.kind() == StatusKind::Blocked && !reason.is_unhealthy();
+        return if says_more { reason.after(Some(restore)) } else { restore };
+    }
     let grave = [lost_quorum(w), raised_alarm(w)].into_iter().flatten();
     grave.fold(reason, |reason, grave| {
         if reason.kind() == StatusKind::Active || *reason.first() == grave {
@@ -127,7 +132,7 @@ fn alarms(w: &World) -> Option<Reason> {
 
 fn raised_alarm(w: &World) -> Option<Reason> {
     let all = w.etcd.alarms.known()?;
-    let raised = |kind| all.iter().any(|alarm| alarm.kind == kind);
+    let raised = |kind| all.iter().any(|alarm| alarm.kind == kind && alarm.fenced_by().is_none());
     if raised(AlarmKind::Corrupt) {
         return Some(HealthReason::Corrupt.into());
     }

@@ -36,6 +36,11 @@ impl UnitName {
         format!("{}{}", self.application, self.number)
     }
 
+    /// The unit of the same application with this number.
+    pub fn sibling(&self, number: u32) -> UnitName {
+        UnitName { application: self.application.clone(), number }
+    }
+
     /// Whether this names a unit of the same application, including this one.
     pub fn has_sibling(&self, name: &str) -> bool {
         name.parse::<UnitName>().is_ok_and(|other| other.application == self.application)

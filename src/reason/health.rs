@@ -78,6 +78,12 @@ reasons! {
         remedy: "if `juju storage` lists detached storage with it, [attach that](../how-to/use-storage.md); \
             otherwise [restore a snapshot](../how-to/restore.md#when-all-data-is-lost); without one, remove \
             the application and deploy it again";
+    RestoreUnderWay { unit: UnitName = "etcd/0" }
+        Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until it has ended; if that \
+            unit cannot finish it, run the action alarm-disarm here",
+        meaning: "that unit has fenced the cluster, so that no write is acknowledged and then lost with it",
+        remedy: "nothing; if the action was killed, that unit's next hook finishes or undoes it. If its machine \
+            is lost, `alarm-disarm` lets the previous data serve again";
     RestoreInterrupted { why: String, kept: String }
         Blocked: "A restore was interrupted and the previous data cannot be put back: {why}; check the disk \
             and the next hook will retry; the previous data is in {kept}",

@@ -43,11 +43,11 @@ reasons! {
         Waiting: "Joining: no member has published its address yet",
         meaning: "a cluster was started, but this unit does not know where",
         remedy: "nothing; if it lasts, check the other units' statuses";
-    AwaitsRestoredCluster
-        Waiting: "Joining: the restored cluster has not published its address yet; if its unit is lost for \
-            good, run the action restore on the leader again",
-        meaning: "a snapshot was restored on another unit, and this member still belongs to the previous \
-            cluster",
+    AwaitsRestoredCluster { why: &'static str = "has not published its address yet" }
+        Waiting: "Joining: the restored cluster {why}; if its unit is lost for good, run the action restore on \
+            the leader again",
+        meaning: "a snapshot was restored on another unit. This unit's member belongs to the previous cluster, \
+            and stays stopped with its data until the restored one answers",
         remedy: "nothing, or follow the status";
     AddressTaken { who: String = "etcd1" }
         Waiting: "Joining: the cluster has {who} at this unit's address: give that unit its own address, or \

@@ -5,7 +5,7 @@
 //! 4 the leader also maintains the earlier charm's keys in the leader settings, so that units of both charms
 //! can run side by side during a refresh.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Changes;
 use crate::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
@@ -62,6 +62,8 @@ pub const INQUIRY: &str = "log-inquiry";
 /// The key for the time of a unit's last slow restart (Unix, in seconds). Only its change matters: it runs a
 /// hook on the other units.
 pub const SLOW_RESTART: &str = "slow-restart";
+/// The key for the clusters that restores have replaced.
+const REPLACED: &str = "replaced-clusters";
 /// Prefix of the key for an address in one relation; the relation's tag follows.
 const REACHED_AT: &str = "client-address-";
 
@@ -133,6 +135,8 @@ pub struct ClusterRecord {
     pub bootstrap_unit: Option<UnitName>,
     /// `cluster-id`: the cluster was started, and must never be bootstrapped again.
     pub cluster: Option<ClusterId>,
+    /// `replaced-clusters`: the clusters that restores have replaced, separated by commas.
+    pub replaced: BTreeSet<ClusterId>,
     /// `recovery`: the last recovery of the quorum.
     pub generation: Option<Generation>,
     /// `upgrade`: the revision to which every unit should switch, in the channel that it follows.
@@ -157,6 +161,11 @@ impl ClusterRecord {
             token: text("token").or_else(|| old("token")),
             bootstrap_unit,
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
+            replaced: text(REPLACED)
+                .iter()
+                .flat_map(|ids| ids.split(','))
+                .filter_map(|id| id.parse().ok())
+                .collect(),
             generation: text(RECOVERY).and_then(|generation| generation.parse().ok()),
             rollout: text(ROLLOUT).and_then(|rollout| rollout.parse().ok()),
             attached: text(ROLLOUT).and_then(|attached| attached.parse().ok()),
@@ -166,7 +175,9 @@ impl ClusterRecord {
     /// To the application's databag. Unknown values are left unchanged.
     pub fn write(&self) -> Changes {
         let rollout = self.rollout.as_ref().map(ToString::to_string);
+        let replaced: Vec<String> = self.replaced.iter().map(ToString::to_string).collect();
         let known = [
+            (REPLACED, (!replaced.is_empty()).then(|| replaced.join(","))),
             ("token", self.token.clone()),
             ("bootstrap-unit", self.bootstrap_unit.as_ref().map(ToString::to_string)),
             ("cluster-id", self.cluster.map(|id| id.to_string())),

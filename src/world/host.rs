@@ -132,6 +132,15 @@ impl Host {
         all.into_iter().find_map(|(is_there, what)| is_there.then_some(what))
     }
 
+    /// Why an action that changes this unit's data or its etcd has to wait.
+    pub fn why_half_done(&self) -> Option<String> {
+        self.half_done().map(|what| {
+            format!(
+                "{what} has not finished on this unit: see its status, and run this action again afterwards"
+            )
+        })
+    }
+
     /// There is certainly no data here, and no unfinished operation has set any aside.
     pub fn has_no_data(&self) -> bool {
         let is_certain = match &self.volume.mounted {

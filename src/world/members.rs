@@ -1,7 +1,7 @@
 //! This unit among the cluster's members.
 
 use super::{Health, World};
-use crate::etcd::{Member, MemberId};
+use crate::etcd::{ClusterId, Member, MemberId};
 
 impl World {
     /// This unit's member. One that has not started has no name yet and is identified by its address, on any
@@ -15,6 +15,11 @@ impl World {
                 || member.name == name
                 || (!member.is_started() && self.is_here(member))
         })
+    }
+
+    /// The cluster of the data on this unit, according to its server or, if that does not answer, to its log.
+    pub fn own_cluster(&self) -> Option<ClusterId> {
+        self.own_status().map(|status| status.cluster).or(self.host.identity.map(|identity| identity.cluster))
     }
 
     /// The cluster has this member at this unit's address.

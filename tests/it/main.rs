@@ -29,6 +29,7 @@ mod echoes;
 mod elsewhere;
 mod endpoints;
 mod faults;
+mod fencing;
 mod hostile;
 mod internal_authority;
 mod locks;

@@ -72,8 +72,7 @@ fn a_snapshot_becomes_a_new_cluster(kind: Kind) {
     whatever_ends_it_old_or_new_data_is_whole(&model, count);
     let results = model.run_action("fresh/0", &["restore"]);
     assert_eq!(results["restore"]["hash-checked"], "true");
-    let bumps = if kind.channel.starts_with("3.4") { "false" } else { "true" };
-    assert_eq!(results["restore"]["revision-bumped"], bumps, "{results}");
+    assert_eq!(results["restore"]["revision-bumped"], "true", "{results}");
     assert!(keys(&model, "fresh/0", "compare", count, "v"), "keys are missing or different");
     model.run(&["add-unit", "fresh", "-n", "2"]);
     model.wait(&["fresh", "--units", "3", "--message", "Healthy with 3 known peers", "--idle"]);

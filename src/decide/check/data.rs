@@ -26,6 +26,7 @@ pub(super) fn check_start(w: &World) -> Verdict {
     demand(is_recorded || cannot_record, "it is not recorded whose data this is")?;
     check_whole(w)?;
     check_owner(w)?;
+    demand(!super::actions::is_replaced(w), "a restore has replaced this member's cluster")?;
     let file = on_disk(w);
     demand(!file.force_new_cluster, "force-new-cluster would remove the other members")?;
     let is_first = w.host.config_text().is_some_and(|file| file.contains("initial-cluster-state: new"));
@@ -221,7 +222,8 @@ pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdic
         }
         SetAside::ClusterRestored => {
             let (own, wanted) = (w.own_record().cluster, w.peers.cluster.cluster);
-            demand(own.is_some() && wanted.is_some() && own != wanted, "it belongs to the current cluster")
+            let differs = own.is_some() && wanted.is_some() && own != wanted;
+            demand(differs || super::actions::is_replaced(w), "it belongs to the current cluster")
         }
         SetAside::OfAnother => demand(check_owner(w).is_err(), "it is this unit's own data"),
         SetAside::Unfinished | SetAside::ElsewhereNow | SetAside::Damaged => {

@@ -122,6 +122,9 @@ fn check_unit_is_gone(w: &World, member: &Member) -> Verdict {
 }
 
 pub(super) fn check_stop(w: &World) -> Verdict {
+    if super::actions::is_replaced(w) {
+        return Ok(());
+    }
     // The quorum was recovered elsewhere, with a higher number than this unit's.
     let number = |record: &UnitRecord| record.generation.as_ref().map_or(0, |one| one.number);
     let agreed = w.peers.cluster.generation.as_ref().map_or(0, |one| one.number);

@@ -134,7 +134,7 @@ pub(super) const TOLD: [Twist; 26] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 35] = [
+pub(super) const FOUND: [Twist; 38] = [
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| w.host.source = None),
@@ -243,6 +243,16 @@ pub(super) const FOUND: [Twist; 35] = [
     }),
     twist("the members disagree about the data", |w| {
         w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::Corrupt }]);
+    }),
+    twist("this unit's restore has fenced the cluster", |w| {
+        w.etcd.alarms = Reading::Known(vec![Alarm::fence(w.unit.number())]);
+    }),
+    twist("another unit's restore has fenced the cluster", |w| {
+        w.etcd.alarms = Reading::Known(vec![Alarm::fence(w.unit.number() ^ 1)]);
+    }),
+    twist("the leader says which cluster a restore has replaced", |w| {
+        let old = w.own_cluster().filter(|own| w.peers.cluster.cluster.is_some_and(|agreed| agreed != *own));
+        w.peers.cluster.replaced.extend(old);
     }),
     twist("the database is nearly full", |w| {
         own_status(w).into_iter().for_each(|own| own.db_size_bytes = 2_000_000_000);

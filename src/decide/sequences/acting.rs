@@ -62,6 +62,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let through = cluster(model, number, w)?;
             model.servers.add_learner(through, peer_url).map_err(StepError::Retry)
         }
+        Step::LiftFence(unit) => {
+            let through = cluster(model, number, w)?;
+            model.servers.append(through, Entry::Fence(*unit, false)).map_err(StepError::Retry)
+        }
         Step::Promote(member) => promote(model, *member, w),
         Step::MovePeerUrl { member, peer_url } => {
             let through = cluster(model, number, w)?;
@@ -101,7 +105,11 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step) -> Outcome {
             model.set_journal(number, Some(served));
         }
         Step::EndRestore => model.set_journal(number, None),
-        Step::FinishRecovery(recovery) => model.finish_recovery(number, recovery),
+        Step::ServeAlone { revision, .. } => {
+            model.serve_alone(number, *revision).map_err(StepError::Failed)?
+        }
+        // A hook only asks whether the others have a quorum.
+        Step::FinishRecovery(_) => model.open(number, |_, _| true),
         Step::UndoRecovery(_) => model.undo_recovery(number),
         Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.recovery = None,
         step => write(&mut model.units.get_mut(&number).ok_or_else(gone)?.host, step),
@@ -142,11 +150,13 @@ fn gone() -> StepError {
 }
 
 /// A server through which the cluster is changed: this unit's own if it votes, otherwise another's.
-fn cluster(model: &Model, number: Machine, w: &World) -> Result<Machine, StepError> {
+pub(super) fn cluster(model: &Model, number: Machine, w: &World) -> Result<Machine, StepError> {
     let votes = matches!(&w.etcd.own_server, OwnServer::Answering(own) if !own.learner);
     let own = Some(number).filter(|_| votes && model.servers.quorum_of(number).is_some());
     let found = own.or_else(|| another_voter(model, w));
-    found.ok_or_else(|| StepError::Retry("no member proves a quorum".into()))
+    let found = found.ok_or_else(|| StepError::Retry("no member proves a quorum".into()))?;
+    let is_denied = model.servers.quorum_of(found).is_some_and(|(_, disk)| disk.is_locked_out());
+    if is_denied { Err(StepError::Failed("permission denied".into())) } else { Ok(found) }
 }
 
 /// Starts the server on its data or, if there is none, as its configuration says.

@@ -64,6 +64,12 @@ impl Model {
     /// Makes one decision and performs its step: in the hook or action in progress on this unit, or else in a
     /// new hook.
     pub fn advance(&mut self, number: Machine) -> Pace {
+        let pace = self.decide(number);
+        self.clients.watch(&self.servers);
+        pace
+    }
+
+    fn decide(&mut self, number: Machine) -> Pace {
         let under_way = self.units.get(&number).and_then(|unit| unit.run.clone());
         if under_way.is_none()
             && let Some(pace) = self.go_on(number)

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::publication::Publication;
 use super::super::worlds::{HEARTBEAT_MS, ready};
+use super::clients::Clients;
+use super::deed::Deed;
 use super::hooks::Run;
-use super::operator::{Deed, Stage};
 use super::raft::{Line, Machine, Servers};
 use crate::host::Installed;
 use crate::juju::{Databag, UnitName};
@@ -35,6 +36,8 @@ pub(super) struct Unit {
     pub is_off: bool,
     /// Its disk is full, so its server cannot run.
     pub is_full: bool,
+    /// Its server does not get past reading its database.
+    pub is_slow: bool,
     /// It has completed a hook, so the others can see it.
     pub has_entered: bool,
     pub host: Host,
@@ -42,8 +45,8 @@ pub(super) struct Unit {
     pub version: String,
     pub bag: Databag,
     pub run: Option<Run>,
-    /// The action in progress, and its next stage.
-    pub deed: Option<(Deed, Stage)>,
+    /// The action in progress.
+    pub deed: Option<Deed>,
     /// What that action has written so far. Juju applies it when the action ends.
     pub untold: Vec<Publication>,
     pub told: Option<Reason>,
@@ -73,12 +76,12 @@ pub(super) struct Model {
     pub now_s: u64,
     /// The revision of the snap that the store offers.
     pub store: Installed,
-    /// The writes in the snapshot that the operator has attached.
-    pub snapshot: BTreeSet<u32>,
+    /// The writes in the snapshot that the operator has attached, and its revision.
+    pub snapshot: (BTreeSet<u32>, i64),
+    pub clients: Clients,
     /// The cluster's history, according to what the last successful action told the operator.
     pub word: Option<Line>,
     added: Machine,
-    writes: u32,
 }
 
 impl Model {
@@ -92,10 +95,10 @@ impl Model {
             heartbeat_ms: HEARTBEAT_MS,
             now_s: 2_000_000_000,
             store: Installed { revision: "230".into(), version: "3.4.23".into() },
-            snapshot: BTreeSet::new(),
+            snapshot: (BTreeSet::new(), 1),
+            clients: Clients::default(),
             word: None,
             added: 0,
-            writes: 0,
         }
     }
 
@@ -110,6 +113,7 @@ impl Model {
             is_lost: false,
             is_off: false,
             is_full: false,
+            is_slow: false,
             has_entered: false,
             host: Host { snap: Reading::Known(Some(self.store.clone())), ..ready(number).host },
             version: self.store.version.clone(),
@@ -204,18 +208,26 @@ impl Model {
         let server = self.servers.all.entry(number).or_default();
         server.is_alone = config.contains("force-new-cluster: true");
         server.is_enabled = true;
+        if unit.is_slow && !unit.is_full && !server.runs && server.disk.is_some() {
+            (server.is_starting, server.was_removed) = (true, false);
+            return true;
+        }
         !unit.is_full && self.servers.start(number).is_some()
     }
 
-    /// A client writes; the write counts as acknowledged if a quorum accepted it.
     pub fn write(&mut self) {
-        let is_reached =
-            |at: &Machine| self.servers.all.get(at).is_some_and(|server| server.runs && !server.is_alone);
-        let machines: Vec<Machine> = self.servers.all.keys().copied().filter(is_reached).collect();
-        let serving = machines.into_iter().find(|at| self.servers.quorum_of(*at).is_some());
-        if let Some(machine) = serving {
-            self.writes += 1;
-            self.servers.write(machine, self.writes);
+        self.clients.write(&mut self.servers);
+    }
+
+    /// From its next start on, the server takes until [`hurry`](Model::hurry) to read its database.
+    pub fn slow_down(&mut self, number: Machine) {
+        self.units.entry(number).and_modify(|unit| unit.is_slow = true);
+    }
+
+    pub fn hurry(&mut self, number: Machine) {
+        self.units.entry(number).and_modify(|unit| unit.is_slow = false);
+        if self.servers.all.get(&number).is_some_and(|server| server.is_starting) {
+            self.servers.start(number);
         }
     }
 
@@ -223,7 +235,7 @@ impl Model {
     pub fn save_snapshot(&mut self) {
         let mut all = self.servers.all.keys();
         if let Some((_, disk)) = all.find_map(|machine| self.servers.quorum_of(*machine)) {
-            self.snapshot = disk.writes();
+            self.snapshot = (disk.writes(), disk.revision());
         }
     }
 

@@ -6,15 +6,15 @@ use super::super::worlds::{self, first_hook, peer_of};
 use super::hooks::Run;
 use super::model::{Life, Model, Unit, name};
 use super::raft::{Disk, Machine, Server};
-use crate::etcd::{ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus};
+use crate::etcd::{Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission};
 use crate::host::Offer;
 use crate::juju::{Databag, UnitName};
 use crate::options::WantedChannel;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::world::generations::{Followed, followed, may_predate_recovery};
 use crate::world::{
-    Addresses, AuthorityReply, Data, Etcd, Health, Host, Leadership, Membership, OwnServer, Peer, Peers,
-    Reading, Service, TrackedChannel, World,
+    Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, Leadership, Membership, OwnServer, Peer,
+    Peers, Reading, Service, TrackedChannel, World,
 };
 
 const CHANNEL: &str = "3.4/stable";
@@ -85,7 +85,7 @@ fn host(model: &Model, unit: &Unit) -> Host {
     let server = model.servers.all.get(&unit.number);
     let data = if server.is_some_and(|one| one.disk.is_some()) { Data::Present } else { Data::Empty };
     let service = match server {
-        Some(one) if one.runs => Service::Running,
+        Some(one) if one.runs || one.is_starting => Service::Running,
         Some(one) if one.was_removed => Service::Failing("the member has been permanently removed".into()),
         Some(one) if one.is_enabled && unit.is_full => Service::Failing("no space left on device".into()),
         _ => Service::Stopped,
@@ -144,7 +144,35 @@ fn etcd(model: &Model, unit: &Unit, peers: &Peers, host: &Host, quiet: Etcd) -> 
     let health: BTreeMap<MemberId, Health> =
         members.iter().map(|member| (member.id, health(model, member, cluster))).collect();
     let rivals = rivals(model, &own_server, &membership, peers);
-    Etcd { own_server, membership, health, rivals, ..quiet }
+    let is_it = |disk: &&Disk| disk.members() == members && cluster.is_none_or(|it| it == disk.line.cluster);
+    let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
+    let agreed = quorums.find(is_it).filter(|_| matches!(membership, Membership::Confirmed(_)));
+    let alarms = match agreed {
+        Some(disk) => Reading::Known(disk.fences().into_iter().map(Alarm::fence).collect()),
+        None => Reading::Unknown("no quorum".into()),
+    };
+    let permission =
+        if agreed.is_some_and(Disk::is_locked_out) { Permission::Denied } else { Permission::Granted };
+    Etcd { own_server, membership, health, rivals, alarms, permission, ..quiet }
+}
+
+/// What an action hears when it asks each unit directly.
+pub(super) fn heard(model: &Model, w: &World) -> Heard {
+    let up =
+        w.peers.visible().filter_map(|(unit, _)| model.units.get(&unit.number()).filter(|it| it.is_up()));
+    let up: Vec<&Unit> = up.collect();
+    let answer = |unit: &&Unit| {
+        let (server, disk) = serving(model, unit.number)?;
+        let is_it = server.answers && w.cluster().is_none_or(|cluster| cluster == disk.line.cluster);
+        is_it.then(|| (name(unit.number).member_name(), Ok(status(model, disk, &unit.version))))
+    };
+    let own = model.servers.disk(w.unit.number());
+    Heard {
+        answers: up.iter().filter_map(answer).collect(),
+        there: up.iter().map(|unit| name(unit.number)).collect(),
+        voters: own.map(|disk| disk.members().iter().filter(|member| !member.learner).count()),
+        revision: own.map_or(0, Disk::revision),
+    }
 }
 
 fn look(model: &Model, unit: &Unit, peers: &Peers, asked: &Asked) -> (OwnServer, Membership) {
@@ -178,7 +206,8 @@ fn look(model: &Model, unit: &Unit, peers: &Peers, asked: &Asked) -> (OwnServer,
 }
 
 fn own_server(model: &Model, unit: &Unit, is_asked: bool) -> OwnServer {
-    let Some(server) = model.servers.all.get(&unit.number).filter(|server| server.runs) else {
+    let Some(server) = model.servers.all.get(&unit.number).filter(|server| server.runs || server.is_starting)
+    else {
         return OwnServer::Down;
     };
     match &server.disk {
@@ -195,6 +224,7 @@ fn length(disk: &Disk) -> u64 {
 
 fn status(model: &Model, disk: &Disk, version: &str) -> MemberStatus {
     let own = disk.members().into_iter().find(|member| member.id == disk.member);
+    let fences = disk.fences().into_iter().filter_map(|unit| Alarm::fence(unit).member);
     MemberStatus {
         member: disk.member,
         cluster: disk.line.cluster,
@@ -203,6 +233,8 @@ fn status(model: &Model, disk: &Disk, version: &str) -> MemberStatus {
         raft_index: length(disk),
         raft_applied_index: length(disk),
         learner: own.is_some_and(|own| own.learner),
+        revision: disk.revision(),
+        errors: fences.map(|id| format!("memberID:{} alarm:CORRUPT ", id.0)).collect(),
         ..worlds::status(&worlds::member(0, false))
     }
 }

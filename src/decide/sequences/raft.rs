@@ -8,100 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+pub(super) use super::disk::{Disk, Entry, Line};
 use crate::etcd::{ClusterId, Member, MemberId};
 
 /// A machine, by the number of its unit.
 pub(super) type Machine = u32;
-
-/// One entry of the log.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Entry {
-    /// A client's write.
-    Put(u32),
-    Added {
-        member: MemberId,
-        peer_url: String,
-        learner: bool,
-    },
-    /// A member has started and published its name.
-    Named {
-        member: MemberId,
-        name: String,
-        client_url: String,
-    },
-    Promoted(MemberId),
-    Moved {
-        member: MemberId,
-        peer_url: String,
-    },
-    Removed(MemberId),
-}
-
-/// The history of a cluster. When a quorum is recovered, the cluster and its members keep their ids; a number
-/// tells the new history from the old one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Line {
-    pub cluster: ClusterId,
-    recovered: u64,
-}
-
-/// A member's data.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Disk {
-    pub line: Line,
-    pub member: MemberId,
-    pub log: Vec<Entry>,
-}
-
-impl Disk {
-    /// The members according to this log.
-    pub fn members(&self) -> Vec<Member> {
-        let mut members: BTreeMap<MemberId, Member> = BTreeMap::new();
-        for entry in &self.log {
-            apply(&mut members, entry);
-        }
-        members.into_values().collect()
-    }
-
-    fn lists(&self, member: MemberId) -> bool {
-        self.members().iter().any(|one| one.id == member)
-    }
-
-    pub fn writes(&self) -> BTreeSet<u32> {
-        let written = |entry: &Entry| if let Entry::Put(write) = entry { Some(*write) } else { None };
-        self.log.iter().filter_map(written).collect()
-    }
-}
-
-fn apply(members: &mut BTreeMap<MemberId, Member>, entry: &Entry) {
-    match entry {
-        Entry::Put(_) => {}
-        Entry::Added { member, peer_url, learner } => {
-            let added = Member {
-                id: *member,
-                name: String::new(),
-                peer_urls: vec![peer_url.clone()],
-                client_urls: vec![],
-                learner: *learner,
-            };
-            members.insert(*member, added);
-        }
-        Entry::Named { member, name, client_url } => {
-            if let Some(one) = members.get_mut(member) {
-                (one.name, one.client_urls) = (name.clone(), vec![client_url.clone()]);
-            }
-        }
-        Entry::Promoted(member) => {
-            members.entry(*member).and_modify(|one| one.learner = false);
-        }
-        Entry::Moved { member, peer_url } => {
-            members.entry(*member).and_modify(|one| one.peer_urls = vec![peer_url.clone()]);
-        }
-        Entry::Removed(member) => {
-            members.remove(member);
-        }
-    }
-}
 
 /// A machine's data and its server.
 #[derive(Debug, Clone, Default)]
@@ -112,6 +23,8 @@ pub(super) struct Server {
     /// It starts with its machine.
     pub is_enabled: bool,
     pub runs: bool,
+    /// It was started and is still reading its database, so it takes no part yet.
+    pub is_starting: bool,
     /// The others cannot reach it.
     pub is_alone: bool,
     /// It has seen its quorum since it was started; before that it does not answer.
@@ -230,12 +143,18 @@ impl Servers {
         (server.runs, server.answers, server.was_removed) = (false, false, true);
     }
 
-    /// Writes for a client. The write counts as acknowledged if a quorum accepts it.
-    pub fn write(&mut self, machine: Machine, write: u32) {
-        let Some(line) = self.disk(machine).map(|disk| disk.line) else { return };
-        if self.append(machine, Entry::Put(write)).is_ok() {
-            self.owed.entry(line).or_default().insert(write);
-        }
+    /// The history in which the server on this machine would acknowledge a client's write.
+    pub fn accepting(&self, machine: Machine) -> Option<Line> {
+        let (_, disk) = self.quorum_of(machine).filter(|_| !self.all[&machine].is_alone)?;
+        disk.fences().is_empty().then_some(disk.line)
+    }
+
+    /// Writes for a client. Returns the revision if the write is acknowledged.
+    pub fn write(&mut self, machine: Machine, write: u32) -> Option<i64> {
+        let line = self.accepting(machine)?;
+        self.append(machine, Entry::Put(write)).ok()?;
+        self.owed.entry(line).or_default().insert(write);
+        Some(self.quorum(line)?.1.revision())
     }
 
     /// Appends to the log of the cluster that has a quorum through this machine's server.
@@ -251,7 +170,7 @@ impl Servers {
     /// Starts the server on its existing data; `None` if there is none.
     pub fn start(&mut self, machine: Machine) -> Option<()> {
         let server = self.all.get_mut(&machine).filter(|server| server.disk.is_some())?;
-        (server.runs, server.is_enabled, server.was_removed) = (true, true, false);
+        (server.runs, server.is_enabled, server.is_starting, server.was_removed) = (true, true, false, false);
         self.settle();
         Some(())
     }
@@ -265,7 +184,7 @@ impl Servers {
 
     pub fn stop(&mut self, machine: Machine) {
         let server = self.all.entry(machine).or_default();
-        (server.runs, server.answers) = (false, false);
+        (server.runs, server.is_starting, server.answers) = (false, false, false);
     }
 
     /// The data of the only member of a new cluster, with these writes.
@@ -297,7 +216,7 @@ impl Servers {
     }
 
     /// Starts a member as the only one of its cluster, out of reach of the others.
-    pub fn start_alone(&mut self, machine: Machine) {
+    pub fn start_alone(&mut self, machine: Machine, revision: i64) {
         let recovered = self.identifier();
         let Some(server) = self.all.get_mut(&machine) else { return };
         let Some(disk) = &mut server.disk else { return };
@@ -306,6 +225,7 @@ impl Servers {
         let others = disk.members().into_iter().map(|member| member.id).filter(|id| *id != disk.member);
         let others: Vec<Entry> = others.map(Entry::Removed).collect();
         disk.log.extend(others);
+        disk.log.push(Entry::Raised(revision));
         server.is_alone = true;
         let (line, writes) = (disk.line, disk.writes());
         self.parents.insert(line, before);
@@ -336,10 +256,11 @@ impl Servers {
         &mut self,
         machine: Machine,
         kept: &Path,
-        writes: &BTreeSet<u32>,
+        (writes, revision): (&BTreeSet<u32>, i64),
         member: (&str, &str, &str),
     ) {
-        let disk = self.founded(writes, member);
+        let mut disk = self.founded(writes, member);
+        disk.log.push(Entry::Raised(revision));
         let server = self.all.entry(machine).or_default();
         if let Some(before) = server.kept.get(kept) {
             self.parents.insert(disk.line, before.line);

@@ -4,26 +4,16 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
-use std::time::Duration;
 
-use futures_util::future::join_all;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
-
-use crate::actions::report::Results;
-use crate::etcd::{ClusterId, LogEnd, MemberStatus};
+use crate::etcd::{LogEnd, MemberStatus};
 use crate::juju::UnitName;
-use crate::observe;
 use crate::state::recovery::Generation;
-use crate::world::{Peer, Reading, World};
-
-/// A machine that is up accepts or refuses a connection at once.
-const THERE: Duration = Duration::from_secs(3);
+use crate::world::{Heard, Peer, Reading, World};
 
 /// What is known about a survivor's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Log {
+pub enum Log {
+    /// It ends here.
     EndsAt(LogEnd),
     /// It ended here before this unit asked. Its server does not answer, so it may have grown since.
     EndedAt(LogEnd),
@@ -35,33 +25,27 @@ pub(super) enum Log {
     Silent,
 }
 
-/// The members by name, including this unit's own, each with its answer or why there is none; and the logs of
-/// the units that may have data.
-pub(super) struct Survey {
-    answers: BTreeMap<String, Result<MemberStatus, String>>,
-    logs: BTreeMap<UnitName, Log>,
+/// The logs of the units that may have data, including this unit's own.
+#[derive(Debug)]
+pub struct Survey {
+    /// By unit.
+    pub logs: BTreeMap<UnitName, Log>,
     /// The units among them whose machines do not answer at all. They may be lost, or only out of reach.
     gone: BTreeSet<UnitName>,
 }
 
 impl Survey {
-    /// Asks every member that this unit's server remembers and every unit that has published itself.
-    pub async fn ask(world: &World) -> Survey {
-        let answers = answers(world).await;
-        let asked = visible(world).filter(|(unit, peer)| may_have_data(world, unit, peer));
-        let asked = asked.map(|(unit, peer)| {
-            let answer = answers.get(&unit.member_name()).and_then(|answer| answer.as_ref().ok());
-            async move { (unit, peer, answer, answer.is_some() || is_there(peer).await) }
-        });
-        let asked = join_all(asked).await;
-        let gone = asked.iter().filter(|(.., is_there)| !is_there).map(|(unit, ..)| (*unit).clone());
-        let gone: BTreeSet<UnitName> = gone.collect();
+    /// From what the units have published, and what they answer now.
+    pub fn of(world: &World, heard: &Heard) -> Survey {
         let inquiry = world.own_record().inquiry;
-        let logs = asked.into_iter().map(|(unit, peer, answer, is_there)| {
+        let (mut logs, mut gone) = (BTreeMap::new(), BTreeSet::new());
+        for (unit, peer) in world.peers.visible().filter(|(unit, peer)| may_have_data(world, unit, peer)) {
+            let answer = heard.answer_of(unit);
+            let is_there = answer.is_some() || heard.there.contains(unit);
             let is_recent = answer.is_some() || (inquiry.is_some() && peer.record.inquiry >= inquiry);
-            (unit.clone(), log(peer, answer, is_there, is_recent))
-        });
-        let mut logs: BTreeMap<UnitName, Log> = logs.collect();
+            logs.insert(unit.clone(), log(peer, answer, is_there, is_recent));
+            gone.extend((!is_there).then(|| unit.clone()));
+        }
         let own = match &world.host.log_end {
             Reading::Known(end) => Log::EndsAt(*end),
             Reading::Unknown(why) => Log::Unknown(why.clone()),
@@ -69,17 +53,16 @@ impl Survey {
         logs.insert(world.unit.clone(), own);
         let hidden = |unit| (unit, Log::Unknown("Juju lists it but shows no databag for it".to_owned()));
         logs.extend(unseen(world).map(hidden));
-        Survey { answers, logs, gone }
+        Survey { logs, gone }
     }
 
-    /// How many voters answer. This unit's own always counts: it is here.
-    pub fn present(&self, own: &str) -> usize {
-        let others = self.answers.iter().filter(|(name, _)| *name != own);
-        others.filter(|(_, answer)| answer.as_ref().is_ok_and(|status| !status.learner)).count() + 1
+    /// The units whose machines are up and have a log, except those that are given up.
+    pub(super) fn up(&self, without: &BTreeSet<UnitName>) -> BTreeSet<&UnitName> {
+        self.logs.keys().filter(|unit| !self.gone.contains(unit) && !without.contains(unit)).collect()
     }
 
     /// Survivors whose logs cannot be compared, except those that are given up.
-    pub fn unknown(&self, without: &BTreeSet<UnitName>) -> impl Iterator<Item = (&UnitName, &str)> {
+    pub(super) fn unknown(&self, without: &BTreeSet<UnitName>) -> impl Iterator<Item = (&UnitName, &str)> {
         let logs = self.logs.iter().filter(|(unit, _)| !without.contains(unit));
         logs.filter_map(|(unit, log)| match log {
             Log::Unknown(why) => Some((unit, why.as_str())),
@@ -88,20 +71,18 @@ impl Survey {
     }
 
     /// A unit that reports a quorum. The operator cannot give it up: its cluster still works.
-    pub fn with_quorum(&self) -> Option<&UnitName> {
+    pub(super) fn with_quorum(&self) -> Option<&UnitName> {
         self.logs.iter().find_map(|(unit, log)| (*log == Log::InUse).then_some(unit))
     }
 
-    /// Units that do not answer at all, if there are enough of them for a quorum without this unit. `voters`:
-    /// how many members vote; 0 if unknown.
-    pub fn possible_quorum(&self, voters: usize, without: &BTreeSet<UnitName>) -> BTreeSet<&UnitName> {
+    /// Units that do not answer at all, if there are enough of them for a quorum without this unit.
+    pub(super) fn possible_quorum(&self, voters: usize, without: &BTreeSet<UnitName>) -> BTreeSet<&UnitName> {
         let gone: BTreeSet<&UnitName> = self.gone.iter().filter(|unit| !without.contains(*unit)).collect();
-        let voters = if voters == 0 { self.logs.len() } else { voters };
         if gone.len() > voters / 2 { gone } else { BTreeSet::new() }
     }
 
     /// A survivor whose log may have grown since it was reported.
-    pub fn outdated(&self, without: &BTreeSet<UnitName>) -> Option<&UnitName> {
+    pub(super) fn outdated(&self, without: &BTreeSet<UnitName>) -> Option<&UnitName> {
         let mut logs = self.logs.iter().filter(|(unit, _)| !without.contains(unit));
         logs.find_map(|(unit, log)| matches!(log, Log::EndedAt(_)).then_some(unit))
     }
@@ -116,80 +97,17 @@ impl Survey {
         });
         known.max_by_key(|(unit, end)| (*end, Reverse(unit.number()))).map(|(unit, _)| unit)
     }
-
-    pub fn results(&self, without: &BTreeSet<UnitName>) -> Results {
-        let mut results = Results::new();
-        let mut put = |member: &str, key: &str, value: String| {
-            results.insert(format!("members.{member}.{key}"), value);
-        };
-        for (name, answer) in &self.answers {
-            match answer {
-                Ok(status) => {
-                    put(name, "raft-term", status.raft_term.to_string());
-                    put(name, "raft-index", status.raft_index.to_string());
-                    put(name, "revision", status.revision.to_string());
-                    put(name, "db-size-bytes", status.db_size_bytes.to_string());
-                    put(name, "learner", status.learner.to_string());
-                }
-                Err(why) => put(name, "raft-index", why.clone()),
-            }
-        }
-        for (unit, log) in &self.logs {
-            let name = unit.member_name();
-            match log {
-                Log::EndsAt(end) | Log::EndedAt(end) => {
-                    put(&name, "log-term", end.term.to_string());
-                    put(&name, "log-index", end.index.to_string());
-                }
-                Log::Unknown(why) => put(&name, "log-index", format!("unknown: {why}")),
-                Log::InUse => put(&name, "log-index", "unknown: it reports a quorum".to_owned()),
-                Log::Silent => put(&name, "log-index", "unknown: its machine does not answer".to_owned()),
-            }
-        }
-        results.extend(self.best(without).map(|best| ("best".to_owned(), best.member_name())));
-        results
-    }
 }
 
-async fn answers(world: &World) -> BTreeMap<String, Result<MemberStatus, String>> {
-    let listed = world.etcd.membership.last_known().iter().filter(|member| member.is_started());
-    let listed = listed.filter_map(|member| Some((member.name.clone(), member.client_urls.first()?.clone())));
-    let told =
-        visible(world).filter_map(|(unit, peer)| Some((unit.member_name(), peer.record.client_url.clone()?)));
-    let mut endpoints: BTreeMap<String, String> = listed.chain(told).collect();
-    endpoints.remove(&world.member_name());
-    let cluster = world.cluster();
-    let asked = endpoints.into_iter().map(|(name, url)| async move {
-        let answer = observe::status_at(&url, &world.host).await;
-        let answer = answer.and_then(|status| of_cluster(status, cluster));
-        (name, answer.map_err(|error| format!("no answer from {url}: {error}")))
-    });
-    let mut answers: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
-    let silent = || "unknown: its server waits for a quorum and does not answer".to_owned();
-    answers.insert(world.member_name(), world.own_status().cloned().ok_or_else(silent));
-    answers
-}
-
-/// A member's address may belong to somebody else by now.
-fn of_cluster(status: MemberStatus, cluster: Option<ClusterId>) -> Result<MemberStatus, String> {
-    if cluster.is_none_or(|cluster| cluster == status.cluster) {
-        Ok(status)
-    } else {
-        Err(format!("cluster {} has this address now", status.cluster))
-    }
-}
-
-/// Every unit whose databag Juju shows. One that is being removed may have the most recent data.
-fn visible(world: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
-    world.peers.units.iter().chain(&world.peers.departing)
-}
-
-/// Data from before a recovery that this unit has followed does not count.
+/// Data from before a restore, or from before a recovery that this unit has followed, does not count.
 fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
     let number = |generation: &Option<Generation>| generation.as_ref().map_or(0, |one| one.number);
     let exists = world.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
     let claims = peer.record.member.is_some() || peer.record.address.is_some();
-    let is_of_ours = number(&peer.record.generation) >= number(&world.own_record().generation);
+    let is_replaced =
+        peer.record.cluster.is_some_and(|theirs| world.peers.cluster.replaced.contains(&theirs));
+    let is_of_ours =
+        !is_replaced && number(&peer.record.generation) >= number(&world.own_record().generation);
     exists && (peer.unread.is_some() || (claims && is_of_ours))
 }
 
@@ -197,7 +115,7 @@ fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
 /// relation.
 fn unseen(world: &World) -> impl Iterator<Item = UnitName> {
     let expected = world.peers.expected.iter().flatten();
-    let is_visible = |unit: &UnitName| visible(world).any(|(other, _)| other == unit);
+    let is_visible = |unit: &UnitName| world.peers.visible().any(|(other, _)| other == unit);
     let unseen = expected.filter(move |unit| **unit != world.unit && !is_visible(unit));
     let known = world.etcd.membership.last_known();
     let is_member = move |unit: &&UnitName| known.iter().any(|one| one.name == unit.member_name());
@@ -222,26 +140,6 @@ fn log(peer: &Peer, answer: Option<&MemberStatus>, is_there: bool, is_recent: bo
     }
 }
 
-/// Whether its machine accepts or refuses a connection: whatever its server does, its data may be there.
-async fn is_there(peer: &Peer) -> bool {
-    let urls = peer.record.client_url.iter().chain(&peer.record.peer_url);
-    let told = urls.filter_map(|url| url.split_once("://").map(|(_, place)| place.to_owned()));
-    let bare = peer.record.address.iter().chain(&peer.ingress).map(|address| place_of(address));
-    let tried = told.chain(bare).map(|place| async move {
-        match timeout(THERE, TcpStream::connect(place)).await {
-            Ok(Ok(_)) => true,
-            Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
-            Err(_) => false,
-        }
-    });
-    join_all(tried).await.contains(&true)
-}
-
-/// The default address of etcd's peer listener.
-fn place_of(address: &str) -> String {
-    if address.contains(':') { format!("[{address}]:2380") } else { format!("{address}:2380") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -260,7 +158,7 @@ mod tests {
         let logs: BTreeMap<UnitName, Log> = (0..).map(unit).zip(logs).collect();
         let silent = logs.iter().filter(|(_, log)| **log == Log::Silent);
         let gone = silent.map(|(unit, _)| unit.clone()).collect();
-        Survey { answers: BTreeMap::new(), logs, gone }
+        Survey { logs, gone }
     }
 
     #[test]
@@ -276,9 +174,6 @@ mod tests {
         assert_eq!(all.best(&given_up), Some(&unit(0)));
         assert_eq!(all.unknown(&given_up).collect::<Vec<_>>(), [(&unit(2), "no databag")]);
         assert_eq!(all.unknown(&[unit(2)].into()).count(), 0);
-        let results = all.results(&none);
-        assert_eq!((results["members.etcd0.log-term"].as_str(), results["best"].as_str()), ("3", "etcd1"));
-        assert_eq!(results["members.etcd2.log-index"], "unknown: no databag");
     }
 
     /// They may only be out of reach.
@@ -287,31 +182,9 @@ mod tests {
         let none = BTreeSet::new();
         let three = survey([ends_at(3, 41), Log::Silent, Log::Silent]);
         assert_eq!(three.possible_quorum(3, &none), [&unit(1), &unit(2)].into());
-        assert_eq!(three.possible_quorum(0, &none).len(), 2, "this unit's server does not answer");
         assert!(three.possible_quorum(3, &[unit(2)].into()).is_empty(), "one of them is lost");
         assert!(three.possible_quorum(5, &none).is_empty(), "the others have been removed");
-        assert!(survey([ends_at(3, 41), Log::Silent]).possible_quorum(0, &none).is_empty());
-    }
-
-    /// Otherwise it would count towards a quorum, and the recovery would be refused forever.
-    #[test]
-    fn another_clusters_server_does_not_answer_for_a_member() {
-        let answer = status(&member(1, false));
-        assert_eq!(of_cluster(answer.clone(), Some(answer.cluster)), Ok(answer.clone()));
-        assert_eq!(of_cluster(answer.clone(), None), Ok(answer.clone()));
-        let told = of_cluster(answer, Some(ClusterId(0xd2))).unwrap_err();
-        assert_eq!(told, "cluster c1 has this address now");
-    }
-
-    #[tokio::test]
-    async fn a_machine_is_there_whatever_its_server_does() {
-        let mut peer = Peer::default();
-        assert!(!is_there(&peer).await);
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        peer.record.client_url = Some(format!("https://{}", listener.local_addr().unwrap()));
-        assert!(is_there(&peer).await, "its server does not answer");
-        drop(listener);
-        assert!(is_there(&peer).await, "its server is down");
+        assert!(survey([ends_at(3, 41), Log::Silent]).possible_quorum(2, &none).is_empty());
     }
 
     #[test]
@@ -341,30 +214,28 @@ mod tests {
     }
 
     /// It was reported during an earlier loss of the quorum. There was a quorum since, and then a power cut.
-    #[tokio::test]
-    async fn a_log_that_was_reported_before_the_question_may_have_grown() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    #[test]
+    fn a_log_that_was_reported_before_the_question_may_have_grown() {
+        let heard = Heard { there: [unit(1)].into(), ..Heard::default() };
         let mut w = settled(0, &three());
         w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
         w.peers.units.remove(&unit(2));
         w.peers.expected = Some([unit(0), unit(1)].into());
         let other = w.peers.units.get_mut(&unit(1)).unwrap();
-        (other.ingress, other.record.address, other.record.peer_url) = (None, None, None);
-        other.record.client_url = Some(format!("https://{}", listener.local_addr().unwrap()));
         other.record.log = Some(LogEnd { term: 2, index: 9 });
         let none = BTreeSet::new();
-        assert_eq!(Survey::ask(&w).await.outdated(&none), Some(&unit(1)), "nobody was asked");
+        assert_eq!(Survey::of(&w, &heard).outdated(&none), Some(&unit(1)), "nobody was asked");
         w.peers.own.insert("log-inquiry".into(), "2".into());
         w.peers.units.get_mut(&unit(1)).unwrap().record.inquiry = Some(1);
-        let survey = Survey::ask(&w).await;
+        let survey = Survey::of(&w, &heard);
         assert_eq!((survey.outdated(&none), survey.best(&none)), (Some(&unit(1)), Some(&unit(0))));
         w.peers.units.get_mut(&unit(1)).unwrap().record.inquiry = Some(2);
-        assert_eq!(Survey::ask(&w).await.outdated(&none), None, "it has answered");
+        assert_eq!(Survey::of(&w, &heard).outdated(&none), None, "it has answered");
     }
 
-    #[tokio::test]
-    async fn every_unit_that_may_have_data_is_asked_for_its_log() {
+    #[test]
+    fn every_unit_that_may_have_data_is_asked_for_its_log() {
         let mut w = settled(0, &three());
         w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
@@ -373,14 +244,14 @@ mod tests {
         }
         w.peers.units.insert(unit(1), Peer { unread: Some("permission denied".into()), ..Peer::default() });
         w.peers.units.insert(unit(7), Peer { unread: Some("it is gone".into()), ..Peer::default() });
-        let survey = Survey::ask(&w).await;
+        let survey = Survey::of(&w, &Heard::default());
         let unknown: Vec<u32> = survey.unknown(&BTreeSet::new()).map(|(unit, _)| unit.number()).collect();
         assert_eq!(unknown, [1, 2], "one is unreadable and one not visible; the third does not exist");
         assert_eq!(survey.best(&BTreeSet::new()), Some(&unit(0)));
     }
 
-    #[tokio::test]
-    async fn a_departing_unit_may_have_the_most_recent_data() {
+    #[test]
+    fn a_departing_unit_may_have_the_most_recent_data() {
         let mut w = settled(0, &three());
         w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
@@ -388,6 +259,11 @@ mod tests {
         other.record.log = Some(LogEnd { term: 2, index: 20 });
         w.peers.units.clear();
         w.peers.departing.insert(unit(2), other);
-        assert_eq!(Survey::ask(&w).await.best(&BTreeSet::new()), Some(&unit(2)));
+        let best = |w: &World| Survey::of(w, &Heard::default()).best(&BTreeSet::new()).map(UnitName::number);
+        assert_eq!(best(&w), Some(2));
+        let old = crate::etcd::ClusterId(0xd2);
+        w.peers.cluster.replaced.insert(old);
+        w.peers.departing.values_mut().for_each(|other| other.record.cluster = Some(old));
+        assert_eq!(best(&w), Some(0), "its log is that of the cluster before a restore");
     }
 }

@@ -1,0 +1,119 @@
+//! The `snapshot` resource, unpacked beside the member's data and checked, and what `restore` reports about it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Error, Result, bail, ensure};
+
+use super::super::alarms::in_words;
+use super::super::parameters::Parameters;
+use super::super::report::Results;
+use crate::data::restoring::archive::{self, Content};
+use crate::data::restoring::{swap, versions};
+use crate::decide::restore_plan::{self, Plan, Snapshot};
+use crate::etcd::{self, Contents};
+use crate::host::directory::Workshop;
+use crate::host::files;
+use crate::juju::Tools;
+use crate::observe;
+use crate::world::World;
+
+/// Bytes that a restored member needs besides its database: etcd allocates 64 MB for its log at once.
+const BESIDE: u64 = 96 << 20;
+
+/// Its files are removed when it is dropped.
+pub(super) struct Attached {
+    pub workshop: Workshop,
+    pub content: Content,
+    /// What its database says; nothing for a backup of the v2 store.
+    pub contents: Contents,
+}
+
+impl Attached {
+    pub async fn unpack(resource: PathBuf, world: &World, parameters: &Parameters) -> Result<Attached> {
+        let may_lack_digest = parameters.flag("skip-hash-check")?;
+        let home = Path::new(&world.host.place.data).join(swap::WORKSHOP);
+        let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
+        // The disk must hold the database twice: as received and as restored.
+        let free = files::free_bytes(&home).context("cannot read the free disk space")?;
+        let limit = free.saturating_sub(BESIDE) / 2;
+        let extracting = move || archive::extract(&resource, &home, limit, may_lack_digest);
+        let content = tokio::task::spawn_blocking(extracting).await??;
+        let mut attached = Attached { workshop, content, contents: Contents::default() };
+        if attached.v2_store().is_none() {
+            let described = etcd::describe(&attached.database());
+            attached.contents =
+                described.context("the snapshot is not etcd's, or is damaged; attach another one")?;
+        }
+        Ok(attached)
+    }
+
+    pub fn database(&self) -> PathBuf {
+        self.workshop.path().join(archive::DATABASE)
+    }
+
+    /// The data directory, if it is a backup of the v2 store.
+    pub fn v2_store(&self) -> Option<PathBuf> {
+        matches!(self.content, Content::V2Store { .. }).then(|| self.workshop.path().join(archive::V2_STORE))
+    }
+
+    /// What is built from it on this unit, or why it cannot be restored here.
+    pub async fn plan(&self, world: &World) -> Result<Plan> {
+        let (installed, is_v2) = (world.installed_version(), self.v2_store().is_some());
+        if !is_v2 {
+            versions::check(&self.database(), installed.as_ref())?;
+        } else if let Some(why) = installed.as_ref().and_then(versions::why_no_v2) {
+            bail!(why);
+        }
+        let snapshot = Snapshot { bytes: self.content.bytes(), revision: self.contents.revision };
+        let plan = restore_plan::plan(world, &observe::heard(world).await, snapshot).map_err(Error::msg)?;
+        ensure!(
+            !is_v2 || plan.serves_v2,
+            "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again"
+        );
+        Ok(plan)
+    }
+
+    /// What the operator should know before relying on its data.
+    pub fn warnings(&self) -> Vec<String> {
+        let v2 = "only the v2 keys, and the v3 keys that the backup contains, are restored";
+        let users =
+            "etcd's users and roles are on, as in the snapshot: clients need a user among those that it has";
+        let all = [(self.v2_store().is_some(), v2), (self.contents.has_users, users)];
+        all.into_iter().filter(|(holds, _)| *holds).map(|(_, warning)| warning.to_owned()).collect()
+    }
+
+    /// The results once it is restored; `admitted`: the user that was given the role `root` for the charm.
+    pub fn results(&self, plan: &Plan, admitted: Option<&str>) -> Results {
+        let alarms = &self.contents.alarms;
+        let all = [
+            ("db-size-bytes", Some(self.content.bytes().to_string())),
+            ("hash-checked", Some(self.content.is_proved().to_string())),
+            ("revision-bumped", Some((plan.revision > self.contents.revision).to_string())),
+            ("revision", Some(plan.revision.to_string())),
+            ("disarmed", (!alarms.is_empty()).then(|| in_words(alarms))),
+            ("admitted", admitted.map(str::to_owned)),
+        ];
+        all.into_iter().filter_map(|(key, value)| Some((format!("restore.{key}"), value?))).collect()
+    }
+}
+
+pub(super) async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
+    tools.resource("snapshot").await.with_context(|| {
+        format!(
+            "no snapshot is attached, or the file is empty: juju attach-resource {application} snapshot=FILE.gz, then run restore again"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::juju::FakeTools;
+
+    #[tokio::test]
+    async fn the_suggested_command_names_this_application() {
+        let fake = FakeTools::new().tool("resource-get", "exit 1");
+        let error = resource("backup", &fake.tools()).await.unwrap_err().to_string();
+        assert!(error.contains("juju attach-resource backup snapshot="), "{error}");
+    }
+}

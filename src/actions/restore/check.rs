@@ -1,0 +1,71 @@
+//! `restore check=true`: what the attached file is, and what a restore would do. It changes nothing, and fails
+//! if the restore would be refused.
+
+use anyhow::{Context as _, Result};
+
+use super::super::alarms::in_words;
+use super::super::parameters::Parameters;
+use super::super::report::{Report, Results, tell};
+use super::attached::{Attached, resource};
+use crate::decide::restore_plan::{Fence, Plan, unfenced};
+use crate::etcd::{self, quota_bytes};
+use crate::juju::Tools;
+use crate::world::{Data, World};
+
+pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -> Result<Report> {
+    let resource = resource(world.unit.application(), tools).await?;
+    tell(tools, "unpacking and checking the snapshot").await;
+    let attached = Attached::unpack(resource, world, parameters).await?;
+    let plan = attached.plan(world).await;
+    let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
+    let (bytes, quota) = (attached.content.bytes(), plan.as_ref().map_or(in_effect, |plan| plan.quota));
+    let mut said = vec![
+        ("hash-checked", attached.content.is_proved().to_string()),
+        ("db-size-bytes", bytes.to_string()),
+        ("quota-bytes", quota.to_string()),
+        ("quota-used-percent", (bytes.saturating_mul(100) / quota).to_string()),
+    ];
+    if attached.v2_store().is_none() {
+        let (database, contents) = (attached.database(), &attached.contents);
+        let keys = tokio::task::spawn_blocking(move || etcd::count_keys(&database)).await?;
+        said.extend([
+            ("etcd-version", contents.version.map_or("unknown".to_owned(), |version| version.to_string())),
+            ("revision", contents.revision.to_string()),
+            ("keys", keys.context("the snapshot's keys cannot be read; attach another one")?.to_string()),
+            ("users", if contents.has_users { "on" } else { "off" }.to_owned()),
+            ("alarms", in_words(&contents.alarms)),
+        ]);
+    }
+    let mut results: Results =
+        said.into_iter().map(|(key, value)| (format!("snapshot.{key}"), value)).collect();
+    if let Ok(plan) = &plan {
+        results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
+        let warnings = attached.warnings();
+        results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
+    }
+    Ok(Report::ended(results, plan.map(drop)))
+}
+
+/// What would happen, in order.
+fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
+    let (unit, contents) = (&world.unit, &attached.contents);
+    let others: Vec<String> = world.peers.existing().map(|(other, _)| other.to_string()).collect();
+    let all = [
+        (!contents.alarms.is_empty()).then(|| "the snapshot's alarms are disarmed".to_owned()),
+        contents.has_users.then(|| "the charm's user gets the role root if it lacks it".to_owned()),
+        match plan.fence {
+            Fence::Needless => None,
+            Fence::Alarm => Some("the old cluster is fenced: it accepts no more writes".to_owned()),
+            Fence::Impossible(why) => Some(unfenced(why)),
+        },
+        (world.host.data == Data::Present)
+            .then(|| format!("{unit} sets its data aside: all writes since the snapshot are given up")),
+        Some(format!(
+            "{unit} serves the snapshot as a new cluster, from revision {} or above",
+            plan.revision
+        )),
+        (!others.is_empty())
+            .then(|| format!("the other units set their data aside and join: {}", others.join(", "))),
+    ];
+    all.into_iter().flatten().collect()
+}

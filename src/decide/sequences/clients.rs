@@ -1,0 +1,71 @@
+//! What clients have seen, and the two invariants that hold for them at every moment:
+//!
+//! - no two histories acknowledge writes at the same time;
+//! - a revision that a client has seen is never given to other data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::raft::{Line, Machine, Servers};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Clients {
+    writes: u32,
+    /// The revisions of all acknowledged writes.
+    seen: BTreeSet<i64>,
+    /// By history, the machines that an action could not reach, as its operator was told. Nothing can keep
+    /// their members from serving before their next hook.
+    excused: BTreeMap<Line, BTreeSet<Machine>>,
+    /// The first invariant that was broken.
+    pub fault: Option<String>,
+}
+
+impl Clients {
+    /// A client writes; the write counts as acknowledged if a quorum accepted it.
+    pub fn write(&mut self, servers: &mut Servers) {
+        let Some(machine) = servers.all.keys().copied().find(|at| servers.accepting(*at).is_some()) else {
+            return;
+        };
+        self.writes += 1;
+        if let Some(revision) =
+            servers.write(machine, self.writes).filter(|revision| !self.seen.insert(*revision))
+        {
+            self.fault.get_or_insert(format!("revision {revision} was given to two writes"));
+        }
+    }
+
+    pub fn excuse(&mut self, line: Line, machines: impl IntoIterator<Item = Machine>) {
+        self.excused.insert(line, machines.into_iter().collect());
+    }
+
+    /// The data on this machine is about to serve clients for the first time.
+    pub fn opens(&mut self, servers: &Servers, machine: Machine) {
+        let Some(disk) = servers.disk(machine) else { return };
+        if let Some(seen) = self.seen.last().filter(|seen| **seen >= disk.revision()) {
+            self.fault
+                .get_or_insert(format!("etcd/{machine} opens at revision {}, after {seen}", disk.revision()));
+        }
+        if self.accepting(servers).iter().any(|line| *line != disk.line) {
+            self.fault.get_or_insert(format!("etcd/{machine} opens while another history accepts writes"));
+        }
+    }
+
+    pub fn watch(&mut self, servers: &Servers) {
+        let lines = self.accepting(servers);
+        if lines.len() > 1 {
+            self.fault.get_or_insert(format!("two histories accept writes: {lines:?}"));
+        }
+    }
+
+    /// The histories that accept writes even without their excused members.
+    fn accepting(&self, servers: &Servers) -> BTreeSet<Line> {
+        let lines: BTreeSet<Line> = servers.all.keys().filter_map(|at| servers.accepting(*at)).collect();
+        let counts = |line: &Line| {
+            self.excused.get(line).is_none_or(|excused| {
+                let mut rest = servers.clone();
+                excused.iter().for_each(|machine| rest.stop(*machine));
+                rest.quorum(*line).is_some()
+            })
+        };
+        lines.into_iter().filter(counts).collect()
+    }
+}

@@ -1,0 +1,121 @@
+//! A member's data: its log, and what follows from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::etcd::{ClusterId, Member, MemberId};
+
+/// One entry of the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Entry {
+    /// A client's write.
+    Put(u32),
+    Added {
+        member: MemberId,
+        peer_url: String,
+        learner: bool,
+    },
+    /// A member has started and published its name.
+    Named {
+        member: MemberId,
+        name: String,
+        client_url: String,
+    },
+    Promoted(MemberId),
+    Moved {
+        member: MemberId,
+        peer_url: String,
+    },
+    Removed(MemberId),
+    /// The restore on this unit sets its fence, or the fence is lifted.
+    Fence(u32, bool),
+    /// The key-value revision jumps to this.
+    Raised(i64),
+    /// etcd's users and roles lock the charm out, or let it in again.
+    LockedOut(bool),
+}
+
+/// The history of a cluster. When a quorum is recovered, the cluster and its members keep their ids; a number
+/// tells the new history from the old one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Line {
+    pub cluster: ClusterId,
+    pub recovered: u64,
+}
+
+/// A member's data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Disk {
+    pub line: Line,
+    pub member: MemberId,
+    pub log: Vec<Entry>,
+}
+
+impl Disk {
+    /// The members according to this log.
+    pub fn members(&self) -> Vec<Member> {
+        let mut members: BTreeMap<MemberId, Member> = BTreeMap::new();
+        for entry in &self.log {
+            apply(&mut members, entry);
+        }
+        members.into_values().collect()
+    }
+
+    pub fn lists(&self, member: MemberId) -> bool {
+        self.members().iter().any(|one| one.id == member)
+    }
+
+    pub fn writes(&self) -> BTreeSet<u32> {
+        let written = |entry: &Entry| if let Entry::Put(write) = entry { Some(*write) } else { None };
+        self.log.iter().filter_map(written).collect()
+    }
+
+    pub fn revision(&self) -> i64 {
+        self.log.iter().fold(1, |revision, entry| match entry {
+            Entry::Put(_) => revision + 1,
+            Entry::Raised(to) => revision.max(*to),
+            _ => revision,
+        })
+    }
+
+    pub fn fences(&self) -> BTreeSet<u32> {
+        let changes = self.log.iter().filter_map(|entry| match entry {
+            Entry::Fence(unit, is_set) => Some((*unit, *is_set)),
+            _ => None,
+        });
+        BTreeMap::from_iter(changes).into_iter().filter_map(|(unit, is_set)| is_set.then_some(unit)).collect()
+    }
+
+    pub fn is_locked_out(&self) -> bool {
+        self.log.iter().rfind(|entry| matches!(entry, Entry::LockedOut(_))) == Some(&Entry::LockedOut(true))
+    }
+}
+
+fn apply(members: &mut BTreeMap<MemberId, Member>, entry: &Entry) {
+    match entry {
+        Entry::Put(_) | Entry::Fence(..) | Entry::Raised(_) | Entry::LockedOut(_) => {}
+        Entry::Added { member, peer_url, learner } => {
+            let added = Member {
+                id: *member,
+                name: String::new(),
+                peer_urls: vec![peer_url.clone()],
+                client_urls: vec![],
+                learner: *learner,
+            };
+            members.insert(*member, added);
+        }
+        Entry::Named { member, name, client_url } => {
+            if let Some(one) = members.get_mut(member) {
+                (one.name, one.client_urls) = (name.clone(), vec![client_url.clone()]);
+            }
+        }
+        Entry::Promoted(member) => {
+            members.entry(*member).and_modify(|one| one.learner = false);
+        }
+        Entry::Moved { member, peer_url } => {
+            members.entry(*member).and_modify(|one| one.peer_urls = vec![peer_url.clone()]);
+        }
+        Entry::Removed(member) => {
+            members.remove(member);
+        }
+    }
+}

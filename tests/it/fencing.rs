@@ -1,0 +1,172 @@
+//! One history at a time: a restore fences the old cluster, and a recovery of the quorum looks again before it
+//! serves.
+
+use std::process::Child;
+
+use serde_json::Value;
+
+use crate::PRESENT;
+use crate::restoring::{fetched_snapshot, keys};
+use crate::sim::{Model, Status};
+
+const SWAPPED: &str = "ls /var/snap/etcd/current | grep -q before-restore";
+
+/// Starts an action on etcd/0 and holds it once `moment` has come.
+fn held_when(model: &Model, moment: &str, words: &[&str]) -> Child {
+    let mut watch = model.watch("etcd/0", &format!("within '{moment}' && pkill -STOP -x dispatch"));
+    let action = model.start(&[&["run", "etcd/0", "--wait=10m"], words].concat());
+    assert!(watch.wait().unwrap().success(), "this moment never came: {moment}");
+    action
+}
+
+fn refusal(model: &Model, unit: &str, words: &str) -> String {
+    model.shell(unit, &format!(". /etc/profile.d/etcd.sh; ! etcdctl {words} 2>&1"))
+}
+
+fn revision(model: &Model, unit: &str) -> i64 {
+    let answer: Value = serde_json::from_str(&model.etcdctl(unit, "get any -w json")).unwrap();
+    answer["header"]["revision"].as_i64().unwrap()
+}
+
+/// Saves a snapshot with etcd's own tool, and attaches it.
+fn attach_plain_snapshot(model: &Model, unit: &str, login: &str) {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("plain.db.gz").display().to_string();
+    model.etcdctl(unit, &format!("{login} snapshot save /root/plain.db"));
+    model.run(&["scp", &format!("{unit}:/root/plain.db"), &path]);
+    model.attach(&format!("snapshot={path}"));
+}
+
+#[test]
+fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
+    let home = tempfile::tempdir().unwrap();
+    let model = Model::with_cluster(PRESENT, 3);
+    assert!(keys(&model, "etcd/0", "put", 200, "old-"));
+    model.attach(&format!("snapshot={}", fetched_snapshot(&model, "etcd/0", &home, "v3"))).settle(3);
+    assert!(keys(&model, "etcd/0", "put", 300, "new-"));
+    a_check_changes_nothing(&model);
+
+    let mut action = held_when(&model, SWAPPED, &["restore"]);
+    for write in ["put key value", "del key/ --prefix"] {
+        assert!(refusal(&model, "etcd/1", write).contains("corrupt cluster"), "{write}");
+    }
+    let told = model.check("etcd/1").shown("etcd/1");
+    assert!(told.starts_with("waiting Waiting for the restore on etcd/0: "), "{told}");
+    // This one has the fence in it, as any alarm would be.
+    attach_plain_snapshot(&model, "etcd/1", "");
+    model.harm("etcd/0", "systemctl stop snap.etcd.etcd; pkill -KILL -x dispatch");
+    assert!(!action.wait().unwrap().success(), "it was killed");
+    model.check("etcd/0").check_all().settle(3);
+    assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
+    model.etcdctl("etcd/1", "put after undoing");
+
+    a_member_out_of_reach_stops_at_once(&model);
+    model.note_keys(300);
+}
+
+fn a_check_changes_nothing(model: &Model) {
+    let state = || (model.agreed(), model.server_pid("etcd/0"), revision(model, "etcd/0"));
+    let before = state();
+    let results = model.run_action("etcd/0", &["restore", "check=true"]);
+    let said =
+        ["etcd-version", "keys", "users", "alarms", "quota-bytes"].map(|key| &results["snapshot"][key]);
+    assert_eq!(said, ["3.5", "200", "off", "none", "2147483648"], "{results}");
+    let plan = results["plan"].as_str().unwrap();
+    assert!(plan.starts_with("the old cluster is fenced") && plan.ends_with("etcd/1, etcd/2"), "{plan}");
+    let (elsewhere, failure) = model.action("etcd/1", &["restore", "check=true"]);
+    assert_eq!(elsewhere["snapshot"], results["snapshot"]);
+    assert!(failure.is_some_and(|why| why.starts_with("this unit is not the leader")));
+    assert_eq!(state(), before);
+    assert_eq!(model.shell("etcd/0", "ls /var/snap/etcd/current").trim(), "member");
+}
+
+fn a_member_out_of_reach_stops_at_once(model: &Model) {
+    let before = revision(model, "etcd/0");
+    model.run(&["lab", "cut", "etcd/2"]);
+    let results = model.run_action("etcd/0", &["restore"]);
+    assert_eq!(results["restore"]["disarmed"], "CORRUPT as the fence of a restore on unit 0");
+    assert!(revision(model, "etcd/0") > before);
+    model.etcdctl("etcd/0", "put after restoring");
+    model.wait_for("etcd/2", Status::Waiting, "the restored cluster does not answer");
+    assert_eq!(model.shell("etcd/2", "systemctl is-active snap.etcd.etcd || true").trim(), "inactive");
+    model.run(&["lab", "heal", "etcd/2"]);
+    model.check_all().settle(3);
+    assert!(keys(model, "etcd/2", "compare", 300, "new-"));
+    assert_eq!(model.get("etcd/2", "after"), "restoring");
+}
+
+/// `make faults` runs these.
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_with_users_on_takes_all_units_along() {
+        let model = Model::with_cluster(PRESENT, 3);
+        assert!(keys(&model, "etcd/0", "put", 200, "old-"));
+        for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+            model.etcdctl("etcd/0", words);
+        }
+        attach_plain_snapshot(&model, "etcd/0", "--user root:secret");
+        let results = model.run_action("etcd/0", &["restore"]);
+        assert_eq!(results["restore"]["admitted"], "client", "{results}");
+        let warning = results["restore"]["warning"].as_str().unwrap();
+        assert!(
+            warning.contains("cannot be fenced (etcd's users and roles lock the charm out)"),
+            "{warning}"
+        );
+        model.check_all().settle(3);
+        assert_eq!(model.get("etcd/2", "key/00000199"), "old-key/00000199");
+        model.note_keys(200);
+    }
+
+    #[test]
+    fn a_snapshot_above_the_quota_waits_for_a_larger_one() {
+        let model = Model::with_cluster(PRESENT, 1);
+        model.harm("etcd/0", "head -c 600000 /dev/urandom | base64 >/root/value");
+        (0..12).for_each(|key| drop(model.etcdctl("etcd/0", &format!("put large/{key} </root/value"))));
+        attach_plain_snapshot(&model, "etcd/0", "");
+        model.etcdctl("etcd/0", "del large/ --prefix");
+        model.run_action("etcd/0", &["maintain"]);
+        model.configure("quota_backend_bytes=6000000").settle(1);
+        let told = model.failing_action("etcd/0", &["restore"]);
+        let advice = told.split_once("juju config etcd ").and_then(|(_, rest)| rest.split_once(','));
+        model.etcdctl("etcd/0", "put still serving");
+        model.configure(advice.unwrap_or_else(|| panic!("{told}")).0).settle(1);
+        model.run_action("etcd/0", &["restore"]);
+        model.etcdctl("etcd/0", "put after restoring");
+        assert_eq!(model.etcdctl("etcd/0", "get large/ --prefix --keys-only").split_whitespace().count(), 12);
+        model.note_keys(12);
+    }
+
+    #[test]
+    fn a_quorum_that_returns_during_a_recovery_keeps_its_writes() {
+        let model = Model::with_cluster(PRESENT, 3);
+        let others = ["etcd/1", "etcd/2"];
+        for unit in others {
+            model.harm(unit, "systemctl kill -s STOP snap.etcd.etcd");
+        }
+        model.check_all();
+        model.failing_action("etcd/0", &["recover-quorum"]);
+        model.wait_all_idle();
+        let told = model.failing_action("etcd/0", &["recover-quorum", "confirm=true"]);
+        assert!(told.contains("etcd/0 and etcd/1 and etcd/2 are up and have their data"), "{told}");
+
+        let words = ["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"];
+        let action = held_when(&model, "test -e /var/lib/etcd-charm/recovery.json", &words);
+        model.harm("etcd/0", "systemctl stop snap.etcd.etcd");
+        for unit in others {
+            model.shell(unit, "systemctl kill -s CONT snap.etcd.etcd");
+        }
+        model.etcdctl("etcd/1", "put during recovery");
+        model.shell("etcd/0", "pkill -CONT -x dispatch");
+        let ended = action.wait_with_output().unwrap();
+        let told = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+        assert!(
+            told.contains("the previous data was put back: the other members have a quorum again"),
+            "{told}"
+        );
+        model.check_all().settle(3);
+        assert_eq!(model.get("etcd/0", "during"), "recovery");
+        model.note_keys(1);
+    }
+}
