@@ -24,7 +24,7 @@ pub use releases::{Release, Releases};
 #[cfg(test)]
 pub(crate) use snap::tests::Host as FakeSnapd;
 pub use snap::{Installed, Offer, Snap, SnapError};
-pub use systemd::{Active, Load, Service};
+pub use systemd::{Active, Load, Service, ServiceState};
 pub use trust_store::TrustStore;
 pub use v2_keys::v2_keys;
 

@@ -18,7 +18,7 @@ use crate::publish::{self, Published};
 use crate::reason::{Reason, StepReason};
 use crate::state;
 use crate::step::{Step, StepKind};
-use crate::world::{Attempts, World};
+use crate::world::{Attempts, Service, World};
 
 /// The longest path through the rules is far shorter; more steps than this mean that two rules undo each
 /// other.
@@ -188,7 +188,7 @@ impl<'a> Run<'a> {
                         ));
                     }
                     if self.steps.is_without_effect(&step) {
-                        self.await_effect(&step).await;
+                        self.await_effect(&step, &world).await;
                         continue;
                     }
                     if self.steps.count >= STEPS_MAX {
@@ -201,13 +201,15 @@ impl<'a> Run<'a> {
     }
 
     /// The step is not done a third time. For etcd its own log says why.
-    async fn await_effect(&mut self, step: &Step) {
+    async fn await_effect(&mut self, step: &Step, world: &World) {
         let reason = format!("{step}: waiting for its effect");
         if self.wait(Awaited::Effect, &reason, EFFECT_MAX).await {
             return;
         }
-        let why = match step {
-            Step::StartService | Step::RestartService => observe::log_excerpt().await,
+        let why = match (step, &world.host.service) {
+            (Step::StartService | Step::RestartService, _) => observe::log_excerpt().await,
+            // Its unit is masked or invalid.
+            (Step::StopService, Service::Failing(words)) => words.clone(),
             _ => format!("done {SAME_MAX} times without effect"),
         };
         self.attempts.refused.remove(&step.kind());

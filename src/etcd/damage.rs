@@ -25,9 +25,14 @@ const KNOWN: [(&[&str], &str); 10] = [
 /// to 3.7.
 const REMOVED: &str = "the member has been permanently removed from the cluster";
 
-/// The log of a server's last start. A start whose beginning is missing counts too.
+/// What systemd says when a server has ended, or before it restarts one.
+const ENDED: [&str; 2] = [".service: Main process exited", ".service: Scheduled restart job"];
+
+/// The log from the beginning of the last start that has ended: the next one may need minutes to get as far.
+/// A start whose beginning is missing counts too.
 fn last_start(log: &str) -> &str {
-    log.rfind(START).map_or(log, |start| &log[start..])
+    let end = ENDED.iter().filter_map(|words| log.rfind(words)).max().unwrap_or(log.len());
+    log[..end].rfind(START).map_or(log, |start| &log[start..])
 }
 
 /// Whether the server ended after its last start because its cluster had removed the member.
@@ -86,6 +91,17 @@ mod tests {
         let end = format!(r#"{{"level":"warn","msg":"server error","error":"{REMOVED}"}}"#);
         assert!(was_removed(&format!("{STARTS}\nready\n{STARTS}\n{end}\n")));
         assert!(!was_removed(&format!("{STARTS}\n{end}\n{STARTS}\nready\n")), "another member since");
+    }
+
+    #[test]
+    fn a_start_that_is_under_way_does_not_hide_what_the_last_one_found() {
+        let ended = |words: &str| {
+            format!("{STARTS}\n{words}\na.service: Main process exited\na.service: Scheduled restart job\n")
+        };
+        let (damaged, full) = (ended("panic: cannot use none as id"), ended("no space left on device"));
+        assert!(damage(&format!("{full}{damaged}{STARTS}\nreading\n")).is_some());
+        assert_eq!(damage(&format!("{damaged}{full}{STARTS}\nreading\n")), None);
+        assert!(was_removed(&format!("{}{STARTS}\n", ended(REMOVED))));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use super::place;
 use crate::clock;
 use crate::etcd;
-use crate::host::{self, Active, Installed, Load};
+use crate::host::{self, Active, Installed, Load, ServiceState};
 use crate::world::{Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
 
 /// A panicking program prints all of its threads.
@@ -43,11 +43,17 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
     if is_up {
         lifetime.up_s = clock::monotonic_us().saturating_sub(state.active_since_us) / 1_000_000;
     }
-    let is_given_up = state.active == Active::Failed && state.job.is_none();
-    let log = if is_given_up || lifetime.is_short() { Some(log().await) } else { None };
+    let log = if is_given_up(&state) || lifetime.is_short() { Some(log().await) } else { None };
     lifetime.words = log.as_deref().map(words);
-    let unit = service.unit();
-    let service = match (state.load, state.active) {
+    let service = condition(&state, service.unit(), lifetime.words.as_deref().unwrap_or_default());
+    let damage = log.as_deref().and_then(etcd::damage);
+    let is_removed = log.as_deref().is_some_and(etcd::was_removed);
+    Ok(Found { service, lifetime, runs_in, damage, is_removed })
+}
+
+/// `words`: the last log message of its server.
+fn condition(state: &ServiceState, unit: &str, words: &str) -> Service {
+    match (&state.load, &state.active) {
         (Load::NotFound, Active::Inactive | Active::Failed) => Service::Missing,
         // A server that is stopping still writes to its data.
         (_, Active::Active | Active::Reloading | Active::Activating | Active::Deactivating) => {
@@ -59,12 +65,16 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
         (Load::Other(word), _) => {
             Service::Failing(format!("systemd rejects its unit file ({word}): systemctl status {unit}"))
         }
-        (_, Active::Failed) => Service::Failing(lifetime.words.clone().unwrap_or_default()),
-        (Load::Loaded | Load::NotFound, Active::Inactive | Active::Other(_)) => Service::Stopped,
-    };
-    let damage = log.as_deref().and_then(etcd::damage);
-    let is_removed = log.as_deref().is_some_and(etcd::was_removed);
-    Ok(Found { service, lifetime, runs_in, damage, is_removed })
+        _ if is_given_up(state) => Service::Failing(words.to_owned()),
+        (_, Active::Inactive | Active::Failed | Active::Other(_)) => Service::Stopped,
+    }
+}
+
+/// systemd also calls a service failed if it was told to stop it and had to kill it, or if its server exited
+/// with an error then. Such a service is stopped, and stopping it again changes nothing.
+fn is_given_up(state: &ServiceState) -> bool {
+    let was_stopped = !state.enabled || state.result == "timeout";
+    state.active == Active::Failed && state.job.is_none() && !was_stopped
 }
 
 /// A server that has just ended, or has not opened its data yet, has no place.
@@ -122,4 +132,30 @@ fn words(log: &str) -> String {
 async fn log() -> String {
     let journal = host::etcd_service().journal_tail(LINES).await;
     journal.inspect_err(|error| tracing::warn!(%error, "cannot read etcd's log")).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_that_failed_while_it_was_being_stopped_is_stopped() {
+        let failed = |result: &str, enabled, job| {
+            let state = ServiceState {
+                load: Load::Loaded,
+                active: Active::Failed,
+                active_since_us: 0,
+                main_pid: None,
+                restarts: 0,
+                result: result.to_owned(),
+                enabled,
+                job,
+            };
+            condition(&state, "a.service", "panic")
+        };
+        assert_eq!(failed("timeout", true, None), Service::Stopped);
+        assert_eq!(failed("exit-code", false, None), Service::Stopped);
+        assert_eq!(failed("exit-code", true, None), Service::Failing("panic".into()));
+        assert_eq!(failed("timeout", true, Some(7)), Service::Running, "it is about to start");
+    }
 }
