@@ -12,6 +12,7 @@ mod release;
 mod remove_snap;
 mod replace_etcd;
 mod restart;
+mod restart_lock;
 mod rollback;
 mod snap;
 mod storage;
@@ -21,7 +22,7 @@ pub use error::StepError;
 pub use fence::set as set_fence;
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
-pub use restart::{give_back_left_lock, give_back_lock, restart_lock};
+pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
 pub use upgrade::{reinstall, save_snapshot};
 
 use anyhow::Result;

@@ -3,16 +3,17 @@
 use anyhow::Context as _;
 use futures_util::future::join_all;
 
-use super::StepError;
-use crate::etcd::{self, Client, Credentials, MemberId};
+use super::{StepError, restart_lock};
+use crate::etcd::{self, Client, Credentials, MemberId, Taken};
 use crate::juju::Tools;
 use crate::observe;
 use crate::servers::Servers;
 use crate::state::StateFile;
 use crate::state::healed::Healed;
 use crate::step::Removal;
-use crate::world::World;
 use crate::world::orphans::may_retire;
+use crate::world::restart_safety::removal_needs_lock;
+use crate::world::{World, quorum};
 
 /// Changes go through a server with a quorum behind it: this unit's own if it votes, otherwise another's.
 pub(super) async fn cluster(world: &World) -> Result<Client, StepError> {
@@ -80,7 +81,39 @@ pub(super) async fn remove(
         Removal::NeverHeardOf if !is_silent(&cluster(world).await?, member).await? => return Ok(()),
         Removal::NeverHeardOf | Removal::Leaving | Removal::GivesWay => {}
     }
-    match cluster(world).await?.remove(member).await {
+    let client = cluster(world).await?;
+    let lock = if removal_needs_lock(world, member) { take_lock(&client, world).await? } else { None };
+    let removed = remove_now((member, reason), &client, world).await;
+    if lock.is_some() {
+        restart_lock::release(world).await;
+    }
+    removed
+}
+
+/// A member must be able to go even if the cluster grants no lock. Then no other member starts a restart
+/// either, except for a larger quota.
+async fn take_lock(client: &Client, world: &World) -> Result<Option<etcd::Lock>, StepError> {
+    match restart_lock::take(client, world).await {
+        Ok(Taken::Held(lock)) => Ok(Some(lock)),
+        Ok(Taken::Elsewhere(holder)) => Err(StepError::Retry(holder.to_string())),
+        Err(error) if error.grants_no_lock() => Ok(None),
+        Err(error) => Err(StepError::Retry(error.to_string())),
+    }
+}
+
+async fn remove_now(
+    (member, reason): (MemberId, Removal),
+    client: &Client,
+    world: &World,
+) -> Result<(), StepError> {
+    // The last holder of the lock may have left, or may not be back from its restart.
+    if removal_needs_lock(world, member) {
+        let (members, health) = (world.members().unwrap_or_default(), observe::health_now(world).await);
+        if let Some(why) = quorum::why_not_remove(member, members, &health) {
+            return Err(StepError::Retry(why));
+        }
+    }
+    match client.remove(member).await {
         Ok(()) | Err(etcd::Error::MemberNotFound) => {}
         Err(error) => return Err(error.into()),
     }

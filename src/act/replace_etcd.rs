@@ -5,7 +5,7 @@
 use anyhow::{Context as _, Result, anyhow};
 
 use super::rollback::{self, RollbackUnsafe, installed};
-use super::{StepError, membership, restart, snap};
+use super::{StepError, membership, restart, restart_lock, snap};
 use crate::host::{self, Snap, SnapError};
 use crate::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
 use crate::world::World;
@@ -19,8 +19,11 @@ pub(super) async fn replace(
     put: impl AsyncFnOnce() -> Result<()>,
     world: &World,
 ) -> Result<(), StepError> {
-    pending.write()?;
     let is_by_snapd = is_by_snapd(&pending, world);
+    if is_by_snapd && world.own_status().is_some() {
+        restart_lock::prolong(world).await?;
+    }
+    pending.write()?;
     if is_by_snapd {
         // After a power cut snapd goes on copying the data. An old server that starts with the machine would
         // write to the original meanwhile, and the new one would lose that.
@@ -87,7 +90,10 @@ fn of_snapd(error: SnapError, attempt: &'static str) -> StepError {
 pub(super) async fn await_change(snap: &Snap) -> Result<(), StepError> {
     let unknown = |error| of_snapd(error, "cannot tell whether snapd is changing the etcd snap");
     match snap.is_changing().await.map_err(unknown)? {
-        true => Err(StepError::Retry("snapd is still changing the etcd snap".to_owned())),
+        true => Err(StepError::Retry(
+            "snapd is still changing the etcd snap; if it hangs, run snap changes etcd on this unit, then snap abort ID"
+                .to_owned(),
+        )),
         false => Ok(()),
     }
 }

@@ -3,18 +3,16 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-
-use super::StepError;
 use super::membership::{another, move_leadership, own};
-use crate::etcd::{self, Client, Lock, Taken};
+use super::{StepError, restart_lock};
+use crate::etcd::{self, Taken};
 use crate::host::{self, Active};
 use crate::observe;
-use crate::servers::{ClusterLock, Servers};
 use crate::state::StateFile;
+use crate::state::upgrade::PendingUpgrade;
 use crate::world::quota_restart::why_not_without_lock;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents, may_hold_lock, why_not_restart};
-use crate::world::{Etcd, World};
+use crate::world::restart_safety::{Dependents, RestartKind, dependents, new_client_urls, why_not_restart};
+use crate::world::{Etcd, Health, World};
 
 /// A server that has exited this often since it was started will not recover.
 const RESTARTS_MAX: u32 = 4;
@@ -40,29 +38,6 @@ pub(super) async fn under_restart_lock(
     rolling(world, RestartKind::Change, change).await
 }
 
-/// For restarts that are not steps. `client` belongs to another member, which stays up.
-///
-/// # Errors
-/// Another unit holds the lock, or the cluster does not grant it.
-pub async fn restart_lock(client: &Client, world: &World) -> anyhow::Result<Lock> {
-    match take_restart_lock(client, world).await.context("cannot take the restart lock")? {
-        Taken::Held(lock) => Ok(lock),
-        Taken::Elsewhere(holder) => anyhow::bail!("{holder}"),
-    }
-}
-
-async fn take_restart_lock(client: &Client, world: &World) -> Result<Taken, etcd::Error> {
-    let may_hold = |name: &str| may_hold_lock(world, name);
-    let taken = ClusterLock::Restart.try_take(client, &world.unit, may_hold).await?;
-    // The note only saves the others a wait, so a full disk must not prevent the restart.
-    if matches!(taken, Taken::Held(_))
-        && let Err(error) = StateFile::RestartLock.write_text("")
-    {
-        tracing::debug!(%error, "could not note the restart lock");
-    }
-    Ok(taken)
-}
-
 async fn rolling(
     world: &World,
     kind: RestartKind,
@@ -74,9 +49,9 @@ async fn rolling(
         Dependents::Others => {}
     }
     // Do not use this unit's own server: it is about to go down and may come back at another address. The
-    // lock could then be neither renewed nor released, and everybody would wait for its lease to expire.
+    // lock could then not be renewed.
     let client = another(world).await?;
-    let lock = match take_restart_lock(&client, world).await {
+    let lock = match restart_lock::take(&client, world).await {
         Ok(Taken::Held(lock)) => Some(lock),
         Ok(Taken::Elsewhere(holder)) => return Err(StepError::Retry(holder.to_string())),
         // The server has just answered, so a connection that closes during the request means that it is
@@ -91,53 +66,43 @@ async fn rolling(
         Err(error) => return Err(error.into()),
     };
     // While this unit waited for the lock, another member may have restarted and not come back.
-    let health = observe::health_now(world).await;
-    let now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
-    let outcome = match why_not_restart(&now) {
-        Some(why) => Err(StepError::Retry(why)),
-        None => match hand_over(world).await {
-            Ok(()) => restart().await,
-            Err(trouble) => Err(trouble),
-        },
+    let outcome = match make_way(world).await {
+        Ok(()) => restart().await,
+        Err(trouble) => Err(trouble),
     };
-    if let Some(lock) = lock {
-        give_back_lock(lock).await;
+    // snapd may still be at work. The lock of an unfinished switch is left to `give_back_left_lock`.
+    if lock.is_some() && !matches!(PendingUpgrade::read(), Ok(Some(_))) {
+        restart_lock::release(world).await;
     }
     outcome
 }
 
-/// Releases the restart lock.
-pub async fn give_back_lock(lock: Lock) {
-    if let Err(error) = lock.unlock().await {
-        tracing::warn!(%error, "could not release the restart lock; it expires with its lease");
+/// The last look at the others before this unit's server goes down, and the transfer of raft leadership. It
+/// has to be repeated after anything slow.
+pub(super) async fn make_way(world: &World) -> Result<(), StepError> {
+    if dependents(world, RestartKind::Change) != Dependents::Others {
+        return Ok(());
     }
-    forget_lock();
-}
-
-fn forget_lock() {
-    if let Err(error) = StateFile::RestartLock.remove() {
-        tracing::debug!(%error, "could not remove the note about the restart lock");
+    let mut health = observe::health_now(world).await;
+    // A member publishes its new client URL only when it restarts, so two that have moved would wait for each
+    // other.
+    for member in world.members().unwrap_or_default() {
+        if health.get(&member.id) == Some(&Health::Healthy) {
+            continue;
+        }
+        for url in new_client_urls(world, member) {
+            if let Ok(status) = observe::status_at(&url, &world.host).await
+                && (status.member, Some(status.cluster)) == (member.id, world.cluster())
+                && status.raft_leader.is_some()
+            {
+                health.insert(member.id, Health::Healthy);
+            }
+        }
     }
-}
-
-/// Releases the lock of an earlier run of this unit that was killed, so that nobody has to wait for its lease
-/// to expire. Tries once, as soon as there is a quorum.
-pub async fn give_back_left_lock(world: &World) {
-    if world.members().is_none() || !matches!(StateFile::RestartLock.text(), Ok(Some(_))) {
-        return;
-    }
-    forget_lock();
-    if Servers::voters(world).others.is_empty() {
-        return;
-    }
-    let taken = async {
-        let client = another(world).await?;
-        Ok::<_, StepError>(take_restart_lock(&client, world).await?)
-    };
-    match taken.await {
-        Ok(Taken::Held(lock)) => give_back_lock(lock).await,
-        Ok(Taken::Elsewhere(_)) => {}
-        Err(error) => tracing::warn!(%error, "could not release the lock of a killed run; it expires"),
+    let now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
+    match why_not_restart(&now) {
+        Some(why) => Err(StepError::Retry(why)),
+        None => hand_over(world).await,
     }
 }
 

@@ -169,11 +169,12 @@ pub(super) async fn check_adopted(to: Minor, world: &World) -> Result<(), StepEr
 }
 
 /// The last preparation before the running server is replaced by one of minor version `to`. `save_first`:
-/// saves a snapshot first. The key is written last, so that no member is added after it, except by units that
-/// write one too.
+/// saves a snapshot first, and then checks the others again. The key is written last, so that no member is
+/// added after it, except by units that write one too.
 pub(super) async fn leave_for(to: Minor, save_first: bool, world: &World) -> Result<(), StepError> {
     if save_first {
         save_snapshot(world).await?;
+        restart::make_way(world).await?;
     }
     if let Some(own) = left_for(to, world) {
         if own < SENDS_HASHES && observe::has_users(&world.host.place).await == Reading::Known(true) {

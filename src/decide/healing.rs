@@ -42,7 +42,8 @@ fn blocked(damage: &str, why: &str) -> Next {
 /// What to do if no quorum can give this member its data again.
 fn without_quorum(w: &World) -> String {
     if w.peers.all().any(|peer| peer.unread.is_some() || peer.record.address.is_some()) {
-        return "the other members have no quorum: bring them back".to_owned();
+        let remedy = "bring them back, or run the action recover-quorum on the best survivor";
+        return format!("the other members have no quorum: {remedy}");
     }
     let data = &w.host.place.data;
     format!("no other unit reports a member: move {data}/member elsewhere, then run the action restore")
@@ -159,6 +160,7 @@ mod tests {
             );
             w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
             assert!(told(&w).contains("the other members have no quorum"), "{}", told(&w));
+            assert!(told(&w).contains("run the action recover-quorum"), "one of two never has a quorum");
             w.etcd.membership = Membership::NobodyToAsk;
             assert!(told(&w).ends_with("keep the disk"), "{}", told(&w));
         }

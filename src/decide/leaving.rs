@@ -143,6 +143,10 @@ fn why_needed(w: &World) -> Option<String> {
     // A member that etcd refused to remove, and whose loss would cost the others their quorum.
     let still_counts = || {
         let refusal = w.attempts.failed(StepKind::RemoveMember)?;
+        // The holder of the restart lock counts on this member, however healthy all look now.
+        if w.attempts.refused(StepKind::RemoveMember) && !nobody_stays(w) {
+            return Some(refusal.to_owned());
+        }
         // Other departing members will be gone too.
         let mut health = w.etcd.health.clone();
         for leaver in members.iter().filter(|one| w.is_leaving(one) && !nobody_stays(w)) {

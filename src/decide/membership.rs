@@ -16,7 +16,7 @@ use crate::etcd::{Member, MemberId};
 use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Removal, Step, StepKind};
-use crate::world::naming::{called, is_at_unit};
+use crate::world::naming::{called, is_at_unit, name_and_address};
 use crate::world::orphans::may_retire;
 use crate::world::{Data, Membership, OwnServer, Peer, Service, SetAside, World};
 
@@ -185,6 +185,10 @@ fn await_turn(w: &World, other: &Member) -> Next {
     let is_lost = !other.is_started() && w.attempts.silent_s(other.id) >= SILENT_S;
     if is_lost && w.attempts.failed(StepKind::RemoveMember).is_none() {
         return Next::Do(Step::RemoveMember { member: other.id, reason: Removal::NeverHeardOf });
+    }
+    if let Some(why) = w.why_unhealthy(other.id).filter(|_| other.is_started()) {
+        let (who, why) = (name_and_address(other), why.to_owned());
+        return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why }));
     }
     Next::Wait(Waiting::Turn(called(w, other)))
 }
@@ -360,6 +364,9 @@ mod tests {
         w.etcd.membership = Membership::Confirmed(members);
         w.attempts.run_age_s += 600;
         assert!(matches!(next(&w), Next::Wait(Waiting::Turn(_))));
+        w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+        let told = super::super::worlds::done(next(&w)).message;
+        assert!(told.contains("etcd1 (10.0.0.2) unreachable; check that machine; if it is lost"), "{told}");
     }
 
     #[test]

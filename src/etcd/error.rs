@@ -134,6 +134,11 @@ impl Error {
         )
     }
 
+    /// Whether the cluster takes no writes from this charm until an operator acts, and so grants no lock.
+    pub fn grants_no_lock(&self) -> bool {
+        matches!(self, Error::NoSpace | Error::Corrupt | Error::Denied)
+    }
+
     pub(super) fn timed_out(call: &'static str, waited: Duration) -> Error {
         // Rounded, since a text that always differs looks like news.
         let after_ms = (waited.as_millis() + 50) / 100 * 100;

@@ -3,14 +3,19 @@
 //! could hold the lock, is not a lock.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use etcd_client::{Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse};
+use etcd_client::{Compare, CompareOp, KeyValue, LeaseGrantOptions, PutOptions, Txn, TxnOp, TxnOpResponse};
 use tokio::task::JoinHandle;
 
 use super::Result;
 use super::client::Client;
 use super::error::Error;
+use super::maintenance::patience;
+use super::member::MemberStatus;
+
+/// The lease of a member's database lock, in seconds. Nobody can take it over from a run that was killed.
+const DATABASE_TTL_S: i64 = 15;
 
 /// Held until [`unlock`](Lock::unlock); renewed in the background while this value exists and the runtime
 /// runs.
@@ -93,10 +98,7 @@ impl Client {
             self.call("lease grant", async |mut client| client.lease_grant(ttl_s, None).await).await?;
         let lease = granted.id();
         match self.take(&wish, lease, found).await {
-            Ok(None) => {
-                let keeper = tokio::spawn(keep_alive(self.clone(), lease, interval(granted.ttl())));
-                Ok(Taken::Held(Lock { client: self.clone(), lease, keeper }))
-            }
+            Ok(None) => Ok(Taken::Held(self.keep(lease, granted.ttl()))),
             Ok(Some(found)) => {
                 self.revoke(lease).await?;
                 Ok(wish.elsewhere(found.by))
@@ -107,6 +109,40 @@ impl Client {
                 let _ = self.revoke(lease).await;
                 Err(error)
             }
+        }
+    }
+
+    /// Takes the lock on the database of the member with this status. A defragmentation waits for every
+    /// snapshot that streams from its member, and holds up that member's writes meanwhile, so both take it.
+    /// It is a lease with an id derived from the member's, without a key, which every snapshot would contain.
+    /// `None`: somebody else has held it for longer than their work should take.
+    pub async fn lock_database(&self, of: &MemberStatus) -> Result<Option<Lock>> {
+        let lease = (of.member.0 >> 1).cast_signed() | 1;
+        let deadline = Instant::now() + patience(of.db_size_bytes);
+        while Instant::now() < deadline {
+            let options = Some(LeaseGrantOptions::new().with_id(lease));
+            let grant =
+                async |mut client: etcd_client::Client| client.lease_grant(DATABASE_TTL_S, options).await;
+            match self.call("lease grant", grant).await {
+                Ok(granted) => return Ok(Some(self.keep(lease, granted.ttl()))),
+                Err(Error::Other { message, .. }) if message.contains("lease already exists") => {}
+                Err(error) => return Err(error),
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        Ok(None)
+    }
+
+    fn keep(&self, lease: i64, ttl_s: i64) -> Lock {
+        let keeper = tokio::spawn(keep_alive(self.clone(), lease, interval(ttl_s)));
+        Lock { client: self.clone(), lease, keeper }
+    }
+
+    /// Releases the lock `name` if `holder` has it, whichever of its runs took it. Works with a full database.
+    pub async fn release_lock(&self, name: &str, holder: &str) -> Result<()> {
+        match self.found(name).await? {
+            Some(found) if found.by == holder && found.lease != 0 => self.revoke(found.lease).await,
+            _ => Ok(()),
         }
     }
 
@@ -148,7 +184,11 @@ impl Client {
     }
 
     async fn revoke(&self, lease: i64) -> Result<()> {
-        self.call("lease revoke", async |mut client| client.lease_revoke(lease).await).await.map(drop)
+        match self.call("lease revoke", async |mut client| client.lease_revoke(lease).await).await {
+            // It has already expired: nothing is held.
+            Err(Error::Other { message, .. }) if message.contains("requested lease not found") => Ok(()),
+            outcome => outcome.map(drop),
+        }
     }
 }
 
@@ -176,11 +216,7 @@ impl Lock {
     /// Releases the lock. If that fails, its lease expires.
     pub async fn unlock(self) -> Result<()> {
         self.keeper.abort();
-        match self.client.revoke(self.lease).await {
-            // It has already expired: nothing is held.
-            Err(Error::Other { message, .. }) if message.contains("requested lease not found") => Ok(()),
-            outcome => outcome,
-        }
+        self.client.revoke(self.lease).await
     }
 }
 

@@ -4,14 +4,14 @@ use super::phrases::{AGAIN, IF_LOST, KnownPeers};
 use super::table::reasons;
 use crate::etcd::MemberId;
 use crate::juju::UnitName;
+use crate::world::restart_safety::CHECK_MACHINE;
 
 reasons! {
     /// Why the cluster as a whole is unhealthy.
     pub enum HealthReason;
 
     Sick { known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable" }
-        Blocked: "UnHealthy with {known}: {sick}; check that machine; if it is lost for good, run juju \
-            remove-unit --force for its unit",
+        Blocked: "UnHealthy with {known}: {sick}; {CHECK_MACHINE}",
         meaning: "one member does not answer, the others serve",
         remedy: "start that machine, or [replace it](../how-to/replace-a-lost-machine.md)";
     SickWithoutUnit {

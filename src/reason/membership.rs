@@ -3,6 +3,7 @@
 use super::table::reasons;
 use crate::etcd::Version;
 use crate::juju::UnitName;
+use crate::world::restart_safety::CHECK_MACHINE;
 
 reasons! {
     /// What a unit that joins or leaves is waiting for.
@@ -35,6 +36,10 @@ reasons! {
         meaning: "units join one at a time. One that is named like `etcd/4 (10.0.0.9)` has asked to join, \
             but its etcd has not started yet; after a minute it loses its turn and joins later",
         remedy: "nothing; if it lasts, check that unit's status, and remove it if it is lost";
+    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable" }
+        Waiting: "Joining: another unit joins first: {who} {why}; {CHECK_MACHINE}",
+        meaning: "units join one at a time, and that one has stopped half-way",
+        remedy: "start that machine, or remove its unit";
     NoAddressToJoin
         Waiting: "Joining: this unit has no address yet",
         meaning: "Juju has not reported an address for this unit",
@@ -97,7 +102,8 @@ reasons! {
         remedy: "nothing";
     StillNeeded { why: String }
         Waiting: "Leaving: {why}",
-        meaning: "the others need this member for quorum, or too few of the remaining units have joined. It \
-            keeps serving, and its hook fails until it may leave",
-        remedy: "wait until the units in the status have joined; bring the other members back";
+        meaning: "the others need this member for quorum, or too few of the remaining units have joined. \
+            With `etcd/1 holds the lock`, that unit is restarting or upgrading. This one keeps serving, and \
+            its hook fails until it may leave",
+        remedy: "wait until the units in the status have joined or finished; bring the other members back";
 }

@@ -6,7 +6,7 @@ use crate::juju::UnitName;
 /// What only one unit in the whole cluster may do at a time.
 #[derive(Debug, Clone, Copy)]
 pub enum ClusterLock {
-    /// Stop its server.
+    /// Stop its server, remove a voter that serves, or defragment the members.
     Restart,
     /// Work on the members' databases.
     Maintenance,

@@ -4,12 +4,16 @@ use std::collections::BTreeSet;
 
 use super::naming::{called, name_and_address};
 use super::{Membership, OwnServer, World};
-use crate::etcd::{MemberId, host_of};
+use crate::etcd::{AlarmKind, Member, MemberId, host_of, port_of, url};
 use crate::juju::UnitName;
 use crate::relations::ca_trust::UnitTrust;
 
 /// After this many seconds without a raft leader, no election is going on any more.
 const ELECTED_S: u64 = 20;
+
+/// What ends the wait for a member that is down.
+pub const CHECK_MACHINE: &str =
+    "check that machine; if it is lost for good, run juju remove-unit --force for its unit";
 
 /// Why the server is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,8 +68,32 @@ pub fn why_not_restart(w: &World) -> Option<String> {
     let mut others = w.members()?.iter().filter(|member| member.id != own);
     others.find_map(|member| {
         let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
-        Some(format!("{name} {}", w.why_unhealthy(member.id)?))
+        // The status names unhealthy voters with their remedy, but not learners.
+        let is_learning = member.learner && member.is_started();
+        let remedy = if is_learning { format!("; {CHECK_MACHINE}") } else { String::new() };
+        Some(format!("{name} {}{remedy}", w.why_unhealthy(member.id)?))
     })
+}
+
+/// Where a member that has moved may answer before it has published that: at the address in its peer URL, or
+/// at the one that its unit gives.
+pub fn new_client_urls(w: &World, member: &Member) -> BTreeSet<String> {
+    let Some(old) = member.client_urls.first() else { return BTreeSet::new() };
+    let units = w.peers.all().filter(|peer| peer.record.member == Some(member.id));
+    let given = units.filter_map(|peer| peer.record.address.as_deref());
+    let all = member.peer_urls.iter().map(|url| host_of(url)).chain(given);
+    all.filter(|host| *host != host_of(old)).filter_map(|host| Some(url(host, port_of(old)?))).collect()
+}
+
+/// Whether this member is removed under the restart lock: its holder counts on every voter that serves. That
+/// does not matter if no voter stays. Under a CORRUPT alarm etcd revokes no lease, so a lock would never end.
+pub fn removal_needs_lock(w: &World, member: MemberId) -> bool {
+    let voters = || w.members().unwrap_or_default().iter().filter(|one| !one.learner);
+    let mut alarms = w.etcd.alarms.known().into_iter().flatten();
+    w.is_healthy(member)
+        && voters().any(|one| one.id == member)
+        && voters().any(|one| one.id != member && !w.is_leaving(one))
+        && !alarms.any(|alarm| alarm.kind == AlarmKind::Corrupt)
 }
 
 /// The other members look for it at an old address, or its server does not trust what its configuration says:
@@ -137,6 +165,36 @@ mod tests {
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), unstarted(2)]);
         w.etcd.health.insert(sick, Health::Unhealthy("has not started".into()));
         assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) has not started"));
+        w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), member(2, true)]);
+        assert!(why_not_restart(&w).unwrap().ends_with("run juju remove-unit --force for its unit"));
+    }
+
+    #[test]
+    fn a_member_that_has_moved_is_looked_for_at_its_new_addresses() {
+        let (mut w, mut moved) = (settled(0, &three()), member(1, false));
+        assert!(new_client_urls(&w, &moved).is_empty());
+        moved.peer_urls = vec!["https://10.1.0.9:2380".into()];
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.address = Some("10.2.0.9".into());
+        let urls = Vec::from_iter(new_client_urls(&w, &moved));
+        assert_eq!(urls, ["https://10.1.0.9:2379", "https://10.2.0.9:2379"]);
+    }
+
+    #[test]
+    fn only_a_voter_that_others_count_on_is_removed_under_the_lock() {
+        let third = member(2, false).id;
+        let needs = |change: &dyn Fn(&mut World)| {
+            let mut w = settled(0, &three());
+            change(&mut w);
+            removal_needs_lock(&w, third)
+        };
+        let alarm = |kind| crate::world::Reading::Known(vec![crate::etcd::Alarm { member: None, kind }]);
+        assert!(needs(&|_| {}));
+        assert!(needs(&|w| w.etcd.alarms = alarm(AlarmKind::NoSpace)), "it may have been taken before");
+        assert!(!needs(&|w| w.etcd.alarms = alarm(AlarmKind::Corrupt)));
+        assert!(!needs(&|w| drop(w.etcd.health.insert(third, Health::Unhealthy("unreachable".into())))));
+        assert!(!needs(&|w| w.peers.leaving = w.peers.expected.clone().unwrap()));
+        let with_learner = Membership::Confirmed(vec![member(0, false), member(2, true)]);
+        assert!(!needs(&|w| w.etcd.membership = with_learner.clone()));
     }
 
     #[test]

@@ -42,6 +42,30 @@ fn no_client_keeps_members_from_restarting_and_a_missing_unit_is_named() {
     all_follow(&model, "debug");
     written.verify();
     model.assert_no_hook_failed();
+
+    a_voter_leaves_under_the_lock(&model, &held("etcd/0"));
+    a_voter_leaves_a_cluster_that_grants_no_lock(&model);
+}
+
+/// `lease`: of the lock, which etcd/0 holds.
+fn a_voter_leaves_under_the_lock(model: &Model, lease: &str) {
+    model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
+    model.wait(&["etcd/2", "--message", &format!("etcd/0 holds the lock {RESTART}")]);
+    assert_eq!(model.member_ids("etcd/0").len(), 3);
+    model.etcdctl("etcd/0", &format!("lease revoke {lease}"));
+    model.settle(2);
+    assert_eq!(model.get("etcd/0", RESTART), "");
+}
+
+fn a_voter_leaves_a_cluster_that_grants_no_lock(model: &Model) {
+    let raise = r#". /etc/profile.d/etcd.sh; curl -sS --fail --noproxy '*' --cacert $ETCDCTL_CACERT \
+        --cert $ETCDCTL_CERT --key $ETCDCTL_KEY https://127.0.0.1:2379/v3/maintenance/alarm \
+        -d '{"action":"ACTIVATE","memberID":"1","alarm":"NOSPACE"}'"#;
+    assert!(model.shell("etcd/0", raise).contains("NOSPACE"));
+    model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
+    model.wait(&["etcd", "--units", "1"]);
+    assert!(!model.log().contains("cannot write: the database is full"));
+    assert_eq!(model.member_ids("etcd/0").len(), 1);
 }
 
 #[test]

@@ -211,3 +211,44 @@ fn a_refresh_that_leaves_no_revision_in_use(model: &Model) {
     model.check("etcd/2").settle(3);
     assert!(model.log().contains("snapd has left no revision of the etcd snap in use"));
 }
+
+mod long {
+    use super::*;
+    use crate::sim::{patience, wait_until};
+
+    /// Until `/run/go` exists, a refresh does not begin, and snapd says that it is at work.
+    const SLOW_STORE: &str = r#"cat > /run/snap <<END
+#!/bin/sh
+case "\$*" in
+refresh*channel*) touch /run/held; [ -e /run/go ] || exec sleep 999 ;;
+changes*) [ -e /run/held ] && ! [ -e /run/go ] && exec printf 'ID Status\n7 Doing\n' ;;
+esac
+exec $(command -v snap) "\$@"
+END
+install /run/snap /usr/local/sbin/snap"#;
+
+    /// snapd would stop etcd/0 at any moment, and two members have no quorum without it.
+    #[test]
+    fn no_voter_leaves_while_snapd_continues_a_refresh_without_its_hook() {
+        let model = Model::with_quick_retries(OLD);
+        model.make_cluster(3);
+        let writer = Writer::deploy(&model);
+        model.shell("etcd/0", SLOW_STORE);
+        let mut killer = model.kill_when("etcd/0", "[ -e /run/held ]");
+        model.configure("channel=3.5/stable");
+        assert!(killer.wait().unwrap().success(), "the refresh never began");
+        model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
+        model.wait(&["etcd/0", "--message", "Switching etcd to 3.5/stable: snapd is still changing"]);
+        // Together these waits last longer than an ordinary lease.
+        let refusal = "cannot leave yet: Leaving: etcd/0 holds the lock";
+        wait_until("a refusal to leave", patience(), || model.log().contains(refusal));
+        assert_eq!(model.member_ids("etcd/1").len(), 3);
+
+        model.shell("etcd/0", "touch /run/go");
+        model.check("etcd/0").wait(&["etcd", "--units", "2", "--idle"]);
+        model.check_all().settle(2);
+        assert!(version(&model, "etcd/1").starts_with("3.5."));
+        assert_eq!(model.get("etcd/1", "etcd-charm/restart"), "");
+        writer.pause().verify();
+    }
+}

@@ -224,6 +224,15 @@ fn a_member_that_etcd_refuses_to_remove_still_counts() {
     assert_eq!(waits_for(&w), "Leaving: refused");
 }
 
+#[test]
+fn a_voter_keeps_its_machine_while_another_unit_holds_the_restart_lock() {
+    let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
+    w.attempts.failed.insert(StepKind::RemoveMember, "etcd/1 holds the lock".into());
+    w.attempts.refused.insert(StepKind::RemoveMember);
+    assert_eq!(waits_for(&w), "Leaving: etcd/1 holds the lock");
+    assert!(why_hook_fails(&w, &reason_of(next(&w))).is_some());
+}
+
 /// etcd's users and roles lock the charm out, and two of three units are removed.
 #[test]
 fn members_that_etcd_refuses_to_remove_do_not_count_on_each_other() {

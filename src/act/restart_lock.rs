@@ -1,0 +1,102 @@
+//! The cluster's restart lock, from this unit's side. Invariant: a change that snapd continues without the
+//! charm keeps the lock for as long as it may still stop a server that looks healthy.
+
+use anyhow::Context as _;
+
+use crate::etcd::{self, Client, Lock, Taken};
+use crate::servers::{ClusterLock, Servers};
+use crate::state::StateFile;
+use crate::world::World;
+use crate::world::restart_safety::may_hold_lock;
+
+/// The lease while snapd changes the snap, in seconds: longer than a hook waits for snapd, and than the time
+/// until the next hook.
+const CHANGE_TTL_S: i64 = 3600;
+/// A release may meet the election that follows a restart or a removal.
+const RELEASES_MAX: u32 = 3;
+
+/// For restarts that are not steps. `client` belongs to another member, which stays up.
+///
+/// # Errors
+/// Another unit holds the lock, or the cluster does not grant it.
+pub async fn restart_lock(client: &Client, world: &World) -> anyhow::Result<Lock> {
+    match take(client, world).await.context("cannot take the restart lock")? {
+        Taken::Held(lock) => Ok(lock),
+        Taken::Elsewhere(holder) => anyhow::bail!("{holder}"),
+    }
+}
+
+/// Releases what [`restart_lock`] has returned.
+pub async fn give_back_lock(lock: Lock) {
+    note_release(lock.unlock().await);
+}
+
+pub(super) async fn take(client: &Client, world: &World) -> Result<Taken, etcd::Error> {
+    let may_hold = |name: &str| may_hold_lock(world, name);
+    let taken = ClusterLock::Restart.try_take(client, &world.unit, may_hold).await?;
+    // The note only saves the others a wait, so a full disk must not prevent the restart.
+    if matches!(taken, Taken::Held(_))
+        && let Err(error) = StateFile::RestartLock.write_text("")
+    {
+        tracing::debug!(%error, "could not note the restart lock");
+    }
+    Ok(taken)
+}
+
+/// If this unit holds the lock, it outlasts this run, however that ends.
+pub(super) async fn prolong(world: &World) -> Result<(), etcd::Error> {
+    if !is_noted() {
+        return Ok(());
+    }
+    let (name, holder) = (ClusterLock::Restart.name(), world.unit.to_string());
+    let may_hold = |name: &str| may_hold_lock(world, name);
+    voter(world).await?.try_lock(name, &holder, CHANGE_TTL_S, may_hold).await.map(drop)
+}
+
+/// Releases the lock if this unit holds it, through any voter: the one that granted it may be gone.
+pub(super) async fn release(world: &World) {
+    let (name, holder) = (ClusterLock::Restart.name(), world.unit.to_string());
+    let mut released = Ok(());
+    for _ in 0..RELEASES_MAX {
+        released = async { voter(world).await?.release_lock(name, &holder).await }.await;
+        if !released.as_ref().is_err_and(etcd::Error::is_retryable) {
+            break;
+        }
+    }
+    note_release(released);
+}
+
+/// Deals with the lock that an earlier step or a killed run of this unit has left, once there is a quorum. A
+/// member that is down needs none: the others see that for themselves.
+pub async fn give_back_left_lock(world: &World) {
+    if world.members().is_none() || !is_noted() {
+        return;
+    }
+    if world.host.pending_upgrade.is_none() || world.own_status().is_none() {
+        release(world).await;
+    } else if let Err(error) = prolong(world).await {
+        tracing::warn!(%error, "could not renew the restart lock for the unfinished switch");
+    }
+}
+
+async fn voter(world: &World) -> Result<Client, etcd::Error> {
+    let credentials = world.host.client_credentials().ok_or(etcd::Error::NobodyServes(Vec::new()))?;
+    Servers::voters(world).any_voter(&credentials).await
+}
+
+fn is_noted() -> bool {
+    matches!(StateFile::RestartLock.text(), Ok(Some(_)))
+}
+
+/// The note stays if another attempt may succeed.
+fn note_release(released: Result<(), etcd::Error>) {
+    if let Err(error) = released {
+        tracing::warn!(%error, "could not release the restart lock; it expires with its lease");
+        if error.is_retryable() {
+            return;
+        }
+    }
+    if let Err(error) = StateFile::RestartLock.remove() {
+        tracing::debug!(%error, "could not remove the note about the restart lock");
+    }
+}
