@@ -2,15 +2,21 @@
 //! recovers, and nothing is started that cannot be finished.
 
 use std::path::Path;
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, compact_all};
 use super::{defrag, maintain};
+use crate::data::backup::{self, Progress};
 use crate::etcd::test_server::{
     Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
 };
 use crate::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
 use crate::juju::{Tools, UnitName};
+use crate::servers::ClusterLock;
 
 fn unit(name: &str) -> UnitName {
     name.parse().unwrap()
@@ -111,6 +117,49 @@ async fn nothing_is_defragmented_while_a_member_is_added_or_down() {
     assert!(rolled.results["output"].is_empty() && rolled.failure.is_some());
 }
 
+/// Neither of them has finished after this long, if the other really keeps it out.
+const KEPT_OUT: Duration = Duration::from_millis(1200);
+
+#[test]
+fn a_snapshot_and_a_defragmentation_of_one_member_take_turns() {
+    let pki = Pki::new();
+    on_every_version(async |binaries| {
+        let servers = [Server::alone(&binaries, &pki).await];
+        let (cluster, client) = (cluster(&servers, &pki), &servers[0].client);
+        let (home, progress, tools) = (tempfile::tempdir().unwrap(), Progress::default(), no_tools());
+        let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
+        let status = client.status().await.unwrap();
+        let lock = client.lock_database(&status).await.unwrap().unwrap();
+        let mut saving = pin!(backup::save(client, home.path(), 0, &progress));
+        let mut rolling = pin!(defrag::roll(&cluster, &exclusive, &tools));
+        let (saved, rolled) = tokio::join!(timeout(KEPT_OUT, &mut saving), timeout(KEPT_OUT, &mut rolling));
+        assert!(saved.is_err() && rolled.is_err(), "{saved:?} {rolled:?}");
+        lock.unlock().await.unwrap();
+        let (saved, rolled) = tokio::join!(saving, rolling);
+        assert_eq!((saved.err().map(|error| error.to_string()), rolled.failure), (None, None));
+
+        let before = client.confirm_quorum().await.unwrap();
+        backup::save(client, home.path(), 9, &progress).await.unwrap();
+        assert_eq!(client.confirm_quorum().await.unwrap(), before, "a snapshot writes no key");
+    });
+}
+
+#[tokio::test]
+async fn nothing_is_defragmented_while_another_unit_may_stop_its_member() {
+    let pki = Pki::new();
+    let servers = [Server::alone(&binaries()[0], &pki).await];
+    let cluster = cluster(&servers, &pki);
+    let _lock = cluster.take(ClusterLock::Restart, &unit("etcd/1")).await.unwrap();
+    let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
+    let roll = async || defrag::roll(&cluster, &exclusive, &no_tools()).await.failure;
+    let name = ClusterLock::Restart.name();
+    cluster.client.release_lock(name, "etcd/2").await.unwrap();
+    assert!(roll().await.unwrap().starts_with("etcd/1 is restarting, upgrading or removing a member"));
+    cluster.client.release_lock(name, "etcd/1").await.unwrap();
+    assert_eq!(roll().await, None);
+    assert_eq!(cluster.client.lock_holder(name).await.unwrap(), None);
+}
+
 #[tokio::test]
 async fn a_lost_lock_ends_maintenance() {
     let pki = Pki::new();
@@ -166,6 +215,8 @@ fn a_full_cluster_takes_writes_again_after_maintenance() {
         let servers = trio(&binaries, &pki, small).await;
         let cluster = cluster(&servers, &pki);
         fill(&servers, |_| "key".to_owned()).await;
+        let home = tempfile::tempdir().unwrap();
+        backup::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
         let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
         assert_eq!(report.failure, None, "{:?}", report.results);
         assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);

@@ -104,20 +104,26 @@ impl Cluster {
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.
     pub async fn exclusively(&self, unit: &UnitName) -> Result<Exclusive> {
-        let holder = unit.to_string();
-        let is_unit = |name: &str| unit.has_sibling(name);
-        match ClusterLock::Maintenance.try_take(&self.client, unit, is_unit).await {
-            Ok(Taken::Held(lock)) => Ok(Exclusive { lock: Some(lock), holder }),
+        let lock = self.take(ClusterLock::Maintenance, unit).await?;
+        Ok(Exclusive { lock, unit: unit.clone() })
+    }
+
+    /// `None` if the database is full.
+    pub async fn take(&self, lock: ClusterLock, unit: &UnitName) -> Result<Option<Lock>> {
+        let (name, work) = match lock {
+            ClusterLock::Maintenance => ("maintenance", "running maintenance on this cluster"),
+            ClusterLock::Restart => ("restart", "restarting, upgrading or removing a member"),
+        };
+        match lock.try_take(&self.client, unit, |name| unit.has_sibling(name)).await {
+            Ok(Taken::Held(lock)) => Ok(Some(lock)),
             Ok(Taken::Elsewhere(Holder { by, key })) => {
-                bail!(
-                    "{by} is running maintenance on this cluster (lock {key}); try again once it has finished"
-                )
+                bail!("{by} is {work} (lock {key}); try again once it has finished")
             }
             // A full database grants no lease, and that is what maintenance fixes. Without the lock two runs
             // could overlap. That costs time but no data: the cluster already rejects writes, etcd refuses to
             // compact twice, and a member that is asked twice to defragment does one after the other.
-            Err(etcd::Error::NoSpace) => Ok(Exclusive { lock: None, holder }),
-            Err(error) => Err(error).context("cannot take the maintenance lock"),
+            Err(etcd::Error::NoSpace) => Ok(None),
+            Err(error) => Err(error).with_context(|| format!("cannot take the {name} lock")),
         }
     }
 }
@@ -126,7 +132,7 @@ impl Cluster {
 #[derive(Debug)]
 pub(super) struct Exclusive {
     lock: Option<Lock>,
-    holder: String,
+    pub unit: UnitName,
 }
 
 impl Exclusive {
@@ -140,19 +146,22 @@ impl Exclusive {
             .lock_holder(ClusterLock::Maintenance.name())
             .await
             .context("cannot check the maintenance lock")?;
-        if holder.as_ref() != Some(&self.holder) {
+        if holder != Some(self.unit.to_string()) {
             bail!("lost the maintenance lock; run the action again");
         }
         Ok(())
     }
 
     pub async fn release(self) {
-        if let Some(lock) = self.lock
-            && let Err(error) = lock.unlock().await
-        {
-            let ttl_s = ClusterLock::TTL_S;
-            tracing::warn!(%error, "could not release the maintenance lock; it expires in {ttl_s} s");
-        }
+        release(self.lock).await;
+    }
+}
+
+pub(super) async fn release(lock: Option<Lock>) {
+    if let Some(lock) = lock
+        && let Err(error) = lock.unlock().await
+    {
+        tracing::warn!(%error, "could not release a lock; it expires within {} s", ClusterLock::TTL_S);
     }
 }
 

@@ -1,16 +1,20 @@
 //! `defrag`: returns unused space in the databases to the disk. One member at a time and the raft leader
-//! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining.
+//! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining,
+//! under the restart lock, and never while a snapshot streams from that member.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use super::cluster::{Cluster, Exclusive, LOOK_FIRST, Surveyed, insist, name, why_no_room, why_not_busy};
+use super::cluster::{
+    Cluster, Exclusive, LOOK_FIRST, Surveyed, insist, name, release, why_no_room, why_not_busy,
+};
 use super::report::{Report, Results, tell};
 use super::snapshot::target::human;
-use crate::etcd::{Client, Error, MemberId, patience};
+use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
+use crate::servers::ClusterLock;
 
 /// Time for an election, and for a member to catch up with the writes that it missed.
 const SETTLE: Duration = Duration::from_secs(60);
@@ -27,7 +31,14 @@ pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<
 /// etcdctl prints.
 pub(super) async fn roll(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools) -> Report {
     let (mut results, mut lines) = (Results::new(), Vec::new());
-    let outcome = each(cluster, exclusive, tools, (&mut results, &mut lines)).await;
+    let outcome = async {
+        // A member that serves nothing is as good as down.
+        let lock = cluster.take(ClusterLock::Restart, &exclusive.unit).await?;
+        let outcome = each(cluster, exclusive, tools, (&mut results, &mut lines)).await;
+        release(lock).await;
+        outcome
+    }
+    .await;
     results.insert("output".to_owned(), lines.join("\n"));
     Report::ended(results, outcome)
 }
@@ -44,30 +55,73 @@ async fn each(
         bail!("{why}");
     }
     for id in order(&surveyed) {
-        exclusive.check(cluster).await?;
-        // Checked again before each member: a minute-old answer protects nobody.
-        let surveyed = all_well(cluster).await?;
-        let Some((member, Ok(status))) = surveyed.iter().find(|(member, _)| member.id == id) else {
-            bail!("member {id} has left the cluster; run the action again");
-        };
-        let (name, before, client) = (name(member), status.db_size_bytes, cluster.client_of(member)?);
-        let mut others = surveyed.iter().map(|(member, _)| member.id).filter(|other| *other != id);
-        if status.raft_leader == Some(id)
-            && let Some(heir) = heir.or(others.next())
-        {
-            hand_over(&client, heir).await.with_context(|| {
-                format!("cannot defragment {name}: it is still the raft leader; run the action again")
-            })?;
-        }
-        let size = human(u64::try_from(before).unwrap_or(0));
-        tell(tools, &format!("defragmenting {name}, {size}")).await;
-        let after = one(&name, &client, before).await?;
+        let lock = lock_database(cluster, find(&surveyed, id)?).await?;
+        let done = in_turn(cluster, exclusive, tools, (id, heir)).await;
+        release(lock).await;
+        let Defragmented { name, endpoint, before, after } = done?;
         results.insert(format!("members.{name}.before-bytes"), before.to_string());
         results.insert(format!("members.{name}.after-bytes"), after.to_string());
-        lines.push(format!("Finished defragmenting etcd member[{}]", client.endpoint()));
+        lines.push(format!("Finished defragmenting etcd member[{endpoint}]"));
         heir = Some(id);
     }
     Ok(())
+}
+
+/// A member and the size of its database, in bytes.
+struct Defragmented {
+    name: String,
+    endpoint: String,
+    before: i64,
+    after: i64,
+}
+
+/// `heir`: who gets raft leadership, if this member has it.
+async fn in_turn(
+    cluster: &Cluster,
+    exclusive: &Exclusive,
+    tools: &Tools,
+    (id, heir): (MemberId, Option<MemberId>),
+) -> Result<Defragmented> {
+    exclusive.check(cluster).await?;
+    // Checked again before each member: a minute-old answer protects nobody.
+    let surveyed = all_well(cluster).await?;
+    let (member, status) = find(&surveyed, id)?;
+    let (name, before, client) = (name(member), status.db_size_bytes, cluster.client_of(member)?);
+    let mut others = surveyed.iter().map(|(member, _)| member.id).filter(|other| *other != id);
+    if status.raft_leader == Some(id)
+        && let Some(heir) = heir.or(others.next())
+    {
+        hand_over(&client, heir).await.with_context(|| {
+            format!("cannot defragment {name}: it is still the raft leader; run the action again")
+        })?;
+    }
+    let size = human(u64::try_from(before).unwrap_or(0));
+    tell(tools, &format!("defragmenting {name}, {size}")).await;
+    let after = one(&name, &client, before).await?;
+    Ok(Defragmented { name, endpoint: client.endpoint().to_owned(), before, after })
+}
+
+fn find(surveyed: &[Surveyed], id: MemberId) -> Result<(&Member, &MemberStatus)> {
+    match surveyed.iter().find(|(member, _)| member.id == id) {
+        Some((member, Ok(status))) => Ok((member, status)),
+        _ => bail!("member {id} has left the cluster; run the action again"),
+    }
+}
+
+/// Waits for a snapshot of this member to end. A full database grants no lock, but has no writes to hold up.
+async fn lock_database(
+    cluster: &Cluster,
+    (member, status): (&Member, &MemberStatus),
+) -> Result<Option<Lock>> {
+    let name = name(member);
+    match cluster.client.lock_database(status).await {
+        Ok(Some(lock)) => Ok(Some(lock)),
+        Ok(None) => bail!(
+            "cannot defragment {name} while a snapshot of it is being saved; run the action again once that has finished"
+        ),
+        Err(Error::NoSpace) => Ok(None),
+        Err(error) => Err(error).with_context(|| format!("cannot lock the database of {name}")),
+    }
 }
 
 async fn all_well(cluster: &Cluster) -> Result<Vec<Surveyed>> {

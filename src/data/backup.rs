@@ -105,8 +105,24 @@ impl Drop for Partial {
 
 /// Saves the member's database as `etcd-snapshot-YYYY-MM-DD-HH.MM.SS.tar.gz` (UTC) in `directory`, which must
 /// exist. Only its owner can read it: the user `ubuntu`, if there is one. A failure leaves nothing behind.
-/// `now_s`: Unix time.
+/// `now_s`: Unix time. The member is not defragmented meanwhile, if the cluster grants the lock for that.
 pub async fn save(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
+    let status = client.status().await.context("cannot start the snapshot")?;
+    // A snapshot is needed most when there is no quorum or the database is full, so no error here prevents it.
+    let lock = match status.raft_leader {
+        Some(_) => client.lock_database(&status).await.ok().flatten(),
+        None => None,
+    };
+    let saved = save_now(client, directory, now_s, progress).await;
+    if let Some(lock) = lock
+        && let Err(error) = lock.unlock().await
+    {
+        tracing::debug!(%error, "could not release the database lock; it expires");
+    }
+    saved
+}
+
+async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
     let partial = Partial(directory.join(PARTIAL));
     partial.remove().with_context(|| cannot_write(directory))?;
     let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
