@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use super::{Next, addresses};
-use crate::etcd::{host_of, port_of, url};
+use crate::etcd::{MemberId, host_of, port_of, url};
 use crate::options::Options;
 use crate::reason::OptionReason;
 use crate::step::{Step, StepKind};
@@ -96,8 +96,9 @@ fn everybody_knows(w: &World, wanted: u16) -> bool {
 /// The cluster is told once the server listens at the new address. Never for a learner: etcd would turn it
 /// into something that cannot be promoted.
 pub(super) fn next(w: &World, options: &Options) -> Option<Next> {
-    let (wanted, member) = (wanted_peer_url(w)?, w.own_voter()?.member);
+    let member = w.own_voter()?.member;
     let own = w.members()?.iter().find(|other| other.id == member)?;
+    let wanted = unused_spelling(w, wanted_peer_url(w)?, member);
     if own.peer_urls == [wanted.clone()] {
         return None;
     }
@@ -121,6 +122,26 @@ pub(super) fn next(w: &World, options: &Options) -> Option<Next> {
     } else {
         OptionReason::AddressNotAccepted { to: host_of(&wanted).to_owned(), why }
     }))
+}
+
+/// A peer URL at an address that the machine has lost is replaced without waiting for a restart that is due:
+/// nobody reaches it there, and another member may need it.
+pub(super) fn before_restart(w: &World, options: &Options) -> Option<Next> {
+    let old = w.registered_peer_url()?;
+    let is_lost = !w.addresses.all.contains(host_of(&old)) && port_of(&old) == Some(options.management_port);
+    next(w, options).filter(|next| is_lost && matches!(next, Next::Do(_)))
+}
+
+/// etcd refuses a peer URL that another member has, so members that have swapped addresses would wait for each
+/// other. It compares them as text: with a zero before its port, the URL is free and leads to the same place.
+fn unused_spelling(w: &World, wanted: String, own: MemberId) -> String {
+    let mut others = w.members().unwrap_or_default().iter().filter(|other| other.id != own);
+    match wanted.rsplit_once(':') {
+        Some((host, port)) if others.any(|other| other.peer_urls.contains(&wanted)) => {
+            format!("{host}:0{port}")
+        }
+        _ => wanted,
+    }
 }
 
 fn wanted_peer_url(w: &World) -> Option<String> {
@@ -277,6 +298,22 @@ mod tests {
             said.starts_with("waiting management_port: waiting until the other members use https://"),
             "{said}"
         );
+    }
+
+    #[test]
+    fn a_member_takes_an_address_that_another_has_not_given_up_yet() {
+        let mut w = told(2379, 2380);
+        (w.addresses.peer, w.addresses.all) = (Some("10.0.0.2".into()), ["10.0.0.2".to_owned()].into());
+        w.host.certificates.as_mut().unwrap().addresses.insert("10.0.0.2".parse().unwrap());
+        // That restart waits until the other member is healthy.
+        w.host.restart_due = Some(RestartDue::default());
+        tell_the_cluster(&mut w, "https://10.0.0.2:02380");
+        let options = w.options.clone().unwrap();
+        assert_eq!(super::next(&w, &options), None);
+        let Membership::Confirmed(members) = &mut w.etcd.membership else { panic!() };
+        members[1].peer_urls = vec!["https://10.0.0.1:2380".into()];
+        let usual = Step::MovePeerUrl { member: MemberId(100), peer_url: "https://10.0.0.2:2380".into() };
+        assert_eq!(super::next(&w, &options), Some(Next::Do(usual)));
     }
 
     #[test]

@@ -89,6 +89,9 @@ pub(super) fn next(w: &World) -> Option<Next> {
     if w.host.restart_due.is_none() {
         return ports::next(w, options);
     }
+    if let Some(next) = ports::before_restart(w, options) {
+        return Some(next);
+    }
     match w.attempts.failed(StepKind::RestartService) {
         // The status reports the lost quorum.
         Some(_) if w.members().is_none() => None,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
 use crate::PRESENT;
 use crate::quorum::log_end;
-use crate::sim::{Model, Writer, wait_until};
+use crate::sim::{Model, Writer, patience, wait_until};
 
 /// How long each fault of a series lasts: much longer than an election takes.
 const FAULT: Duration = Duration::from_secs(8);
@@ -248,5 +248,29 @@ fn one_fault_follows_another_for_minutes() {
         }
     }
     writer.stop(GAP_MS);
+    model.assert_one_cluster();
+}
+
+/// Each is listed at the other's peer URL and client URL.
+#[test]
+fn two_machines_come_back_with_each_others_addresses() {
+    let model = cluster(3);
+    let address = |unit: &str| model.shell(unit, "hostname -I").trim().to_owned();
+    let (one, two) = (address("etcd/1"), address("etcd/2"));
+    let free = format!("{}.200", one.rsplit_once('.').unwrap().0);
+    let writer = Writer::start(&model, "consumer/0");
+    let written = writer.pause_after(|| model.kill_machines(["etcd/1", "etcd/2"]));
+    for (unit, address) in [("etcd/1", &free), ("etcd/2", &one), ("etcd/1", &two)] {
+        model.run(&["lab", "set-address", unit, address]);
+    }
+    model.start_machines(["etcd/1", "etcd/2"]);
+    let listed = [("etcd1", two), ("etcd2", one)]
+        .map(|(name, address)| format!("{name}, https://{address}:2380, https://{address}:2379"));
+    wait_until("their new URLs", patience(), || {
+        let members = model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl member list || true");
+        listed.iter().all(|line| members.contains(line))
+    });
+    model.check_all().settle(3);
+    written.verify();
     model.assert_one_cluster();
 }
