@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::PRESENT;
 use crate::restoring::{fetched_snapshot, keys};
-use crate::sim::{Model, Status};
+use crate::sim::Model;
 
 const SWAPPED: &str = "ls /var/snap/etcd/current | grep -q before-restore";
 
@@ -87,7 +87,14 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
     assert_eq!(results["restore"]["disarmed"], "CORRUPT as the fence of a restore on unit 0");
     assert!(revision(model, "etcd/0") > before);
     model.etcdctl("etcd/0", "put after restoring");
-    model.wait_for("etcd/2", Status::Waiting, "the restored cluster does not answer");
+    model.wait(&[
+        "etcd/2",
+        "--status",
+        "waiting",
+        "--message",
+        "the restored cluster does not answer",
+        "--idle",
+    ]);
     assert_eq!(model.shell("etcd/2", "systemctl is-active snap.etcd.etcd || true").trim(), "inactive");
     model.run(&["lab", "heal", "etcd/2"]);
     model.check_all().settle(3);
