@@ -10,6 +10,7 @@ export TEST_CHARMS := $(CURDIR)/.cache/charms
 export ETCD_BINARIES := $(CURDIR)/.cache/etcd
 export ETCD_PACKAGES := $(CURDIR)/.cache/debs
 export CHARMCRAFT := $(CURDIR)/.cache/venv/bin/charmcraft
+export KUBE_APISERVER := $(CURDIR)/.cache/kubernetes/kube-apiserver
 export JUJU_SIM := $(TARGET_DIR)/debug/juju-sim
 export JUJU_SIM_SNAPS := $(CURDIR)/.cache/snaps
 export JUJU_SIM_IMAGE := $(CURDIR)/.cache/image
