@@ -32,6 +32,8 @@ mod faults;
 mod fencing;
 mod hostile;
 mod internal_authority;
+#[cfg(target_arch = "x86_64")]
+mod kubernetes;
 mod locks;
 mod losing;
 mod machine_calls;

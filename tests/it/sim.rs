@@ -1,7 +1,7 @@
 //! Drives `juju-sim` as an operator would: through its command line, with one model per test.
 //!
 //! `driver` runs its commands, `wait` waits for conditions, `cluster` has what operators do with etcd, and
-//! `consumer` and `writer` are etcd's clients. All of them work on one [`Model`].
+//! `consumer`, `writer` and `kubernetes` are etcd's clients. All of them work on one [`Model`].
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ mod cluster;
 mod consumer;
 mod driver;
 mod kills;
+#[cfg(target_arch = "x86_64")]
+mod kubernetes;
 mod ledger;
 mod rotation;
 mod turn;
@@ -19,6 +21,8 @@ mod writer;
 
 pub use cluster::{ETCDCTL, ids_in};
 pub use driver::Model;
+#[cfg(target_arch = "x86_64")]
+pub use kubernetes::Kubernetes;
 pub use rotation::Rotation;
 pub use wait::Status::{Active, Blocked};
 pub use wait::{patience, wait_until};

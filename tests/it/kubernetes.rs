@@ -1,0 +1,106 @@
+//! Kubernetes' own API server is etcd's client. It keeps a cache and writes through every step, and stays right
+//! without a restart.
+
+use serde_json::Value;
+
+use crate::sim::{Kind, Kubernetes, Model};
+use crate::{COMING, OLD, PRESENT};
+
+#[test]
+fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_7() {
+    a_restart_and_two_restores(COMING);
+}
+
+mod other_versions {
+    use super::*;
+
+    #[test]
+    fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_5() {
+        a_restart_and_two_restores(PRESENT);
+    }
+
+    #[test]
+    fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_4() {
+        a_restart_and_two_restores(OLD);
+    }
+}
+
+/// The second restore starts from the same revision as the first, but the API server has seen more by then.
+fn a_restart_and_two_restores(kind: Kind) {
+    let model = Model::with_cluster(kind, 3);
+    let mut kubernetes = Kubernetes::deploy(&model);
+    let kept = attach_a_snapshot(&model);
+
+    let servers = || model.units("etcd").iter().map(|unit| model.server_pid(unit)).collect::<Vec<_>>();
+    let before = servers();
+    model.configure("snapshot_count=5000").settle(3);
+    assert!(before.iter().zip(servers()).all(|(old, new)| *old != new), "a member was not restarted");
+    kubernetes.judge("a rolling restart", 3);
+
+    let restore = || {
+        model.run_action(&model.leader(), &["restore"]);
+        model.settle(3);
+        model.assert_one_cluster();
+    };
+    kubernetes.go_back(kept, 3, restore);
+    kubernetes.judge("a restore", 3);
+    kubernetes.go_back(kept, 3, restore);
+    kubernetes.finish("the same restore again", 3);
+    model.assert_no_hook_failed();
+}
+
+/// Returns its revision.
+fn attach_a_snapshot(model: &Model) -> u64 {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("snapshot.tar.gz").display().to_string();
+    let snapshot = &model.run_action("etcd/0", &["snapshot"])["snapshot"];
+    model.run(&["scp", &format!("etcd/0:{}", snapshot["path"].as_str().unwrap()), &path]);
+    model.attach(&format!("snapshot={path}")).settle(3);
+    snapshot["revision"].as_str().unwrap().parse().unwrap()
+}
+
+/// `make faults` runs this.
+mod long {
+    use super::*;
+    use crate::walking::move_to;
+
+    /// The API server reads its endpoints once, so two of the first units stay until the quorum is lost, and one
+    /// of them to the end.
+    #[test]
+    fn kubernetes_stays_right_through_the_life_of_a_cluster() {
+        let model = Model::with_cluster(PRESENT, 3);
+        let mut kubernetes = Kubernetes::deploy(&model);
+        model.add_units(2).settle(5);
+        kubernetes.judge("scaling out", 5);
+        model.remove_units(&["etcd/1", "etcd/3"], 3);
+        kubernetes.judge("scaling in", 3);
+        model.run_action("etcd/0", &["maintain"]);
+        kubernetes.judge("maintain", 3);
+        for channel in ["3.5/candidate", "3.6/stable", "3.7/stable"] {
+            move_to(&model, channel);
+            kubernetes.judge(&format!("the upgrade to {channel}"), 3);
+        }
+
+        recover_on_a_survivor_that_is_behind(&model, &mut kubernetes);
+        model.run(&["remove-unit", "etcd/2", "etcd/4", "--force", "--no-prompt"]);
+        model.add_units(2).settle(3);
+        model.assert_one_cluster();
+        kubernetes.finish("replacing the lost units", 3);
+        model.assert_no_hook_failed();
+    }
+
+    fn recover_on_a_survivor_that_is_behind(model: &Model, kubernetes: &mut Kubernetes) {
+        model.run(&["lab", "cut", "etcd/0"]);
+        // From here on, the API server's cache has objects that the survivor has never seen.
+        kubernetes.judge("cutting off a member", 2);
+        let own = model.etcdctl("etcd/0", "endpoint status -w json");
+        let own: Value = serde_json::from_str(&own).unwrap();
+        let kept = own[0]["Status"]["header"]["revision"].as_u64().unwrap();
+        model.kill_machines(["etcd/2", "etcd/4"]);
+        model.run(&["lab", "heal", "etcd/0"]);
+        kubernetes.go_back(kept, 1, || {
+            model.run_action("etcd/0", &["recover-quorum", "confirm=true", "without=etcd/2,etcd/4"]);
+        });
+        kubernetes.judge("recovering the quorum", 1);
+    }
+}
