@@ -74,7 +74,8 @@ async fn watch_is_told(client: &Client, from: i64) -> i64 {
 #[test]
 fn a_database_is_described_as_its_server_would() {
     on_every_version(async |binaries| {
-        let mut server = Server::alone(&binaries, &Pki::new()).await;
+        let pki = Pki::new();
+        let mut server = Server::alone(&binaries, &pki).await;
         let client = patient(&server);
         fill(&client).await;
         client.put(b"/1/1", b"again").await.unwrap();
@@ -102,7 +103,8 @@ fn a_database_is_described_as_its_server_would() {
 #[test]
 fn a_raised_revision_is_served_as_current_and_compacted() {
     on_every_version(async |binaries| {
-        let mut server = Server::alone(&binaries, &Pki::new()).await;
+        let pki = Pki::new();
+        let mut server = Server::alone(&binaries, &pki).await;
         let client = patient(&server);
         fill(&client).await;
         client.compact(3, true).await.unwrap();
