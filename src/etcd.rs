@@ -38,8 +38,11 @@ pub use config::{
     knows_min_version, quota_bytes, read_config, same_at_run_time,
 };
 pub use damage::{damage, was_removed};
+#[cfg(test)]
+pub(crate) use database::fixtures;
 pub use database::{
-    Contents, count_keys, describe, has_users, raise_revision, removed_member, storage_version, voters,
+    Contents, consistent_index, count_keys, describe, has_users, has_v3_store, raise_revision,
+    removed_member, starts_like_database, storage_version, verify, voters,
 };
 pub use error::Error;
 pub use lock::{Holder, Lock, Taken};
@@ -55,8 +58,8 @@ pub use version::{Minor, Version, VersionError};
 #[cfg(test)]
 pub(crate) use wal::log_that_sets;
 pub use wal::{
-    Identity, LogEnd, OldRecords, agreed_version, commit_all, cut_torn_end, identity, log_end, old_records,
-    raft_snapshot,
+    Identity, LogEnd, OldRecords, agreed_version, commit_all, cut_torn_end, has_v2_keys, identity, log_end,
+    old_records, raft_snapshot,
 };
 
 /// The result of a call to etcd.

@@ -14,7 +14,8 @@ mod keys;
 mod pages;
 mod revisions;
 
-pub use keys::count_keys;
+pub use keys::{count_keys, verify};
+pub use pages::starts_like_database;
 pub use revisions::raise_revision;
 
 use std::io;
@@ -55,6 +56,11 @@ pub fn describe(database: &Path) -> io::Result<Contents> {
         has_users: has_users(database)?,
         alarms: alarms(&pages)?,
     })
+}
+
+/// Whether this file of bbolt is one in which etcd keeps v3 keys, even if there are none yet.
+pub fn has_v3_store(database: &Path) -> io::Result<bool> {
+    Ok(Pages::open(database)?.bucket(revisions::RECORDS)?.is_some())
 }
 
 /// Each key of the bucket is an `AlarmMember` of etcd's `rpc.proto`.
@@ -119,7 +125,7 @@ pub(super) fn cluster_version(database: &Path) -> io::Result<Option<String>> {
 }
 
 /// The last entry of the log whose effect the database contains.
-pub(super) fn consistent_index(database: &Path) -> io::Result<u64> {
+pub fn consistent_index(database: &Path) -> io::Result<u64> {
     let index = value(database, b"meta", b"consistent_index")?.unwrap_or_default();
     index.try_into().map(u64::from_be_bytes).map_err(|_| damaged("it has no index"))
 }

@@ -30,7 +30,7 @@ pub(crate) use agreed_version::tests::log_that_sets;
 pub use end::{log_end, raft_snapshot};
 pub use identity::{Identity, identity};
 pub use log::LogEnd;
-pub use old_records::{OldRecords, old_records};
+pub use old_records::{OldRecords, has_v2_keys, old_records};
 pub use torn::cut_torn_end;
 
 use std::fs::OpenOptions;

@@ -17,68 +17,47 @@ pub const ARCHIVES: &[(&str, &str, &str)] = &[
     (
         "a text file",
         "no-snapshot.gz",
-        "the snapshot resource is neither a .tar.gz archive nor an etcd database; attach an archive from the snapshot action",
+        "the snapshot resource contains no etcd database; accepted: a snapshot or a data directory of etcd, plain or packed with gzip, tar or zip",
+    ),
+    (
+        "a format that is not read, such as xz, zstd, bzip2, 7z, age, GnuPG or base64",
+        "xz.gz",
+        "the snapshot resource is compressed with xz, which restore does not read: unpack it (xz -dc <FILE >snapshot.gz), and attach the result under a name that ends in .gz",
     ),
     (
         "half of an archive",
         "half.tar.gz",
-        "the archive is damaged: …; copy it again and compare its SHA-256 with the snapshot action's result",
+        "the archive is damaged: …; copy it again and compare its SHA-256 with the original's",
     ),
     (
         "an archive with a wrong gzip checksum",
         "crc.tar.gz",
-        "the archive is damaged: corrupt gzip stream does not have a matching checksum; copy it again and compare its SHA-256 with the snapshot action's result",
-    ),
-    (
-        "gzip, but not of a tar archive",
-        "text.gz",
-        "the archive is damaged: …; copy it again and compare its SHA-256 with the snapshot action's result",
+        "the archive is damaged: corrupt gzip stream does not have a matching checksum; copy it again and compare its SHA-256 with the original's",
     ),
     (
         "a truncated database",
         "cut.db.gz",
-        "the database has no digest at its end: it was truncated, or copied from a member's disk instead of saved as a snapshot; if you are sure that it is complete, run restore with skip-hash-check=true",
+        "the database is damaged: it is truncated, after 8192 of … bytes; it was not copied completely, or while etcd was writing to it: copy it again, or use another snapshot",
+    ),
+    (
+        "a copy of a member's database file",
+        "copy.tar.gz",
+        "the database has no digest at its end: it was copied from a member's disk instead of saved as a snapshot; to restore it as it is, run restore with skip-hash-check=true",
     ),
     (
         "a database with a changed byte",
         "flipped.tar.gz",
         "the database does not match its digest: it was damaged after it was saved; use another snapshot",
     ),
-    ("a text file named db", "text.tar.gz", "the archive contains a file that is not an etcd database"),
     (
         "an archive without a database",
         "none.tar.gz",
-        "the archive contains no database; accepted: an archive from the snapshot action, or a plain snapshot file",
+        "the archive contains no etcd database, only files such as readme.txt, db (a link), null (a special file); accepted: a snapshot or a data directory of etcd, plain or packed with gzip, tar or zip",
     ),
     (
-        "an archive with two",
+        "an archive with two different ones",
         "two.tar.gz",
-        "the archive contains more than one database; attach one with a single snapshot",
-    ),
-    (
-        "a symbolic link named db",
-        "symlink.tar.gz",
-        "the archive contains a link (db), which no snapshot has; it was not restored",
-    ),
-    (
-        "a hard link named db",
-        "hardlink.tar.gz",
-        "the archive contains a link (db), which no snapshot has; it was not restored",
-    ),
-    (
-        "a device named db",
-        "device.tar.gz",
-        "the archive contains a special file (db), which no snapshot has; it was not restored",
-    ),
-    (
-        "an absolute path",
-        "absolute.tar.gz",
-        "the archive contains a path outside its directory (/etc/cron.d/db), which no snapshot has; it was not restored",
-    ),
-    (
-        "a path with ..",
-        "traversal.tar.gz",
-        "the archive contains a path outside its directory (../../etc/db), which no snapshot has; it was not restored",
+        "the archive contains more than one backup (a.db, b.db); attach only the one that you want",
     ),
     (
         "a database that unpacks to 4 TiB",
@@ -94,7 +73,7 @@ pub const ARCHIVES: &[(&str, &str, &str)] = &[
 
 /// Creates the files from a valid archive, in its directory.
 const MAKE: &str = r#"
-import gzip, io, sys, tarfile
+import gzip, io, lzma, tarfile
 whole = open("good.tar.gz", "rb").read()
 with tarfile.open("good.tar.gz") as tar:
     good = tar.extractfile([m for m in tar.getmembers() if m.isfile()][0]).read()
@@ -110,19 +89,14 @@ write("empty.gz", b"")
 write("no-snapshot.gz", b"no snapshot\n" * 9)
 write("half.tar.gz", whole[: len(whole) // 2])
 write("crc.tar.gz", whole[:-8] + bytes(4) + whole[-4:])
-write("text.gz", gzip.compress(b"no tar\n" * 99))
+write("xz.gz", lzma.compress(good))
 write("cut.db.gz", good[:8192])
 flipped = bytearray(good)
 flipped[len(good) // 2] ^= 1
 tar("flipped.tar.gz", ("db", bytes(flipped), file))
-tar("text.tar.gz", ("db", b"no database\n" * 99, file))
-tar("none.tar.gz", ("readme.txt", b"text", file))
-tar("two.tar.gz", ("a.db", good, file), ("b.db", good, file))
-tar("symlink.tar.gz", ("db", b"", tarfile.SYMTYPE))
-tar("hardlink.tar.gz", ("db", b"", tarfile.LNKTYPE))
-tar("device.tar.gz", ("db", b"", tarfile.CHRTYPE))
-tar("absolute.tar.gz", ("/etc/cron.d/db", good, file))
-tar("traversal.tar.gz", ("../../etc/db", good, file))
+tar("copy.tar.gz", ("member/snap/db", good[:-32], file))
+tar("none.tar.gz", ("readme.txt", b"text", file), ("db", b"", tarfile.SYMTYPE), ("null", b"", tarfile.CHRTYPE))
+tar("two.tar.gz", ("a.db", good, file), ("b.db", good[:-32], file))
 tar("v2.tar.gz", ("member/snap/0.snap", b"x", file), ("member/wal/0.wal", b"x", file))
 info = tarfile.TarInfo("db")
 info.size = 4 << 40

@@ -1,21 +1,27 @@
-//! What an operator attaches for a restore: a `.tar.gz` from `snapshot`, one from the earlier charm, or a
-//! plain database.
+//! What an operator attaches for a restore: a database or a data directory, under any name, plain or packed with
+//! gzip, tar or zip.
 //!
-//! Nothing in it is trusted. Only one database is taken, under a name of our own, or a backup of the v2
-//! store, limited to files in the two directories that etcd creates; at most as large as the disk allows. A
-//! database's digest is checked.
+//! Nothing in it is trusted. [`search`] copies what looks like a part of etcd's data, at most as much as the disk
+//! allows, and [`choice`] picks the backup among that. A database counts as complete if its digest matches. One
+//! without a digest must be consistent, and the operator or the earlier charm must vouch for it.
 
-use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::{self, BufReader, Read, Write};
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
+mod choice;
+mod found;
+mod gzip;
+mod kind;
+mod search;
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::Instant;
 
 use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
-use flate2::read::GzDecoder;
-use tar::EntryType;
 
-use super::bounded::{Bounded, Budget};
+use self::choice::Backup;
+use self::found::{CANNOT_UNPACK, Candidate, Digest, Directory, Found, Wrapping, check_size};
 use crate::etcd;
+use crate::host::directory::Workshop;
 
 /// A database that can be restored.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,6 +30,10 @@ pub struct Database {
     pub bytes: u64,
     /// It ends with a digest, and the digest matches.
     pub is_proved: bool,
+    /// See [`Content::format`].
+    pub format: String,
+    /// See [`Content::warning`].
+    pub warning: Option<String>,
 }
 
 /// What was taken.
@@ -35,6 +45,8 @@ pub enum Content {
     V2Store {
         /// Bytes of all files.
         bytes: u64,
+        /// See [`Content::format`].
+        format: String,
     },
 }
 
@@ -42,13 +54,28 @@ impl Content {
     /// Size of what was taken.
     pub fn bytes(&self) -> u64 {
         match self {
-            Content::Database(Database { bytes, .. }) | Content::V2Store { bytes } => *bytes,
+            Content::Database(Database { bytes, .. }) | Content::V2Store { bytes, .. } => *bytes,
         }
     }
 
     /// Whether its own digest has proved it complete. Backups of the v2 store have none.
     pub fn is_proved(&self) -> bool {
         matches!(self, Content::Database(Database { is_proved: true, .. }))
+    }
+
+    /// What the attached file is, in words: `database in a tar.gz`.
+    pub fn format(&self) -> &str {
+        match self {
+            Content::Database(Database { format, .. }) | Content::V2Store { format, .. } => format,
+        }
+    }
+
+    /// What the operator has to know about a database without a digest.
+    pub fn warning(&self) -> Option<&str> {
+        match self {
+            Content::Database(database) => database.warning.as_deref(),
+            Content::V2Store { .. } => None,
+        }
     }
 }
 
@@ -58,197 +85,103 @@ pub const DATABASE: &str = "snapshot.db";
 pub const V2_STORE: &str = "v2";
 
 const CANNOT_READ: &str = "cannot read the snapshot resource";
-const CANNOT_UNPACK: &str = "cannot unpack the snapshot";
+/// The largest content considered for the time limit.
+const LARGEST: i64 = 32 << 30;
 
-/// Extracts the content of `source` into `folder`, readable only by root; a failure may leave files there.
-/// `limit`: its maximum size in bytes. `may_lack_digest`: the operator vouches for a database without one. An
-/// error says what to do.
+/// Extracts the backup in `source` into `folder`, readable only by root. `limit`: its maximum size in bytes; twice
+/// as many may be used meanwhile. `may_lack_digest`: the operator vouches for a database without one. An error says
+/// what to do.
 pub fn extract(source: &Path, folder: &Path, limit: u64, may_lack_digest: bool) -> Result<Content> {
     let file = File::open(source).context(CANNOT_READ)?;
     ensure!(
         file.metadata().context(CANNOT_READ)?.is_file(),
         "the snapshot resource is not a file; attach an archive from the snapshot action"
     );
-    let database = folder.join(DATABASE);
-    let mut head = [0; 2];
-    file.read_at(&mut head, 0).context(CANNOT_READ)?;
-    if head == [0x1f, 0x8b] {
-        if let Some(bytes) = unpack(file, folder, limit)? {
-            return Ok(Content::V2Store { bytes });
-        }
-    } else if is_bolt(&file)? {
-        copy(file, &database, limit, |error| Error::new(error).context(CANNOT_READ))?;
-    } else {
-        bail!(
-            "the snapshot resource is neither a .tar.gz archive nor an etcd database; attach an archive from the snapshot action"
-        );
-    }
-    judge(&database, may_lack_digest).map(Content::Database)
-}
-
-/// bbolt's first page: 16 bytes of header, then its magic number.
-fn is_bolt(file: &File) -> Result<bool> {
-    let mut magic = [0; 4];
-    file.read_at(&mut magic, 16).context(CANNOT_READ)?;
-    Ok(magic == 0xED0C_DAED_u32.to_le_bytes())
-}
-
-/// More entries than any snapshot or backup has.
-const ENTRIES_MAX: usize = 10_000;
-/// Maximum size between two entries: headers, and the long names and other extensions before some of them.
-const HEADERS_BYTES: u64 = 1 << 20;
-/// Maximum size of other files in an archive, for example if somebody packed a whole directory.
-const BESIDE_BYTES_MAX: u64 = 256 << 20;
-/// The largest content considered for the time limit.
-const LARGEST: i64 = 32 << 30;
-
-/// Returns the size of a backup of the v2 store in bytes, or `None` if it was a database.
-fn unpack(file: File, folder: &Path, limit: u64) -> Result<Option<u64>> {
+    let copies = Workshop::open(folder.join("found")).context(CANNOT_UNPACK)?;
+    let mut found = Found::new(copies.path(), limit);
     let patience = etcd::patience(i64::try_from(limit).unwrap_or(LARGEST).min(LARGEST));
-    let budget = Budget::new(patience);
-    let inflated = GzDecoder::new(BufReader::with_capacity(128 << 10, file));
-    let mut archive = tar::Archive::new(Bounded { inner: inflated, budget: &budget });
-    let damaged = |error: io::Error| match budget.exceeded() {
-        Some(what) => dangerous(what),
-        None => anyhow!(
-            "the archive is damaged: {error}; copy it again and compare its SHA-256 with the snapshot action's result"
-        ),
-    };
-    let (mut found, mut v2_bytes) = (false, None);
-    let (mut count, mut beside, mut skip) = (0, 0_u64, 0_u64);
-    let mut entries = archive.entries().map_err(damaged)?;
-    loop {
-        budget.allow(skip.saturating_add(HEADERS_BYTES));
-        let Some(entry) = entries.next() else { break };
-        let entry = entry.map_err(damaged)?;
-        count += 1;
-        if count > ENTRIES_MAX {
-            return Err(dangerous(&format!("more than {ENTRIES_MAX} entries")));
+    let searched = search::search(file, Instant::now() + patience, &mut found);
+    // A folder full of backups may exceed a limit too, but more room would not help.
+    let chosen = choice::choose(&found)?;
+    searched?;
+    match chosen.with_context(|| choice::why_none(&found))? {
+        Backup::Database(candidate, directory) => {
+            let database = judge(candidate, directory, may_lack_digest)?;
+            fs::rename(&candidate.path, folder.join(DATABASE)).context(CANNOT_UNPACK)?;
+            Ok(Content::Database(database))
         }
-        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        let is_file = match entry.header().entry_type() {
-            EntryType::Directory if is_safe(&name) => false,
-            EntryType::Regular if is_safe(&name) => true,
-            kind => return Err(dangerous(&describe(kind, &name))),
-        };
-        let target = if let Some(file) = of_v2_store(&name).filter(|_| is_file) {
-            let before = v2_bytes.unwrap_or(0);
-            v2_bytes = Some(entry.size().saturating_add(before));
-            folder.join(V2_STORE).join(file)
-        } else if is_file && (name.rsplit('/').next() == Some("db") || name.ends_with(".db")) {
-            if std::mem::replace(&mut found, true) {
-                bail!("the archive contains more than one database; attach one with a single snapshot");
+        Backup::V2Store(directory, database) => {
+            let bytes = directory.bytes + database.map_or(0, |database| database.bytes);
+            check_size(bytes, limit)?;
+            if let Some(database) = database {
+                fs::rename(&database.path, directory.path.join("member/snap/db")).context(CANNOT_UNPACK)?;
             }
-            folder.join(DATABASE)
-        } else {
-            skip = entry.size();
-            beside = beside.saturating_add(skip);
-            if beside > BESIDE_BYTES_MAX {
-                return Err(dangerous(&format!("{} MiB besides its snapshot", beside >> 20)));
-            }
-            continue;
-        };
-        check_size(entry.size().max(v2_bytes.unwrap_or(0)), limit)?;
-        budget.allow(entry.size().saturating_add(HEADERS_BYTES));
-        copy(entry, &target, limit, damaged)?;
-        skip = 0;
-    }
-    // The checksum of the gzip stream comes after what tar reads.
-    budget.allow(HEADERS_BYTES);
-    io::copy(&mut archive.into_inner(), &mut io::sink()).map_err(damaged)?;
-    match (found, v2_bytes) {
-        (true, Some(_)) => bail!(
-            "the archive contains both a snapshot and a backup of v2 keys; attach one with only one of them"
-        ),
-        (false, None) => bail!(
-            "the archive contains no database; accepted: an archive from the snapshot action, or a plain snapshot file"
-        ),
-        (_, v2_bytes) => Ok(v2_bytes),
-    }
-}
-
-/// A link, a device, an absolute path or one with `..`, or more of something than any snapshot has.
-fn dangerous(what: &str) -> Error {
-    anyhow!("the archive contains {what}, which no snapshot has; it was not restored")
-}
-
-/// Anything larger would fill the disk, perhaps on purpose.
-fn check_size(bytes: u64, limit: u64) -> Result<()> {
-    ensure!(
-        bytes <= limit,
-        "the database in the archive is larger than the {} MiB that this unit has room for; free some disk space and run restore again",
-        limit >> 20
-    );
-    Ok(())
-}
-
-/// Where an entry of a v2 backup belongs in a data directory: `member/wal/FILE` or `member/snap/FILE`.
-fn of_v2_store(name: &str) -> Option<PathBuf> {
-    let parts: Vec<&str> = name.split('/').collect();
-    match parts[..] {
-        [.., "member", folder @ ("wal" | "snap"), file] if !file.is_empty() => {
-            Some(Path::new("member").join(folder).join(file))
+            fs::rename(&directory.path, folder.join(V2_STORE)).context(CANNOT_UNPACK)?;
+            Ok(Content::V2Store { bytes, format: directory.place.format("backup of v2 keys") })
         }
-        _ => None,
     }
 }
 
-fn is_safe(name: &str) -> bool {
-    !name.starts_with('/') && !name.split('/').any(|part| part == "..")
-}
-
-fn describe(kind: EntryType, name: &str) -> String {
-    let what = match kind {
-        EntryType::Symlink | EntryType::Link => "a link",
-        EntryType::Regular | EntryType::Directory => "a path outside its directory",
-        _ => "a special file",
-    };
-    format!("{what} ({name})")
-}
-
-/// `unread`: what an error of the source means.
-fn copy(
-    mut from: impl Read,
-    target: &Path,
-    limit: u64,
-    unread: impl FnOnce(io::Error) -> Error,
-) -> Result<()> {
-    let folder = target.parent().unwrap_or(target);
-    DirBuilder::new().recursive(true).mode(0o700).create(folder).context(CANNOT_UNPACK)?;
-    let to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(target);
-    let mut to = to.context(CANNOT_UNPACK)?;
-    let (mut buffer, mut bytes) = (vec![0; 128 << 10], 0);
-    loop {
-        let count = match from.read(&mut buffer) {
-            Ok(0) => return to.sync_all().context(CANNOT_UNPACK),
-            Ok(count) => count,
-            Err(error) => return Err(unread(error)),
-        };
-        bytes += count as u64;
-        check_size(bytes, limit)?;
-        to.write_all(&buffer[..count]).context(CANNOT_UNPACK)?;
-    }
-}
-
-fn judge(target: &Path, may_lack_digest: bool) -> Result<Database> {
-    let file = File::open(target).context(CANNOT_READ)?;
-    let bytes = file.metadata().context(CANNOT_READ)?.len();
-    ensure!(is_bolt(&file)?, "the archive contains a file that is not an etcd database");
-    let is_proved = etcd::has_digest(bytes);
-    ensure!(
-        is_proved || may_lack_digest,
-        "the database has no digest at its end: it was truncated, or copied from a member's disk instead of saved as a snapshot; if you are sure that it is complete, run restore with skip-hash-check=true"
-    );
-    if is_proved {
-        etcd::check_snapshot(BufReader::new(file)).map_err(|error| match error {
-            etcd::Error::SnapshotFile(error) => Error::new(error).context(CANNOT_READ),
-            _ => anyhow!(
+fn judge(candidate: &Candidate, directory: Option<&Directory>, may_lack_digest: bool) -> Result<Database> {
+    let Candidate { place, bytes, digest, .. } = candidate;
+    let warning = match digest {
+        Digest::Matches => None,
+        Digest::Differs => {
+            bail!(
                 "the database does not match its digest: it was damaged after it was saved; use another snapshot"
-            ),
-        })?;
-    }
-    Ok(Database { bytes, is_proved })
+            )
+        }
+        Digest::Missing => Some(judge_without_digest(candidate, directory, may_lack_digest)?),
+    };
+    let format = place.format(if directory.is_some() { "data directory" } else { "database" });
+    Ok(Database { bytes: *bytes, is_proved: *digest == Digest::Matches, format, warning })
 }
 
+/// Returns the warning.
+fn judge_without_digest(
+    candidate: &Candidate,
+    directory: Option<&Directory>,
+    is_vouched: bool,
+) -> Result<String> {
+    let gap = etcd::verify(&candidate.path).map_err(|error| match error.kind() {
+        ErrorKind::InvalidData => anyhow!(
+            "{error}; it was not copied completely, or while etcd was writing to it: copy it again, or use another snapshot"
+        ),
+        _ => Error::new(error).context(CANNOT_READ),
+    })?;
+    let gap = gap.map(|revision| {
+        format!("; it lacks revision {revision}, so it was copied while etcd was writing to it")
+    });
+    let doubts = gap.into_iter().chain(directory.and_then(|directory| about_log(candidate, directory)));
+    let doubts: String = doubts.collect();
+    // The earlier charm packed a copy of the member's file in this way, and its own restore asked for no more.
+    let is_earlier_charms = (candidate.place.name == "./db" || candidate.place.name.ends_with("/./db"))
+        && candidate.place.wrappings.ends_with(&[Wrapping::Gzip, Wrapping::Tar]);
+    ensure!(
+        is_vouched || (is_earlier_charms && doubts.is_empty()),
+        "the database has no digest at its end: it was copied from a member's disk instead of saved as a snapshot{doubts}; to restore it as it is, run restore with skip-hash-check=true"
+    );
+    Ok(format!(
+        "the database has no digest, so only its structure was checked: check the data before you rely on it{doubts}"
+    ))
+}
+
+/// etcd acknowledges a write once it is in the log; the database follows later. Only the database is restored.
+fn about_log(candidate: &Candidate, directory: &Directory) -> Option<String> {
+    let end = etcd::log_end(&directory.path.join("member/wal"));
+    let state =
+        match end.and_then(|end| Ok(end.index.saturating_sub(etcd::consistent_index(&candidate.path)?))) {
+            Ok(0) => return None,
+            Ok(1) => "has one more entry".to_owned(),
+            Ok(entries) => format!("has {entries} more entries"),
+            Err(_) => "cannot be read".to_owned(),
+        };
+    Some(format!(
+        "; the log beside it {state} and is not restored, so the last writes may be missing (to keep them, start etcd with --force-new-cluster on a copy of the directory, and save a snapshot)"
+    ))
+}
+
+#[cfg(test)]
+mod against_etcd;
 #[cfg(test)]
 mod tests;

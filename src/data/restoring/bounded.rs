@@ -3,20 +3,23 @@
 
 use std::cell::Cell;
 use std::io::{self, Read};
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+/// The cause of a failed read: what the source has too much of.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Excess(pub &'static str);
 
 /// What may still be read.
 #[derive(Debug)]
 pub(super) struct Budget {
     bytes: Cell<u64>,
     until: Instant,
-    exceeded: Cell<Option<&'static str>>,
 }
 
 impl Budget {
-    /// Allows no bytes until [`Budget::allow`] is called.
-    pub fn new(patience: Duration) -> Budget {
-        Budget { bytes: Cell::new(0), until: Instant::now() + patience, exceeded: Cell::new(None) }
+    pub fn new(bytes: u64, until: Instant) -> Budget {
+        Budget { bytes: Cell::new(bytes), until }
     }
 
     /// From now on allows this many bytes, whatever was left.
@@ -24,19 +27,17 @@ impl Budget {
         self.bytes.set(bytes);
     }
 
-    /// Which limit the source exceeded when a read failed.
-    pub fn exceeded(&self) -> Option<&'static str> {
-        self.exceeded.get()
+    pub fn left(&self) -> u64 {
+        self.bytes.get()
     }
 
     fn check(&self) -> io::Result<u64> {
-        let excess = match self.bytes.get() {
+        let excess = match self.left() {
             _ if Instant::now() >= self.until => "more than can be read in a reasonable time",
             0 => "endless headers or padding",
             bytes => return Ok(bytes),
         };
-        self.exceeded.set(Some(excess));
-        Err(io::Error::other("a limit was reached"))
+        Err(io::Error::other(Excess(excess)))
     }
 }
 
@@ -59,19 +60,19 @@ impl<R: Read> Read for Bounded<'_, R> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
     fn reading_stops_at_the_limit_and_the_error_names_it() {
-        let budget = Budget::new(Duration::from_secs(60));
-        budget.allow(10);
-        let mut bytes = Vec::new();
-        assert!(Bounded { inner: io::repeat(0), budget: &budget }.read_to_end(&mut bytes).is_err());
-        assert_eq!((bytes.len(), budget.exceeded()), (10, Some("endless headers or padding")));
-
-        let budget = Budget::new(Duration::ZERO);
-        budget.allow(10);
-        assert!(Bounded { inner: io::repeat(0), budget: &budget }.read(&mut [0; 4]).is_err());
-        assert_eq!(budget.exceeded(), Some("more than can be read in a reasonable time"));
+        let read = |patience| {
+            let (budget, mut bytes) = (Budget::new(10, Instant::now() + patience), Vec::new());
+            let error =
+                Bounded { inner: io::repeat(0), budget: &budget }.read_to_end(&mut bytes).unwrap_err();
+            (bytes.len(), error.downcast::<Excess>().unwrap().0)
+        };
+        assert_eq!(read(Duration::from_secs(60)), (10, "endless headers or padding"));
+        assert_eq!(read(Duration::ZERO), (0, "more than can be read in a reasonable time"));
     }
 }

@@ -42,7 +42,7 @@ fn why_not(written_for: Minor, installed: &Version) -> Option<String> {
 pub fn why_no_v2(installed: &Version) -> Option<String> {
     (installed.minor_version() >= WITHOUT_V2).then(|| {
         format!(
-            "the archive contains a backup of v2 keys, and etcd {installed} has no v2 store: restore it in an application with etcd 3.5 and enable_v2=true, migrate the keys to v3 there, and save a snapshot"
+            "the archive contains a backup of v2 keys, and etcd {installed} has no v2 store: restore it in an application with etcd 3.5 and enable_v2=true, migrate the keys to v3 there, and save a snapshot; if it is a data directory and you only need its v3 keys, attach its file member/snap/db alone"
         )
     })
 }

@@ -9,9 +9,11 @@ use std::path::Path;
 use sha2::{Digest as _, Sha256};
 
 use super::pages::{Item, Pages, damaged};
-use super::revisions::{RECORDS, Revision};
+use super::revisions::{RECORDS, Revision, compacted};
 use crate::etcd::wal::protobuf;
 
+/// etcd has about a dozen.
+const BUCKETS_MAX: usize = 100;
 /// Bytes of a database whose keys are counted together: at most some 300,000.
 const SHARE: u64 = 16 << 20;
 /// Well below the usual limit of open files.
@@ -20,6 +22,41 @@ const SHARES_MAX: u64 = 512;
 /// The key that a record is about. The one with which etcd's tool bumps the revision has none.
 fn key_of<'a>(record: &Item<'a>) -> io::Result<Option<&'a [u8]>> {
     protobuf::bytes(record.value, 1).map_err(|_| damaged("the record of a key cannot be read"))
+}
+
+/// Reads every page that is in use, and fails unless all fit together. That finds a file that is truncated, or was
+/// copied while etcd reused its pages, but no changed byte inside a value. Returns the first revision after the
+/// last compaction of which there is no record, if there are later ones: etcd would serve such a database.
+pub fn verify(database: &Path) -> io::Result<Option<i64>> {
+    let pages = Pages::open(database)?;
+    let mut left = pages.bytes()?;
+    // The first write gets revision 2.
+    let (mut last, mut gap) = (compacted(&pages)?.max(1), None);
+    let mut buckets = 0;
+    pages.walk(&pages.root()?, &mut |bucket| {
+        buckets += 1;
+        let top = pages.bucket(bucket.key)?.filter(|_| buckets <= BUCKETS_MAX);
+        pages.walk(&top.ok_or_else(|| damaged("its buckets are not etcd's"))?, &mut |item| {
+            let rest = left.checked_sub((item.key.len() + item.value.len()) as u64);
+            left = rest.ok_or_else(|| damaged("its pages overlap"))?;
+            if bucket.key == RECORDS {
+                let revision = revision_of(&item)?;
+                gap = gap.or((revision.saturating_sub(last) > 1).then(|| last + 1));
+                last = last.max(revision);
+            }
+            Ok(())
+        })
+    })?;
+    Ok(gap)
+}
+
+/// A record repeats the revision under which it is stored, unless it is a deletion or has no key.
+fn revision_of(record: &Item<'_>) -> io::Result<i64> {
+    let Revision { number, is_deletion } = Revision::read(record.key)?;
+    if key_of(record)?.is_some() && !is_deletion && protobuf::number(record.value, 3)? != number as u64 {
+        return Err(damaged("the record of a key belongs to another revision"));
+    }
+    Ok(number)
 }
 
 /// How many keys etcd would serve. That takes a set of all keys, which may not fit in memory: so their hashes

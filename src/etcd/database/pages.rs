@@ -24,6 +24,11 @@ const LEAF_BYTES_MAX: usize = 64 << 20;
 /// Branches have only keys, and those are short in all of etcd's large buckets.
 const BRANCH_BYTES_MAX: usize = 1 << 20;
 
+/// Whether a file that starts like this is one of bbolt.
+pub fn starts_like_database(head: &[u8]) -> bool {
+    u32_at(head, HEADER).is_ok_and(|magic| magic == MAGIC)
+}
+
 pub(super) fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the database is damaged: {what}"))
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io::Result;
 use std::path::Path;
 
-use super::log::{Log, files};
+use super::log::{Log, files, last_file};
 use super::protobuf::{bytes, odd};
 use super::request::Request;
 use crate::etcd::member::MemberId;
@@ -54,6 +54,21 @@ pub fn old_records(log: &Path, snapshots: &Path) -> Result<OldRecords> {
         return Ok(OldRecords::Keys(key));
     }
     Ok(if is_empty { OldRecords::None } else { OldRecords::Own })
+}
+
+/// Whether clients have keys in the old store, or have written any since the newest raft snapshot.
+pub fn has_v2_keys(log: &Path, snapshots: &Path) -> Result<bool> {
+    // Without a log, nothing is known.
+    last_file(log)?;
+    let newest = newest_snapshot(snapshots)?;
+    if let Some((_, name)) = &newest
+        && key_of_clients(&store(&std::fs::read(snapshots.join(name))?)?).is_some()
+    {
+        return Ok(true);
+    }
+    let writes_key = |request: &str| request.starts_with("PUT /1") || request.starts_with("POST /1");
+    let requests = requests(log, newest.map_or(0, |(index, _)| index))?;
+    Ok(requests.values().any(|request| matches!(request, Request::Other(request) if writes_key(request))))
 }
 
 /// Index and file name of the newest one.

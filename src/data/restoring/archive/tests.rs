@@ -1,213 +1,326 @@
 //! Archives as operators attach them, good and bad, and the result for each.
 
+use std::io::{self, Cursor, Read as _, Write as _};
+
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
+use tar::EntryType;
+use zip::write::SimpleFileOptions;
 
+use super::search::{BESIDE_BYTES_MAX, ENTRIES_MAX, HEADERS_BYTES};
 use super::*;
+use crate::etcd::fixtures::{self, put};
 
-/// Structured like a bbolt file with one page.
+const LIMIT: u64 = 1 << 20;
+/// How the files start in which macOS keeps the attributes of others.
+const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        ";
+
+fn database_with(records: Vec<fixtures::Pair>) -> Vec<u8> {
+    fixtures::file(&[("key", records), ("meta", vec![])])
+}
+
 fn database() -> Vec<u8> {
-    let mut bytes = vec![7; 4096];
-    bytes[16..20].copy_from_slice(&0xED0C_DAED_u32.to_le_bytes());
-    bytes
+    database_with(vec![put(2, "a"), put(3, "b")])
+}
+
+fn with_digest(database: Vec<u8>) -> Vec<u8> {
+    [&database[..], &Sha256::digest(&database)].concat()
 }
 
 fn snapshot() -> Vec<u8> {
-    let mut bytes = database();
-    bytes.extend_from_slice(&Sha256::digest(&bytes));
-    bytes
+    with_digest(database())
 }
 
-/// An entry with any name, even an invalid one.
-fn entry(tar: &mut tar::Builder<GzEncoder<Vec<u8>>>, kind: EntryType, name: &str, content: &[u8]) {
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(bytes).unwrap();
+    gzip.finish().unwrap()
+}
+
+/// An entry with any name, even an invalid one, and any size, even a false one.
+fn entry(kind: EntryType, name: &str, size: u64, content: &[u8]) -> Vec<u8> {
     let mut header = tar::Header::new_gnu();
     header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
     header.set_entry_type(kind);
-    header.set_size(content.len() as u64);
-    header.set_mode(0o644);
+    header.set_size(size);
     header.set_cksum();
-    tar.append(&header, content).unwrap();
+    let mut bytes = [header.as_bytes(), content].concat();
+    bytes.resize(bytes.len().next_multiple_of(512), 0);
+    bytes
 }
 
-fn archive(entries: &[(EntryType, &str, &[u8])]) -> Vec<u8> {
-    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-    for (kind, name, content) in entries {
-        entry(&mut tar, *kind, name, content);
+fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let entries =
+        files.iter().map(|(name, bytes)| entry(EntryType::Regular, name, bytes.len() as u64, bytes));
+    entries.chain([vec![0; 1024]]).flatten().collect()
+}
+
+fn tar_gz(files: &[(&str, &[u8])]) -> Vec<u8> {
+    gzip(&tar(files))
+}
+
+/// With the sizes after each entry, as Go writes it for k3s.
+fn zip(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut zip = zip::ZipWriter::new_stream(Cursor::new(Vec::new()));
+    for (name, bytes) in files {
+        zip.start_file(*name, SimpleFileOptions::default()).unwrap();
+        zip.write_all(bytes).unwrap();
     }
-    tar.into_inner().unwrap().finish().unwrap()
+    zip.finish().unwrap().into_inner().into_inner()
 }
 
-fn file(name: &str, content: &[u8]) -> Vec<u8> {
-    archive(&[(EntryType::Regular, name, content)])
-}
-
-fn restored(bytes: &[u8], may_lack_digest: bool) -> Result<Content, String> {
+/// Also checks that nothing but the result is left; returns the extracted database too.
+pub(super) fn extracted(
+    bytes: &[u8],
+    limit: u64,
+    may_lack_digest: bool,
+) -> Result<(Content, Vec<u8>), String> {
     let home = tempfile::tempdir().unwrap();
-    let source = home.path().join("resource");
-    std::fs::write(&source, bytes).unwrap();
-    extract(&source, &home.path().join("folder"), 1 << 20, may_lack_digest)
-        .map_err(|refusal| refusal.to_string())
+    let (source, folder) = (home.path().join("resource"), home.path().join("folder"));
+    fs::write(&source, bytes).unwrap();
+    fs::create_dir(&folder).unwrap();
+    let content = extract(&source, &folder, limit, may_lack_digest).map_err(|refusal| refusal.to_string());
+    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), usize::from(content.is_ok()));
+    Ok((content?, fs::read(folder.join(DATABASE)).unwrap_or_default()))
+}
+
+fn refusal(bytes: &[u8]) -> String {
+    extracted(bytes, LIMIT, false).map(|(content, _)| content).unwrap_err()
 }
 
 #[test]
-fn snapshots_of_both_charms_and_plain_databases_are_accepted() {
-    let proved = Content::Database(Database { bytes: 4096 + 32, is_proved: true });
-    for bytes in
-        [file("./db", &snapshot()), file("db", &snapshot()), file("backup/my.db", &snapshot()), snapshot()]
-    {
-        assert_eq!(restored(&bytes, false).as_ref(), Ok(&proved));
+fn a_snapshot_is_found_whatever_its_name_and_wrapping() {
+    let good = &snapshot()[..];
+    let foreign = fixtures::file(&[("v1", vec![])]);
+    let link = entry(EntryType::Symlink, "latest.db", 0, b"");
+    let cases = [
+        (good.to_vec(), ""),
+        (gzip(good), " in a gzip file"),
+        ([gzip(&good[..9]), gzip(b""), gzip(&good[9..])].concat(), " in a gzip file"),
+        (gzip(&gzip(good)), " in a gzip file in a gzip file"),
+        (tar(&[("db", good)]), " in a tar archive"),
+        (tar_gz(&[("./db", good)]), " in a tar.gz"),
+        ([tar_gz(&[("./db", good)]), vec![0; 9000]].concat(), " in a tar.gz"),
+        ([tar_gz(&[("notes", b"text")]), tar_gz(&[("db", good)])].concat(), " in a tar.gz"),
+        (tar_gz(&[("/var/backups/on-demand-node-1700000000", good)]), " in a tar.gz"),
+        (tar_gz(&[("../../../db", good)]), " in a tar.gz"),
+        (tar_gz(&[("._a.db", APPLE_DOUBLE), ("a.db", good), ("a.db.sha256", b"0")]), " in a tar.gz"),
+        (tar_gz(&[("containerd.db", &foreign), ("a", good), ("log.gz", &gzip(b"text"))]), " in a tar.gz"),
+        (tar_gz(&[("monday.db", good), ("latest.db", good), ("old.xz", b"\xfd7zXZ\0")]), " in a tar.gz"),
+        (gzip(&[link, tar(&[("a.db", good)])].concat()), " in a tar.gz"),
+        (tar(&[("a.db.gz", &gzip(good))]), " in a gzip file in a tar archive"),
+        (zip(&[("etcd-snapshot-node-1700000000", good)]), " in a zip archive"),
+        (zip(&[("a/", b""), ("a/b.db", good), ("__MACOSX/a/._b.db", APPLE_DOUBLE)]), " in a zip archive"),
+        (gzip(&zip(&[("db", good)])), " in a zip archive in a gzip file"),
+        (zip(&[("a.tar.gz", &tar_gz(&[("./db", good)]))]), " in a tar.gz in a zip archive"),
+    ];
+    for (number, (bytes, wrapping)) in cases.iter().enumerate() {
+        let (content, taken) = extracted(bytes, LIMIT, false).unwrap_or_else(|why| panic!("{number}: {why}"));
+        let (bytes, format) = (good.len() as u64, format!("database{wrapping}"));
+        assert_eq!(content, Content::Database(Database { bytes, is_proved: true, format, warning: None }));
+        assert!(taken == good, "{number}");
     }
-    let with_folder =
-        archive(&[(EntryType::Directory, "./", b""), (EntryType::Regular, "./db", &snapshot())]);
-    assert_eq!(restored(&with_folder, false), Ok(proved));
 }
 
 #[test]
 fn only_a_members_files_are_taken_from_a_v2_backup() {
     let home = tempfile::tempdir().unwrap();
-    let (source, folder) = (home.path().join("resource"), home.path().join("folder"));
-    let backup = archive(&[
-        (EntryType::Directory, "./etcd0/member/wal/", b""),
-        (EntryType::Regular, "./etcd0/member/wal/0.wal", b"log"),
-        (EntryType::Regular, "./etcd0/member/snap/0.snap", b"state"),
-        (EntryType::Regular, "./etcd0/member/snap/db", b"any"),
-        (EntryType::Regular, "./etcd0/member/wal/deeper/x", b"no"),
-        (EntryType::Regular, "./etcd0/notes", b"no"),
+    let (source, folder) = (home.path().join("resource"), home.path());
+    let without_v3 = fixtures::file(&[("members", vec![])]);
+    let backup = tar_gz(&[
+        ("./etcd0/member/wal/0.wal", b"log"),
+        ("./etcd0/member/wal/._0.wal", APPLE_DOUBLE),
+        ("./etcd0/member/snap/0.snap", b"state"),
+        ("./etcd0/member/snap/db", &without_v3),
+        ("./etcd0/member/wal/deeper/x", b"no"),
+        ("./etcd0/notes", b"no"),
     ]);
-    std::fs::write(&source, backup).unwrap();
-    assert_eq!(extract(&source, &folder, 11, false).unwrap(), Content::V2Store { bytes: 11 });
-    let member = folder.join(V2_STORE).join("member");
-    assert_eq!(std::fs::read(member.join("wal/0.wal")).unwrap(), b"log");
-    assert_eq!(std::fs::read(member.join("snap/0.snap")).unwrap(), b"state");
-    assert_eq!(std::fs::read_dir(member.join("wal")).unwrap().count(), 1);
-    std::fs::remove_dir_all(&folder).unwrap();
-    let refused = extract(&source, &folder, 10, false).unwrap_err().to_string();
+    fs::write(&source, backup).unwrap();
+    let (bytes, format) = (8 + without_v3.len() as u64, "backup of v2 keys in a tar.gz".to_owned());
+    let refused = extract(&source, folder, bytes - 1, false).unwrap_err().to_string();
     assert!(refused.contains("is larger than the 0 MiB that this unit has room for"), "{refused}");
+    assert_eq!(extract(&source, folder, bytes, false).unwrap(), Content::V2Store { bytes, format });
+    let member = folder.join(V2_STORE).join("member");
+    assert_eq!(fs::read(member.join("wal/0.wal")).unwrap(), b"log");
+    assert_eq!(fs::read(member.join("snap/0.snap")).unwrap(), b"state");
+    assert!(fs::read(member.join("snap/db")).unwrap() == without_v3);
+    assert_eq!(fs::read_dir(member.join("wal")).unwrap().count(), 1);
 }
 
 #[test]
 fn a_copied_database_file_needs_the_operators_consent() {
-    let unproved = Ok(Content::Database(Database { bytes: 4096, is_proved: false }));
-    assert_eq!(restored(&database(), true), unproved);
-    assert_eq!(restored(&file("./db", &database()), true), unproved);
-    assert!(restored(&database(), false).unwrap_err().contains("skip-hash-check=true"));
+    let (copy, other) = (&database()[..], &database_with(vec![put(2, "a")])[..]);
+    let leftovers = [("snap/db.tmp.1", other), ("snap/db", copy), ("snap/0000000000000009.snap.db", other)];
+    for bytes in [copy.to_vec(), gzip(copy), tar_gz(&[("member/snap/db", copy)]), zip(&leftovers)] {
+        assert!(refusal(&bytes).ends_with("run restore with skip-hash-check=true"));
+        let (content, taken) = extracted(&bytes, LIMIT, true).unwrap();
+        assert!(!content.is_proved() && taken == copy);
+        assert!(content.warning().unwrap().starts_with("the database has no digest"));
+    }
+    let directory = tar_gz(&[("member/snap/db", copy), ("member/wal/0-0.wal", &[9; 99])]);
+    assert!(refusal(&directory).contains("; the log beside it cannot be read and is not restored, "));
+    assert_eq!(extracted(&directory, LIMIT, true).unwrap().0.format(), "data directory in a tar.gz");
 }
 
 #[test]
-fn an_unusable_snapshot_is_rejected_with_a_remedy() {
-    let mut flipped = snapshot();
-    flipped[3000] ^= 1;
-    let whole = file("./db", &snapshot());
-    let link = archive(&[(EntryType::Symlink, "./db", b"")]);
-    let two =
-        archive(&[(EntryType::Regular, "a.db", &snapshot()), (EntryType::Regular, "b.db", &snapshot())]);
-    let both = archive(&[
-        (EntryType::Regular, "./member/wal/0.wal", b"x"),
-        (EntryType::Regular, "./snapshot.db", &snapshot()),
-    ]);
-    let device = archive(&[(EntryType::Char, "./db", b"")]);
-    let escaping = file("../db", &snapshot());
-    let absolute = file("/etc/db", &snapshot());
-    let other = file("notes.txt", b"hello");
-    let junk = file("./db", &[1; 4128]);
-    let bomb = file("./db", &vec![0; 2 << 20]);
-    let cut_short = file("./db", &snapshot()[..4096]);
-    let cases: [(&[u8], &str); 14] = [
+fn the_earlier_charms_archive_needs_no_consent_if_it_is_consistent() {
+    let packed = |database: &[u8]| {
+        gzip(&[entry(EntryType::Directory, "./", 0, b""), tar(&[("./db", database)])].concat())
+    };
+    let (content, _) = extracted(&packed(&database()), LIMIT, false).unwrap();
+    assert!(!content.is_proved() && content.warning().is_some());
+
+    let with_gap = packed(&database_with(vec![put(2, "a"), put(4, "b")]));
+    assert!(refusal(&with_gap).contains("; it lacks revision 3, "));
+    assert!(extracted(&with_gap, LIMIT, true).unwrap().0.warning().unwrap().contains("lacks revision 3"));
+
+    for (damaged, why) in [
+        (database()[..9000].to_vec(), "it is truncated, after 9000 of 12288 bytes"),
+        (database_with(vec![put(3, "a"), put(2, "b")]), "its keys are out of order"),
         (
-            b"",
-            "the snapshot resource is neither a .tar.gz archive nor an etcd database; attach an archive from the snapshot action",
+            database_with(vec![(put(2, "a").0, put(3, "a").1)]),
+            "the record of a key belongs to another revision",
         ),
-        (
-            b"hello",
-            "the snapshot resource is neither a .tar.gz archive nor an etcd database; attach an archive from the snapshot action",
-        ),
-        (&whole[..whole.len() / 2], "the archive is damaged: "),
-        (
-            &other,
-            "the archive contains no database; accepted: an archive from the snapshot action, or a plain snapshot file",
-        ),
-        (&link, "the archive contains a link (./db), which no snapshot has; it was not restored"),
-        (&device, "the archive contains a special file (./db), which no snapshot has; it was not restored"),
-        (
-            &escaping,
-            "the archive contains a path outside its directory (../db), which no snapshot has; it was not restored",
-        ),
-        (
-            &absolute,
-            "the archive contains a path outside its directory (/etc/db), which no snapshot has; it was not restored",
-        ),
-        (&two, "the archive contains more than one database; attach one with a single snapshot"),
-        (
-            &both,
-            "the archive contains both a snapshot and a backup of v2 keys; attach one with only one of them",
-        ),
-        (
-            &bomb,
-            "the database in the archive is larger than the 1 MiB that this unit has room for; free some disk space and run restore again",
-        ),
-        (&junk, "the archive contains a file that is not an etcd database"),
-        (
-            &cut_short,
-            "the database has no digest at its end: it was truncated, or copied from a member's disk instead of saved as a snapshot; if you are sure that it is complete, run restore with skip-hash-check=true",
-        ),
-        (
-            &flipped,
-            "the database does not match its digest: it was damaged after it was saved; use another snapshot",
-        ),
-    ];
-    for (bytes, message) in cases {
-        let refused = restored(bytes, false).unwrap_err();
-        assert!(refused.starts_with(message), "{refused}\ninstead of {message}");
+        (database_with(vec![(put(2, "a").0, vec![0xff])]), "the record of a key cannot be read"),
+    ] {
+        for may_lack_digest in [false, true] {
+            let refused = extracted(&packed(&damaged), LIMIT, may_lack_digest).map(drop).unwrap_err();
+            assert!(refused.starts_with(&format!("the database is damaged: {why}; ")), "{refused}");
+        }
     }
 }
 
 #[test]
-fn damage_after_a_complete_database_is_found() {
-    let mut bytes = file("./db", &snapshot());
-    let last = bytes.len() - 8;
-    bytes[last] ^= 1;
-    assert!(restored(&bytes, false).unwrap_err().starts_with("the archive is damaged: "));
+fn an_unusable_snapshot_is_rejected_with_a_remedy() {
+    let (good, other) = (&snapshot()[..], &with_digest(database_with(vec![]))[..]);
+    let changed = |mut bytes: Vec<u8>, from_end: usize| {
+        let at = bytes.len() - from_end;
+        bytes[at] ^= 1;
+        bytes
+    };
+    let half = |bytes: Vec<u8>| bytes[..bytes.len() / 2].to_vec();
+    let mut encrypted = zip(&[("a.db", good)]);
+    let listed = encrypted.windows(4).rposition(|bytes| bytes == b"PK\x01\x02").unwrap();
+    encrypted[listed + 8] |= 1;
+    let cases = [
+        (vec![], "the snapshot resource contains no etcd database; accepted: "),
+        (gzip(b"hello"), "the snapshot resource contains no etcd database; accepted: "),
+        (
+            tar_gz(&[("db", &[1; 4128]), ("a\nb", b"")]),
+            "the archive contains no etcd database, only files such as db, a?b; ",
+        ),
+        (
+            entry(EntryType::Symlink, "db", 0, b""),
+            "the archive contains no etcd database, only files such as db (a link); ",
+        ),
+        (
+            fixtures::file(&[("v1", vec![])]),
+            "the snapshot resource contains a database of bbolt, but none with ",
+        ),
+        (half(tar_gz(&[("db", good)])), "the archive is damaged: "),
+        (half(tar(&[("db", good)])), "the archive is damaged: "),
+        (half(zip(&[("db", good)])), "the archive is damaged: "),
+        (half(gzip(good)), "the archive is damaged: "),
+        (changed(tar_gz(&[("db", good)]), 8), "the archive is damaged: corrupt gzip stream"),
+        (changed(gzip(good), 8), "the archive is damaged: corrupt gzip stream"),
+        (changed(snapshot(), 99), "the database does not match its digest: "),
+        (zip(&[("a", good), ("b", other)]), "the archive contains more than one backup (a, b); "),
+        (
+            zip(&[("a", good), ("b.tgz", &tar_gz(&[("db", other)]))]),
+            "the archive contains more than one backup (a, b.tgz/db); ",
+        ),
+        (
+            tar(&[("member/wal/0.wal", b"x"), ("a", good)]),
+            "the archive contains more than one backup (a, member/); ",
+        ),
+        (
+            encrypted,
+            "a.db in the archive is encrypted, or compressed in an unusual way, which restore does not read: unpack it (unzip FILE)",
+        ),
+        (
+            (0..6).fold(snapshot(), |bytes, _| gzip(&bytes)),
+            "the content of the gzip file is packed too many times over; ",
+        ),
+    ];
+    for (bytes, message) in cases {
+        let refused = refusal(&bytes);
+        assert!(refused.starts_with(message), "{refused}\ninstead of {message}");
+    }
+}
+
+/// The first bytes are those that the real programs write.
+#[test]
+fn a_format_that_is_not_read_is_named_with_its_command() {
+    let base64 = format!("H4sI{}\n", "A".repeat(72)).repeat(9);
+    let cases: [(&[u8], &str); 9] = [
+        (b"\xfd7zXZ\0\0\x04", "xz -dc"),
+        (b"\x28\xb5\x2f\xfd\x04\x58", "zstd -dc"),
+        (b"BZh91AY&SY", "bzip2 -dc"),
+        (b"7z\xbc\xaf\x27\x1c\0\x04", "7z x"),
+        (b"age-encryption.org/v1\n", "age -d"),
+        (b"\x8c\x0d\x04\x09\x03", "gpg -d"),
+        (b"\x85\x01\x8c\x03\x55", "gpg -d"),
+        (b"Salted__12345678", "openssl enc -d"),
+        (base64.as_bytes(), "base64 -d"),
+    ];
+    for (bytes, command) in cases {
+        for (attached, subject) in
+            [(bytes.to_vec(), "the snapshot resource"), (tar(&[("a", bytes)]), "a in the archive")]
+        {
+            let refused = refusal(&attached);
+            assert!(refused.starts_with(subject) && refused.contains(&format!("({command}")), "{refused}");
+        }
+    }
 }
 
 #[test]
 fn a_directory_is_not_a_snapshot() {
     let home = tempfile::tempdir().unwrap();
-    let refused = extract(home.path(), &home.path().join("db"), 1 << 20, false).unwrap_err().to_string();
+    let refused = extract(home.path(), home.path(), LIMIT, false).unwrap_err().to_string();
     assert!(refused.starts_with("the snapshot resource is not a file; "), "{refused}");
 }
 
-/// A header that announces `bytes`, followed by as many zeros as given, before a good snapshot.
-fn zeros(kind: EntryType, name: &str, bytes: u64, there: u64) -> Vec<u8> {
-    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-    let mut header = tar::Header::new_gnu();
-    header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
-    header.set_entry_type(kind);
-    header.set_size(bytes);
-    header.set_mode(0o644);
-    header.set_cksum();
-    tar.append(&header, io::repeat(0).take(there)).unwrap();
-    entry(&mut tar, EntryType::Regular, "db", &snapshot());
-    tar.into_inner().unwrap().finish().unwrap()
+#[test]
+fn no_wrapping_lets_more_onto_the_disk_than_it_has_room_for() {
+    let mut large = database();
+    large.resize(2 << 20, 0);
+    let announced = entry(EntryType::Regular, "db", 4 << 40, &snapshot());
+    let log = &vec![0; 900 << 10][..];
+    let logs = tar_gz(&[("member/wal/0.wal", log), ("member/wal/1.wal", log), ("member/wal/2.wal", log)]);
+    for bytes in [gzip(&large), tar_gz(&[("db", &large)]), zip(&[("db", &large)]), announced, logs, large] {
+        let refused = refusal(&bytes);
+        assert!(refused.starts_with("the database in the archive is larger than the "), "{refused}");
+    }
+    let day = |key| with_digest(database_with(vec![put(2, key)]));
+    let week = tar_gz(&[("mon", &day("a")), ("tue", &day("b")), ("wed", &day("c"))]);
+    let refused = extracted(&week, 13_000, false).map(drop).unwrap_err();
+    assert!(refused.starts_with("the archive contains more than one backup (mon, tue)"), "{refused}");
 }
 
 #[test]
 fn an_endlessly_inflating_archive_is_rejected() {
-    let refused = |bytes: &[u8]| restored(bytes, false).unwrap_err();
     let said =
         |what: &str| format!("the archive contains {what}, which no snapshot has; it was not restored");
-    let beside = zeros(EntryType::Regular, "notes", BESIDE_BYTES_MAX + 1, 0);
-    assert_eq!(refused(&beside), said("256 MiB besides its snapshot"));
+    let before_snapshot = |entries: Vec<u8>| gzip(&[entries, tar(&[("db", &snapshot())])].concat());
+    let zeros = |kind, size, there| {
+        let mut content = Vec::new();
+        io::repeat(0).take(there).read_to_end(&mut content).unwrap();
+        before_snapshot(entry(kind, "notes", size, &content))
+    };
+    let beside = refusal(&zeros(EntryType::Regular, 2 * BESIDE_BYTES_MAX, 1024));
+    assert!(
+        beside.starts_with("the archive contains more than 256 MiB that are not a snapshot; "),
+        "{beside}"
+    );
     for kind in [EntryType::XHeader, EntryType::GNULongName, EntryType::GNULongLink] {
-        let long = zeros(kind, "x", 2 * HEADERS_BYTES, 2 * HEADERS_BYTES);
-        assert_eq!(refused(&long), said("endless headers or padding"), "{kind:?}");
+        let long = zeros(kind, 2 * HEADERS_BYTES, 2 * HEADERS_BYTES);
+        assert_eq!(refusal(&long), said("endless headers or padding"), "{kind:?}");
+        assert_eq!(refusal(&zip(&[("a", &long)])), said("endless headers or padding"), "{kind:?}");
     }
-    let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-    for _ in 0..=ENTRIES_MAX {
-        entry(&mut tar, EntryType::Directory, "./", b"");
-    }
-    let many = tar.into_inner().unwrap().finish().unwrap();
-    assert_eq!(refused(&many), said("more than 10000 entries"));
-    let beside = zeros(EntryType::Regular, "notes", 3 << 20, 3 << 20);
-    assert!(restored(&beside, false).is_ok(), "small files beside it are skipped");
+    let half = tar_gz(&vec![("a", &b""[..]); ENTRIES_MAX / 2]);
+    assert_eq!(refusal(&zip(&[("a", &half), ("b", &half)])), said("more than 10000 entries"));
+    let beside = zeros(EntryType::Regular, 3 << 20, 3 << 20);
+    assert!(extracted(&beside, LIMIT, false).is_ok(), "small files beside it are skipped");
 }
