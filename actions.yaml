@@ -176,8 +176,8 @@ recover-quorum:
 remove-old-data:
   description: |
     Delete the copies of earlier data on this unit (of a removed, restored, replaced or moved member), the snapshots
-    saved before upgrades, and what a killed restore has left behind. Without confirm it only lists them. Runs only
-    while this unit's member serves.
+    saved before upgrades, and what a killed restore or move has left behind. Without confirm it only lists them.
+    Runs only while the cluster has a quorum.
   params:
     confirm:
       type: boolean

@@ -20,6 +20,7 @@ mod upgrade;
 
 pub use error::StepError;
 pub use fence::set as set_fence;
+pub use files::check_room;
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};

@@ -88,7 +88,7 @@ async fn perform(name: &str, context: &Context, tools: &Tools) -> Result<Report>
         "downgrade" => downgrade::run(context, &Parameters::read(tools).await?, tools).await,
         "snap-upgrade" => snap_upgrade::run(context, &Parameters::read(tools).await?, tools).await,
         "recover-quorum" => recover_quorum::run(context, &Parameters::read(tools).await?, tools).await,
-        "remove-old-data" => remove_old_data::run(&observe::local().await?, &Parameters::read(tools).await?),
+        "remove-old-data" => remove_old_data::run(context, &Parameters::read(tools).await?, tools).await,
         "debug" => debug::run(context, &observe::local().await).await,
         _ => bail!("there is no action {name}"),
     }

@@ -3,6 +3,7 @@
 //! not exist".
 
 pub mod directory;
+pub mod disk;
 pub mod distrusted;
 pub mod files;
 mod open_files;

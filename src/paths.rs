@@ -7,6 +7,9 @@ pub const REVISIONS: &str = "/var/snap/etcd";
 /// Where members keep their data; during a refresh snapd copies it to the next revision's directory.
 pub const DATA: &str = "/var/snap/etcd/current";
 
+/// The name of a copy of a member's data until it is complete.
+pub const PARTIAL_COPY: &str = ".member.partial";
+
 /// Name of the authority's files in the host's trust store.
 pub const TRUSTED_AS: &str = "etcd-charm";
 

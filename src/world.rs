@@ -20,10 +20,12 @@ pub mod naming;
 pub mod orphans;
 mod owner;
 pub mod quorum;
+pub mod quota;
 pub mod quota_restart;
 mod reading;
 pub mod renewal;
 pub mod restart_safety;
+pub mod room;
 mod service;
 pub mod shared_client;
 mod snapd;
@@ -44,6 +46,7 @@ pub use host::{Checks, Host, Releases};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
 pub use reading::Reading;
+pub use room::Room;
 pub use service::{Lifetime, Service};
 pub use snapd::{SnapdSays, Unready};
 pub use source::Source;
@@ -226,6 +229,8 @@ pub struct Etcd {
     pub health: BTreeMap<MemberId, Health>,
     /// The version of each member that answered.
     pub versions: BTreeMap<MemberId, Version>,
+    /// The size of the largest database among them; `None` if none answered.
+    pub largest_database_bytes: Option<u64>,
     /// Units whose servers prove a quorum of this very cluster without this unit's member, which proves one
     /// without theirs.
     pub rivals: BTreeSet<UnitName>,

@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
+use super::files::check_room;
 use crate::data::archive::hex;
 use crate::etcd::Version;
 use crate::host::directory::Workshop;
@@ -19,6 +20,7 @@ use crate::host::{Release, Releases, files};
 use crate::juju::Proxies;
 use crate::options::{Checksum, ReleaseSource, WantedRelease};
 use crate::process::{ProcessError, Run};
+use crate::world::room::SPARE_BYTES;
 
 /// What is taken from a tarball, and whether it is required: `etcdutl` was added in etcd 3.5.
 const PROGRAMS: [(&str, bool); 3] = [("etcd", true), ("etcdctl", true), ("etcdutl", false)];
@@ -28,6 +30,8 @@ const ARCHIVE_BYTES_MAX: u64 = 512 << 20;
 const PROGRAM_BYTES_MAX: u64 = 256 << 20;
 /// Everything in a tarball when unpacked, including what is not taken.
 const CONTENT_BYTES_MAX: u64 = 2 << 30;
+/// The room that an upstream tarball and its programs take together.
+const USUAL_BYTES: u64 = 128 << 20;
 /// Time limit for a download.
 const DOWNLOAD: Duration = Duration::from_secs(15 * 60);
 /// Where a release is prepared.
@@ -42,6 +46,7 @@ pub async fn prepare(wanted: &WantedRelease, proxies: &Proxies, releases: &Relea
     let cannot_use = || format!("cannot use {}", home.display());
     files::make_missing_dir(home, 0o755).with_context(cannot_use)?;
     let incoming = Workshop::open(home.join(INCOMING)).with_context(cannot_use)?;
+    check_room(home, USUAL_BYTES + SPARE_BYTES, "free some space")?;
     let (archive, programs) = (incoming.path().join("archive"), incoming.path().join("programs"));
     files::make_dir(&programs, 0o755).with_context(cannot_use)?;
     let source = &wanted.source;

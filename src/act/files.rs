@@ -11,15 +11,12 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::clock;
 use crate::etcd::{MemberId, Settings, Version};
-use crate::host::{self, TrustStore, files};
+use crate::host::{self, TrustStore, disk, files};
 use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
 use crate::state::healed::Healed;
 use crate::state::{self, StateFile};
-use crate::world::{Credentials, Leftover, LeftoverKind, Place, Service, SetAside, World};
-
-/// Bytes to leave free on a disk with etcd's data: etcd allocates its next log file, 64 MB, in advance.
-pub(super) const SPARE_BYTES: u64 = 128 << 20;
+use crate::world::{Credentials, Leftover, LeftoverKind, Place, Service, SetAside, World, room};
 
 /// The service is recognized by its program and does nothing without it, so the program is removed last.
 const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";
@@ -113,6 +110,17 @@ fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     std::os::unix::fs::lchown(path, Some(meta.uid()), Some(meta.gid()))
 }
 
+/// Checks that so many bytes are free in a directory, which need not exist yet.
+///
+/// # Errors
+/// What is missing, followed by the `remedy`.
+pub fn check_room(directory: &Path, needed_bytes: u64, remedy: &str) -> Result<()> {
+    let place = directory.display();
+    let free =
+        disk::free_bytes(directory).with_context(|| format!("cannot read the free space of {place}"))?;
+    room::shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
+}
+
 /// A separate log is moved first: without its log the rest is never started.
 pub(super) fn move_data_aside(why: SetAside, place: &Place) -> Result<()> {
     let label = why.label();
@@ -171,7 +179,7 @@ pub(super) fn write_settings(text: &str) -> Result<()> {
 /// file are its own.
 fn check_new_ports(settings: &Settings, world: &World) -> Result<()> {
     let reads_its_file = world.host.restart_due.is_none() && world.host.service == Service::Running;
-    let Some(old) = world.host.valid_config().filter(|_| reads_its_file) else { return Ok(()) };
+    let Some(old) = world.host.whole_config().filter(|_| reads_its_file) else { return Ok(()) };
     let address = |url: &String| url.split_once("://")?.1.parse::<SocketAddr>().ok();
     let listens = |urls: [&Vec<String>; 3]| -> Vec<SocketAddr> {
         urls.into_iter().flatten().filter_map(address).collect()

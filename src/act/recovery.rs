@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::files::{SPARE_BYTES, write_settings};
+use super::files::write_settings;
 use crate::clock;
 use crate::data::restoring::swap::{start, stop};
 use crate::data::{backup, recovering};
@@ -18,6 +18,7 @@ use crate::juju::Tools;
 use crate::observe;
 use crate::servers::own_endpoints;
 use crate::state::recovery::{Generation, Phase, Recovery};
+use crate::world::room::SPARE_BYTES;
 use crate::world::{ConfigFile, Host};
 
 const PAUSE: Duration = Duration::from_millis(300);

@@ -13,7 +13,10 @@ use crate::host::{self, Snap, directory, files as host_files};
 use crate::juju::{Status, Tools};
 use crate::paths::{self, STORAGE, STORAGE_DATA, STORAGE_LABEL, STORAGE_OWNER, STORAGE_RULES};
 use crate::state::StateFile;
-use crate::world::{Owner, Place, Reading, World};
+use crate::world::{Owner, Place, Reading, World, room};
+
+/// The copy of a separate log until it is complete, within the data directory.
+const PARTIAL_LOG: &str = "member/.wal.partial";
 
 /// The mark written first tells a run after a crash that the half-formatted device was empty.
 pub(super) async fn format(id: &str, device: &Path, world: &World) -> Result<()> {
@@ -74,7 +77,7 @@ pub(super) async fn release() -> Result<()> {
     service.daemon_reload().await.context("cannot reload systemd")
 }
 
-/// An interrupted copy is removed by the next attempt. The old place stays unchanged until etcd's
+/// An interrupted copy is removed by the next attempt, before that checks the room. The old place stays unchanged until etcd's
 /// configuration names the new one.
 pub(super) async fn move_data(
     from: &Place,
@@ -84,12 +87,11 @@ pub(super) async fn move_data(
     tools: &Tools,
 ) -> Result<(), StepError> {
     host_files::make_missing_dir(to, 0o700).with_context(|| format!("cannot create {to}"))?;
-    let size = size_of(from)?;
-    let free = host_files::free_bytes(to).with_context(|| format!("cannot read the free space of {to}"))?;
-    if free < size + files::SPARE_BYTES {
-        let (size, free) = (size / 1024 / 1024, free / 1024 / 1024);
-        return Err(StepError::Failed(format!("the data is {size} MiB and {to} has {free} MiB free")));
-    }
+    let partial = if from.data == to { PARTIAL_LOG } else { paths::PARTIAL_COPY };
+    let partial = Path::new(to).join(partial);
+    directory::remove_if_exists(&partial).with_context(|| format!("cannot remove {}", partial.display()))?;
+    let needed = room::for_member(database_bytes(from, to)?, world.host.room.log_bytes);
+    files::check_room(Path::new(to), needed, "the action remove-old-data lists old copies")?;
     restart::under_restart_lock(world, async || {
         let status = Status::maintenance(format!("Moving etcd's data to {to}"));
         tools.status_set(&status).await.context("cannot set the status")?;
@@ -109,11 +111,13 @@ pub(super) async fn move_data(
     .await
 }
 
-fn size_of(place: &Place) -> Result<u64> {
-    let all = [Some(format!("{}/member", place.data)), place.log.clone()];
-    let measure =
-        |path: String| directory::size(&path).with_context(|| format!("cannot read the size of {path}"));
-    all.into_iter().flatten().map(measure).sum()
+/// The database with its raft snapshots, unless only the log is moved.
+fn database_bytes(from: &Place, to: &str) -> Result<u64> {
+    if from.data == to {
+        return Ok(0);
+    }
+    let path = format!("{}/member/snap", from.data);
+    directory::size(&path).with_context(|| format!("cannot read the size of {path}"))
 }
 
 /// Nothing refers to the old place any more, and no server may start on what is left there. The two usual
@@ -147,11 +151,11 @@ fn copy_all(from: &Place, to: &Path) -> std::io::Result<()> {
                 // Beside `member`, where old copies are looked for.
                 host_files::publish_beside(&stale, to, "wal.moved-from-member")?;
             }
-            directory::copy(log, member.join(".wal.partial"), stale)
+            directory::copy(log, to.join(PARTIAL_LOG), stale)
         }
         _ => {
             let (from, log) = (Path::new(&from.data).join("member"), log.map(|log| ("wal", log)));
-            directory::copy_with(from, log, to.join(".member.partial"), member)
+            directory::copy_with(from, log, to.join(paths::PARTIAL_COPY), member)
         }
     }
 }

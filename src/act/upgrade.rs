@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use super::files::SPARE_BYTES;
 use super::{StepError, membership, replace_etcd, restart, rollback, snap};
 use crate::clock;
 use crate::data::backup::{self, Progress};
@@ -17,6 +16,7 @@ use crate::relations::rollout::AttachedRollout;
 use crate::state;
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
+use crate::world::room::{self, SPARE_BYTES};
 use crate::world::versions::{is_first_on, why_not_adopted};
 use crate::world::{OwnServer, Reading, World};
 
@@ -194,7 +194,9 @@ pub(super) fn check_room(world: &World, save_first: bool) -> Result<(), StepErro
         return Ok(());
     }
     let bytes = directory::size(DATA).with_context(|| format!("cannot read the size of {DATA}"))?;
-    let bytes = bytes.saturating_add(snapshot_bytes(world, save_first));
+    // The copy stays, and the log goes on growing beside it.
+    let growth = if world.host.room.is_apart { 0 } else { room::log_growth(world.host.room.log_bytes) };
+    let bytes = bytes.saturating_add(growth).saturating_add(snapshot_bytes(world, save_first));
     let free = files::free_bytes(DATA).with_context(|| format!("cannot read the free space of {DATA}"))?;
     why_no_room(bytes, free).map_or(Ok(()), |why| Err(StepError::Failed(why)))
 }

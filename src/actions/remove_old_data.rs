@@ -1,18 +1,32 @@
 //! `remove-old-data`: deletes the copies that were set aside when a member was removed, restored, replaced or
-//! moved. Never without the operator's consent, and only while the current member serves.
+//! moved. Never without the operator's consent, and only while a quorum serves the current data.
 
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
+use super::cluster::current_world;
 use super::parameters::Parameters;
 use super::report::{Report, Results};
 use crate::etcd::Version;
+use crate::event::Event;
 use crate::host::directory;
-use crate::observe::Local;
-use crate::world::{Membership, OwnServer};
+use crate::juju::{Context, Tools};
+use crate::observe::{self, Local};
+use crate::world::Membership;
 
-pub(super) fn run(look: &Local, parameters: &Parameters) -> Result<Report> {
+pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
+    let mut look = observe::local().await?;
+    // The copies may be what keeps this unit's member from starting or joining, so the other members are asked.
+    if !look.host.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
+        let facts = observe::facts(context, Event::Look("remove-old-data".to_owned()), tools).await?;
+        let world = current_world(&facts, tools).await?;
+        look = Local { host: world.host, etcd: world.etcd };
+    }
+    remove(&look, parameters)
+}
+
+fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
     let confirmed = parameters.flag("confirm")?;
     let kept = &look.host.kept;
     let mut results =
@@ -45,10 +59,8 @@ fn why_needed(look: &Local) -> Option<String> {
     if minors.next().is_some_and(|first| minors.any(|other| other != first)) {
         return Some("the members run different minor versions: finish the upgrade first".to_owned());
     }
-    match (&look.etcd.own_server, &look.etcd.membership) {
-        (OwnServer::Answering(status), Membership::Confirmed(_)) if !status.learner => None,
-        _ => Some("this unit's member does not serve: wait until the unit is active".to_owned()),
-    }
+    let why = "no quorum serves the current data: bring the members back; to make room meanwhile, move the copies to another disk";
+    (!matches!(look.etcd.membership, Membership::Confirmed(_))).then(|| why.to_owned())
 }
 
 #[cfg(test)]
@@ -80,16 +92,20 @@ mod tests {
         let copy = home.path().join("member.removed-1");
         std::fs::create_dir(&copy).unwrap();
         let mut look = with_copy(&copy);
-        let report = run(&look, &Parameters::default()).unwrap();
+        let report = remove(&look, &Parameters::default()).unwrap();
         assert!(report.failure.unwrap().ends_with("run the action again with confirm=true"));
         assert_eq!((report.results["mib"].as_str(), copy.exists()), ("5", true));
         let confirm = Parameters::of(serde_json::json!({"confirm": true}));
-        look.etcd.own_server = OwnServer::Down;
-        assert!(run(&look, &confirm).unwrap().failure.unwrap().contains("member does not serve"));
+        look.etcd.membership = Membership::NobodyToAsk;
+        assert!(remove(&look, &confirm).unwrap().failure.unwrap().contains("no quorum serves"));
         assert!(copy.exists());
-        let report = run(&with_copy(&copy), &confirm).unwrap();
+        let report = remove(&with_copy(&copy), &confirm).unwrap();
         assert_eq!((report.failure, report.results["removed"].as_str()), (None, "1"));
         assert!(!copy.exists());
-        assert_eq!(run(&with_copy(&copy), &confirm).unwrap().failure, None, "somebody else removed it first");
+        assert_eq!(
+            remove(&with_copy(&copy), &confirm).unwrap().failure,
+            None,
+            "somebody else removed it first"
+        );
     }
 }

@@ -91,6 +91,7 @@ fn may_start(w: &World) -> bool {
         && is_current
         && !generation::predates_recovery(w)
         && (ownership::is_recorded(w) || storage::is_recorded(w))
+        && host.lost_setting().is_none()
         && storage::why_not_start(w).is_none()
 }
 

@@ -10,7 +10,7 @@
 
 use super::{
     Next, Waiting, addresses, certificates, healing, install, loss, ports, restoring, service, starting,
-    version_skew, wording,
+    storage, version_skew, wording,
 };
 use crate::etcd::{Member, MemberId};
 use crate::juju::UnitName;
@@ -151,7 +151,7 @@ fn join(w: &World) -> Next {
     match w.own_entry(members) {
         Some(own) if own.is_started() => replace_lost_member(w, own),
         Some(_) => with_another_etcd(w).unwrap_or_else(|| service::start_as_joiner(w, members)),
-        None => apply(w, members, peer_url),
+        None => storage::why_no_room_to_join(w).unwrap_or_else(|| apply(w, members, peer_url)),
     }
 }
 

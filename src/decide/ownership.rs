@@ -166,7 +166,8 @@ mod tests {
         w.host.data = Data::Present;
         w.host.root_data = Data::Present;
         w.host.identity = identity(FOREIGN);
-        w.host.config = Some(ConfigFile::new("initial-cluster-token: earlier\n"));
+        let file = "data-dir: /var/snap/etcd/current\ninitial-cluster-token: earlier\n";
+        w.host.config = Some(ConfigFile::new(file));
         w.host.owner = Some(Owner {
             unit: "etcd/0".into(),
             model: "m".into(),

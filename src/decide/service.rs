@@ -6,13 +6,13 @@ use super::ports::{self, Ports, peer_url};
 use super::{Next, addresses, preparing, starting, version_skew, wording};
 use crate::etcd::{
     ClientTls, ClusterState, Compaction, Member, Settings, Version, cipher_suites, default_snapshot_count,
-    url,
+    quota_bytes, url,
 };
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
-use crate::world::{OwnServer, V2Store, World};
+use crate::world::{Data, OwnServer, V2Store, World, quota};
 
 /// The port that etcd's documentation uses for metrics.
 const METRICS_PORT: u16 = 2381;
@@ -104,6 +104,14 @@ pub(super) fn next(w: &World) -> Option<Next> {
     }
 }
 
+/// A running server cannot be reached once its file no longer says where it listens, and its next start would
+/// fail or begin an empty cluster. Its open files show where its data is.
+pub(super) fn mend(w: &World) -> Option<Next> {
+    let is_running = w.host.runs_in.is_some() && w.host.data == Data::Present;
+    let (settings, version) = (is_running && w.host.whole_config().is_none()).then(|| own_settings(w))??;
+    Next::unless_failed(w, Step::WriteConfig { settings: Box::new(settings), version, restart: true })
+}
+
 /// The configuration that a member of this unit should have now, with its data where it is.
 pub(super) fn own_file(w: &World) -> Option<String> {
     own_settings(w).map(|(settings, version)| settings.render(&version))
@@ -155,7 +163,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         snapshot_count: preparing::snapshot_count(w, options)
             .or(options.snapshot_count)
             .unwrap_or_else(|| default_snapshot_count(&version)),
-        quota_backend_bytes: options.quota_backend_bytes,
+        quota_backend_bytes: quota::wanted(w, options.quota_backend_bytes),
         auto_compaction: options
             .auto_compaction
             .as_ref()
@@ -194,6 +202,16 @@ pub(super) fn why_too_old_for_tls(w: &World, options: &Options) -> Option<Reason
     let (version, wanted) = (w.installed_version()?, options.tls_min_version.as_deref()?);
     let is_kept = wanted == "TLS1.2" || crate::etcd::knows_min_version(&version);
     (!is_kept).then(|| OptionReason::TooOldForTls { version }.into())
+}
+
+/// The status of a member that keeps its quota, since the option would stop all writes.
+pub(super) fn why_quota_stays(w: &World, options: &Options) -> Option<Reason> {
+    let option = options.quota_backend_bytes;
+    let needed = quota::needed_instead(w, option)?;
+    Some(
+        OptionReason::QuotaTooSmall { bytes: quota_bytes(option), needed, kept: quota::wanted(w, option) }
+            .into(),
+    )
 }
 
 /// Requests to the old store crash etcd 3.6.
@@ -339,6 +357,14 @@ mod tests {
         assert_eq!(told(&w), "waiting Waiting to restart etcd: etcd/1 holds the lock");
         w.etcd.health.insert(crate::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable"));
+    }
+
+    #[test]
+    fn a_quota_that_would_stop_all_writes_changes_nothing() {
+        let mut w = crate::decide::worlds::settled(0, &crate::decide::worlds::three());
+        w.options.as_mut().unwrap().quota_backend_bytes = 8192;
+        let told = "blocked quota_backend_bytes: 8192 bytes are too few for the database; etcd keeps the old value, 0: set that, or at least 1048576";
+        assert_eq!(crate::decide::worlds::done(crate::decide::next(&w)).to_string(), told);
     }
 
     #[test]

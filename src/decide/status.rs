@@ -145,6 +145,7 @@ fn healthy(w: &World) -> Reason {
         plain_http.then_some(Warning::PlainHttp),
         healing::note(w),
         kept::note(w),
+        storage::stays_note(w),
         inherited::note(w),
         ending(&w.host, w.now_s),
         filling(&w.host, &w.etcd).map(|percent| Warning::Filling { percent }),
@@ -162,6 +163,7 @@ pub(super) fn why_option_waits(w: &World) -> Option<Reason> {
     release::release_blocker(w, options)
         .or_else(|| service::why_too_old_for_tls(w, options))
         .or_else(|| service::why_not_v2(w, options))
+        .or_else(|| service::why_quota_stays(w, options))
         .or_else(|| attached_snap::snap_blocker(w))
         .or_else(|| upgrade::upgrade_blocker(w))
         .or_else(|| snapd::snapd_blocker(w))

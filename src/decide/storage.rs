@@ -10,9 +10,11 @@
 mod data;
 mod detaching;
 mod elsewhere;
+mod joining;
 
 pub(super) use detaching::{is_in_use, keeps};
-pub(super) use elsewhere::{move_home, move_home_blocker, why_not_start};
+pub(super) use elsewhere::{move_home, move_home_blocker, stays_note, why_not_start, why_place_is_unknown};
+pub(super) use joining::why_no_room_to_join;
 
 use self::data::{aside, is_set_up, move_to, serves};
 use super::wording::voters;

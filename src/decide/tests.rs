@@ -442,9 +442,9 @@ fn a_filling_database_is_reported_before_it_is_full() {
         done(next(&w)).to_string()
     };
     let healthy = "active Healthy with 3 known peers";
-    assert_eq!(filled("1000000", 799_999), healthy);
+    assert_eq!(filled("10000000", 7_999_999), healthy);
     let told = " (database at 80% of its quota: run the action maintain, or raise quota_backend_bytes)";
-    assert_eq!(filled("1000000", 800_000), format!("{healthy}{told}"));
+    assert_eq!(filled("10000000", 8_000_000), format!("{healthy}{told}"));
     assert_eq!(filled("0", 1 << 30), healthy);
     assert!(filled("0", 2 << 30).contains("(database at 100% of its quota: "));
 }

@@ -82,6 +82,7 @@ pub(super) fn first_hook(number: u32) -> World {
             permission: crate::etcd::Permission::Granted,
             health: BTreeMap::new(),
             versions: BTreeMap::new(),
+            largest_database_bytes: None,
             rivals: BTreeSet::new(),
             alarms: Reading::Known(vec![]),
             v2_store: V2Store::Off,
@@ -114,6 +115,12 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
         runs_in: None,
         usual_is_newer: false,
         kept: Kept::default(),
+        room: Room {
+            free: Reading::Known(50 << 30),
+            usual_free: Reading::Known(50 << 30),
+            is_apart: false,
+            log_bytes: 0,
+        },
         owner: Some(Owner {
             unit: unit.to_string(),
             model: "m".into(),
@@ -231,6 +238,7 @@ pub(crate) fn settled(own: u32, members: &[Member]) -> World {
     w.host.data = Data::Present;
     w.etcd.membership = Membership::Confirmed(members.to_vec());
     w.etcd.health = members.iter().map(|member| (member.id, Health::Healthy)).collect();
+    w.etcd.largest_database_bytes = Some(20_480);
     let me = members.iter().find(|member| member.name == w.member_name()).unwrap();
     w.etcd.own_server = OwnServer::Answering(Box::new(status(me)));
     converge_files(&mut w);

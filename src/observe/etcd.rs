@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission, Version};
+use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
 use crate::juju::UnitName;
 use crate::servers::Servers;
 use crate::world::{
@@ -24,6 +24,7 @@ pub(super) async fn look(host: &Host, servers: &Servers) -> Etcd {
             permission: Permission::Granted,
             health: BTreeMap::new(),
             versions: BTreeMap::new(),
+            largest_database_bytes: None,
             rivals: BTreeSet::new(),
             alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
             v2_store: V2Store::not_asked(),
@@ -38,11 +39,12 @@ pub(super) async fn look(host: &Host, servers: &Servers) -> Etcd {
     };
     let cluster = counting(servers, &own_server);
     let answers = answers(members, cluster, &own_server, &credentials);
-    let ((health, versions), alarms) = tokio::join!(answers, alarms(asked));
+    let ((health, statuses), alarms) = tokio::join!(answers, alarms(asked));
     Etcd {
         own_server,
         health,
-        versions,
+        versions: statuses.iter().map(|(id, status)| (*id, status.version.clone())).collect(),
+        largest_database_bytes: statuses.values().filter_map(|one| one.db_size_bytes.try_into().ok()).max(),
         alarms,
         membership,
         permission,
@@ -172,14 +174,14 @@ async fn confirmed(client: Client) -> Result<(Membership, Option<Client>, Permis
     Ok((Membership::Confirmed(client.members().await?), Some(client), permission))
 }
 
-/// The health of these members, and the versions of those that answer.
+/// The health of these members, and the status of those that answer.
 async fn answers(
     members: &[Member],
     cluster: Option<ClusterId>,
     own_server: &OwnServer,
     credentials: &etcd::Credentials,
-) -> (BTreeMap<MemberId, Health>, BTreeMap<MemberId, Version>) {
-    let answer = |status: &MemberStatus| (judge(status), Some(status.version.clone()));
+) -> (BTreeMap<MemberId, Health>, BTreeMap<MemberId, MemberStatus>) {
+    let answer = |status: &MemberStatus| (judge(status), Some(status.clone()));
     let own = own_server.status().map(|status| (status.member, answer(status)));
     let others = members.iter().filter(|member| own.as_ref().is_none_or(|(id, _)| *id != member.id));
     let asked = others.map(|member| async move {
@@ -199,8 +201,8 @@ async fn answers(
         (member.id, health)
     });
     let all: Vec<_> = join_all(asked).await.into_iter().chain(own).collect();
-    let versions = all.iter().filter_map(|(id, (_, version))| Some((*id, version.clone()?))).collect();
-    (all.into_iter().map(|(id, (health, _))| (id, health)).collect(), versions)
+    let statuses = all.iter().filter_map(|(id, (_, status))| Some((*id, status.clone()?))).collect();
+    (all.into_iter().map(|(id, (health, _))| (id, health)).collect(), statuses)
 }
 
 /// What this world's members answer now: one may have been stopped for a restart since, and not be back yet.

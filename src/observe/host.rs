@@ -19,8 +19,8 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::world::{
-    Checks, ConfigFile, Credentials, DataPlace, Host, Lifetime, Owner, Place, Reading, Releases, RestartDue,
-    SnapdSays, TrackedChannel,
+    Checks, ConfigFile, Credentials, Data, DataPlace, Host, Lifetime, Owner, Place, Reading, Releases,
+    RestartDue, SnapdSays, TrackedChannel,
 };
 
 /// Where to install from is not known to this machine, and is filled in later.
@@ -33,7 +33,7 @@ pub(super) async fn look() -> Result<Host> {
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
     let credentials = credentials()?;
-    Ok(Host {
+    let host = Host {
         source: None,
         package: host::package::is_installed().context("cannot tell whether Debian's etcd is installed")?,
         service,
@@ -54,6 +54,7 @@ pub(super) async fn look() -> Result<Host> {
         },
         usual_is_newer: place::usual_is_newer(&place),
         kept: kept::kept(&place),
+        room: place::room(&place),
         owner: StateFile::Owner.text()?.as_deref().map(Owner::parse),
         identity: place::identity(&place),
         log_end: Reading::Unknown("it was not read".to_owned()),
@@ -80,6 +81,10 @@ pub(super) async fn look() -> Result<Host> {
         releases,
         snap,
         unready,
+    };
+    Ok(match host.lost_setting() {
+        Some(key) => Host { data: Data::Unreadable(format!("etcd.conf.yml has lost {key}")), ..host },
+        None => host,
     })
 }
 

@@ -10,39 +10,53 @@ use crate::data::restoring::swap::WORKSHOP;
 use crate::host::{directory, files};
 use crate::paths;
 use crate::state;
-use crate::world::{Kept, KeptCopy, Place};
+use crate::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
 /// even if an earlier charm has named it like one.
 pub(super) fn kept(place: &Place) -> Kept {
     let near = device(Path::new(state::HOME));
     let kept = state::kept();
-    let homes = [(paths::DATA, false), (paths::STORAGE_DATA, false), (kept.as_str(), true)];
-    let in_home = |(home, is_all): (&str, bool)| -> Vec<PathBuf> {
-        let names = files::list(home).unwrap_or_default();
-        names.iter().filter(|name| is_all || is_copy(name)).map(|name| Path::new(home).join(name)).collect()
-    };
+    let mut all =
+        [listed(paths::DATA, is_copy), listed(paths::STORAGE_DATA, is_copy), listed(&kept, |_| true)]
+            .concat();
+    if place.directory() == DataPlace::Elsewhere {
+        all.extend(listed(&place.data, is_set_aside));
+    }
     let snapshots = state::before_upgrade();
-    let all = homes.into_iter().flat_map(in_home).chain([snapshots.clone()]);
+    all.push(snapshots.clone());
     let mut disks: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     let mut copies = Vec::new();
-    for path in all.filter(|path| !is_in_use(path, place)) {
+    for path in all.into_iter().filter(|path| !is_in_use(path, place)) {
         let (Some(disk), Ok(bytes)) = (device(&path), directory::size(&path)) else { continue };
         let total = files::total_bytes(&path).unwrap_or(u64::MAX);
         disks.entry(disk).or_insert((0, total)).0 += bytes;
-        // The next restore looks for what a killed one has left, and operators look for the snapshots, so both
-        // stay in their places.
-        let is_near = near == Some(disk) && !path.ends_with(WORKSHOP) && path != snapshots;
+        // The next restore or move looks for what a killed one has left, and operators look for the snapshots, so
+        // these stay in their places.
+        let stays = path.ends_with(WORKSHOP) || path.ends_with(paths::PARTIAL_COPY) || path == snapshots;
+        let is_near = near == Some(disk) && !stays;
         copies.push(KeptCopy { path: path.display().to_string(), bytes, is_near });
     }
     let percent = |(bytes, total): &(u64, u64)| bytes.saturating_mul(100) / (*total).max(1);
     Kept { copies, percent: disks.values().map(percent).max().unwrap_or(0) }
 }
 
+fn listed(home: &str, is_wanted: fn(&str) -> bool) -> Vec<PathBuf> {
+    let names = files::list(home).unwrap_or_default();
+    names.iter().filter(|name| is_wanted(name)).map(|name| Path::new(home).join(name)).collect()
+}
+
+/// In an operator's directory, only what the charm has set aside to make way for a new member counts.
+fn is_set_aside(name: &str) -> bool {
+    let has = |why: &SetAside| name.starts_with(&format!("member.{}-", why.label()));
+    [SetAside::MemberRemoved, SetAside::Damaged].iter().any(has)
+}
+
 /// By the names that this charm and earlier ones use beside the member's data.
 fn is_copy(name: &str) -> bool {
-    let is_beside = name.starts_with("member.") || name.starts_with("wal.moved-") || name == WORKSHOP;
-    is_beside || name.ends_with(".etcd") || name.contains(".etcd.moved-")
+    let is_beside = name.starts_with("member.") || name.starts_with("wal.moved-");
+    let is_unfinished = [WORKSHOP, paths::PARTIAL_COPY].contains(&name);
+    is_beside || is_unfinished || name.ends_with(".etcd") || name.contains(".etcd.moved-")
 }
 
 /// The member's data or its log is in this directory. A running server shows its files' real paths, and
@@ -69,12 +83,14 @@ mod tests {
             "wal.moved-1",
             "etcd0.etcd",
             "restore.new",
+            ".member.partial",
         ] {
             assert!(is_copy(name), "{name}");
         }
-        for name in ["member", ".member.partial", "wal", "snapshot"] {
+        for name in ["member", "wal", "snapshot"] {
             assert!(!is_copy(name), "{name}");
         }
+        assert!(is_set_aside("member.damaged-1") && !is_set_aside("member.backup"));
     }
 
     /// Otherwise `remove-old-data` would delete it.

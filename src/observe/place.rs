@@ -9,9 +9,9 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, Result};
 
 use crate::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
-use crate::host::files;
+use crate::host::{directory, disk, files};
 use crate::paths;
-use crate::world::{ConfigFile, Data, Place, Reading, Volume, World};
+use crate::world::{ConfigFile, Data, Place, Reading, Room, Volume, World};
 
 /// etcd's database within its data directory.
 const DATABASE: &str = "member/snap/db";
@@ -108,6 +108,17 @@ pub(super) fn data(place: &Place) -> Data {
 
 fn log(place: &Place) -> PathBuf {
     place.log.as_ref().map_or_else(|| Path::new(&place.data).join(LOG), PathBuf::from)
+}
+
+/// The room there and in the usual place. A disk that cannot be inspected counts as another one.
+pub(super) fn room(place: &Place) -> Room {
+    let is_usual_disk = |path: &Path| disk::is_same(path, paths::DATA).unwrap_or(false);
+    Room {
+        free: files::free_bytes(&place.data).into(),
+        usual_free: disk::free_bytes(paths::DATA).into(),
+        is_apart: !is_usual_disk(Path::new(&place.data)) || !is_usual_disk(&log(place)),
+        log_bytes: directory::size(log(place)).unwrap_or(0),
+    }
 }
 
 /// Whose data it is. Anything unreadable proves nothing.

@@ -4,7 +4,7 @@ use super::phrases::AGAIN;
 use super::table::reasons;
 use crate::etcd::MemberId;
 use crate::juju::UnitName;
-use crate::paths::{DATA, STORAGE};
+use crate::paths::{COMMON, DATA, STORAGE};
 
 reasons! {
     /// What is wrong with this unit's data, or with its storage.
@@ -73,6 +73,17 @@ reasons! {
         Blocked: "Data directory cannot be read: {why}; etcd stays stopped: check the disk",
         meaning: "the disk does not answer, or something else is at that path",
         remedy: "check the disk; every hook retries";
+    NoRoomToJoin { shortage: String = "1458 MiB are needed in /var/snap/etcd/current, 1024 MiB are free" }
+        Blocked: "No room to join the cluster: {shortage}; free some space, or run the action remove-old-data",
+        meaning: "the disk cannot hold the cluster's database and a log, perhaps because of data that was set \
+            aside",
+        remedy: "[make room](../explanation/what-is-kept-where.md#room-on-the-disk); every hook retries";
+    PlaceUnknown { key: &'static str = "data-dir", usual: String = "/var/snap/etcd/current" }
+        Blocked: "{COMMON}/etcd.conf.yml has lost {key}, so etcd is not started: set {key} in that file to \
+            the directory that etcd last used, which is {usual} unless you moved it",
+        meaning: "the key is misspelled, or the file was emptied, cut short or deleted. The usual place may \
+            hold an old copy of the data",
+        remedy: "correct the key, or add the line `data-dir: DIRECTORY`; the next hook writes the rest of the file";
     NothingThere { place: String = "/srv/etcd" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there: mount it or put \
             the data back; if it is lost for good, remove this unit and add another",

@@ -44,6 +44,11 @@ reasons! {
             enable_v2=auto",
         meaning: "members without a v2 store crash on requests to it, so it is not served",
         remedy: "`enable_v2=auto`";
+    QuotaTooSmall { bytes: u64 = "8192", kept: i64 = "0", needed: u64 = "1048576" }
+        Blocked: "quota_backend_bytes: {bytes} bytes are too few for the database; etcd keeps the old value, \
+            {kept}: set that, or at least {needed}",
+        meaning: "this quota would stop all writes. The option is in bytes: 8 GiB are 8589934592",
+        remedy: "set a larger value, or [make the database smaller](../how-to/full-database.md) first";
     TooOldForTls { version: Version = "3.4.23" }
         Blocked: "tls_min_version: etcd {version} cannot disable TLS 1.2, which needs 3.4.25 or later: \
             upgrade etcd, or set tls_min_version=TLS1.2",

@@ -46,6 +46,15 @@ reasons! {
             remove-old-data",
         meaning: "data that was set aside when members were removed, restored or moved is still there",
         remedy: "the action `remove-old-data` lists it, and deletes it with `confirm=true`";
+    DataStays {
+        place: String = "/srv/etcd",
+        why: String = "4835 MiB are needed in /var/snap/etcd/current, 210 MiB are free"
+    }
+        Active: "etcd's data stays in {place}: {why}",
+        meaning: "healthy; the data was moved to another disk, and the usual one has no room for the quota, \
+            the log and snapd's copy of both",
+        remedy: "nothing; the charm moves the data once there is \
+            [room](../explanation/what-is-kept-where.md#room-on-the-disk), or storage";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from it",
         meaning: "another systemd unit starts etcd, even while a restore or an upgrade needs it stopped",

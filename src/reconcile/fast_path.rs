@@ -39,8 +39,12 @@ impl LastCheck {
     fn of(world: &World, reason: &Reason, tools: &Tools) -> Option<LastCheck> {
         let Reason::Healthy { voters, warnings } = reason else { return None };
         // No hook announces that these have ended.
-        let may_end =
-            |warning: &Warning| matches!(warning, Warning::Filling { .. } | Warning::RelationUnread { .. });
+        let may_end = |warning: &Warning| {
+            matches!(
+                warning,
+                Warning::Filling { .. } | Warning::RelationUnread { .. } | Warning::DataStays { .. }
+            )
+        };
         if tools.has_written() || !world.attempts.failed.is_empty() || warnings.iter().any(may_end) {
             return None;
         }

@@ -44,6 +44,17 @@ impl ConfigFile {
             read_config(&by_key.into_values().collect::<Vec<_>>().join("\n")).unwrap_or_default()
         })
     }
+
+    /// `data-dir` if it is missing, `wal-dir` if it is misspelled: etcd ignores keys that it does not know.
+    pub fn lost_setting(&self) -> Option<&'static str> {
+        let said = self.legible();
+        if said.data_dir.is_none_or(|path| path.trim().is_empty()) {
+            return Some("data-dir");
+        }
+        let is_meant =
+            self.text.to_lowercase().lines().any(|line| line.starts_with("wal") && line.contains('/'));
+        (is_meant && said.wal_dir.is_none()).then_some("wal-dir")
+    }
 }
 
 /// A broken line that says where the data is, with its punctuation corrected. Leaving it out would lead to the
@@ -113,6 +124,21 @@ mod tests {
         assert_eq!(data_dir("data-dir: /srv\ndata-dir /old").as_deref(), Some("/srv"), "a sound line wins");
         assert_eq!(data_dir("data-dir: \"/srv, # moved").as_deref(), Some("/srv"));
         assert_eq!(data_dir("name: a\ndata-dir-old /srv"), None);
+    }
+
+    #[test]
+    fn a_file_that_no_longer_says_where_the_data_is_is_recognized() {
+        let lost = |text: &str| ConfigFile::new(text).lost_setting();
+        for text in ["", "# Written by", "name: a\ndata-d", "data-dir:", "data_dir: /srv", "#data-dir: /srv"]
+        {
+            assert_eq!(lost(text), Some("data-dir"), "{text}");
+        }
+        for line in ["wal_dir: /fast", "waldir: /fast", "WAL-DIR: /fast"] {
+            assert_eq!(lost(&format!("data-dir: /srv\n{line}")), Some("wal-dir"), "{line}");
+        }
+        for line in ["", "wal-dir:", "wal-dir: /fast", "wal-dir /fast", "# wal-dir: /fast", "max-wals: 5"] {
+            assert_eq!(lost(&format!("data-dir: /srv\n{line}")), None, "{line}");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::{
     ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
-    Reading, RestartDue, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
+    Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
 };
 use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Version};
 use crate::host::{Installed, Release};
@@ -54,6 +54,8 @@ pub struct Host {
     pub runs_in: Option<Place>,
     /// Copies of data that were set aside.
     pub kept: Kept,
+    /// The room on its disks.
+    pub room: Room,
     /// Whose etcd this machine runs, according to the record on its own disk.
     pub owner: Option<Owner>,
     /// Whose data it is, according to its log.
@@ -168,6 +170,22 @@ impl Host {
     /// `config` says that.
     pub fn valid_config(&self) -> Option<&OnDisk> {
         self.config.as_ref()?.parsed().ok()
+    }
+
+    /// The same, unless the file was emptied or cut short before it says where etcd listens.
+    pub fn whole_config(&self) -> Option<&OnDisk> {
+        self.valid_config().filter(|file| !file.listen_client_urls.is_empty())
+    }
+
+    /// The setting that no longer says where the data is, if no running server shows that either. `place` is
+    /// then a guess, and may hold an old copy. The charm has written the file by the time it records a cluster.
+    pub fn lost_setting(&self) -> Option<&'static str> {
+        self.owner.as_ref()?.cluster.filter(|_| self.runs_in.is_none())?;
+        match &self.config {
+            Some(file) => file.lost_setting(),
+            // Removing the snap deletes the file together with what is in the usual place.
+            None => (self.root_data != Data::Empty).then_some("data-dir"),
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 //! restart lock. So the units take turns in the order of their numbers: what the others publish shows each of
 //! them whether it may restart.
 
-use super::World;
+use super::{World, quota};
 use crate::etcd::quota_bytes;
 
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
@@ -17,7 +17,7 @@ pub fn quota(w: &World) -> Option<i64> {
 /// Why this unit may not restart its server now without a lock, or `None` if it may. A unit publishes its new
 /// quota when its server serves again, so at most one unit may restart at any time.
 pub fn why_not_without_lock(w: &World) -> Option<String> {
-    let larger = w.options.as_ref().ok().map(|options| options.quota_backend_bytes);
+    let larger = w.options.as_ref().ok().map(|options| quota::wanted(w, options.quota_backend_bytes));
     let is_raised = |own: Option<i64>| match (own, larger) {
         (Some(own), Some(larger)) => quota_bytes(larger) > quota_bytes(own),
         // Earlier revisions of the charm did not publish it.

@@ -1,6 +1,6 @@
 //! Data that an operator or an earlier charm has put somewhere other than this charm's usual place.
 
-use crate::sim::{Model, Writer, wait_until};
+use crate::sim::{Active, Model, Writer, wait_until};
 use crate::{OLD, PRESENT, taking_over};
 use std::time::Duration;
 
@@ -73,7 +73,44 @@ fn moved_data_is_served_in_place_and_then_moved_back() {
     model.check("etcd/0").settle(1);
     assert_eq!(model.get("etcd/0", "after"), "again");
     assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
+
+    it_stays_off_a_full_disk(&model);
+    a_file_without_its_place_starts_nothing(&model);
+    model.run(&["lab", "free-disk", "etcd/0"]);
+    model.check("etcd/0").settle(1);
+    assert_eq!(model.get("etcd/0", "after"), "full");
+    assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
     model.assert_no_hook_failed();
+}
+
+/// There is room for the data as it is, but not for its quota.
+fn it_stays_off_a_full_disk(model: &Model) {
+    model.shell("etcd/0", "mkdir /srv/disk && mount -t tmpfs -o size=1g disk /srv/disk");
+    model.run(&["lab", "fill-disk", "etcd/0", "--free", "1000000"]);
+    model.shell(
+        "etcd/0",
+        &format!(
+            "systemctl stop snap.etcd.etcd && cp -a {HOME}/member /srv/disk/ && \
+             sed -i 's,^data-dir:.*,data-dir: /srv/disk,' {FILE} && systemctl start snap.etcd.etcd"
+        ),
+    );
+    answers(model, "etcd/0");
+    model.etcdctl("etcd/0", "put after full");
+    model.configure("nagios_context=other");
+    model.wait_for("etcd/0", Active, "etcd's data stays in /srv/disk: 4835 MiB are needed in ");
+    model.wait_idle("etcd");
+}
+
+/// While the server runs, its open files say where the data is.
+fn a_file_without_its_place_starts_nothing(model: &Model) {
+    model.shell("etcd/0", &format!(": > {FILE}"));
+    model.check("etcd/0").wait_idle("etcd");
+    assert_eq!(places(model, "etcd/0"), "data-dir: /srv/disk");
+    model.shell("etcd/0", &format!("systemctl stop snap.etcd.etcd && : > {FILE}"));
+    model.check("etcd/0");
+    model.wait_all_blocked("etcd.conf.yml has lost data-dir");
+    model.shell("etcd/0", &format!("echo 'data-dir: /srv/disk' > {FILE}"));
+    model.check("etcd/0").wait_for("etcd/0", Active, "etcd's data stays in /srv/disk");
 }
 
 /// The old copy is moved out of the directories that snapd copies.

@@ -120,6 +120,11 @@ fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     model.settle(3);
     model.shell("etcd/1", "find /var/lib/etcd-charm /var/snap -name 'member.damaged-*' -type d | grep .");
     model.harm("etcd/2", WITHOUT_LOG);
+    // The data that is set aside takes the room that the new member needs.
+    model.shell("etcd/2", "fallocate -l 300M /var/snap/etcd/current/member/snap/large");
+    model.run(&["lab", "fill-disk", "etcd/2", "--free", "300000"]);
+    model.check("etcd/2").wait_for("etcd/2", Blocked, "No room to join the cluster: ");
+    model.run_action("etcd/2", &["remove-old-data", "confirm=true"]);
     model.check("etcd/2").settle(3);
 
     // The new member's data is damaged too.

@@ -172,6 +172,10 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     assert_eq!(model.shell("etcd/0", "snap get system refresh.retain"), "3\n", "the operator has set it");
     assert_eq!(told(&model, "proxy.http"), None);
 
+    model.configure("quota_backend_bytes=8192");
+    model.wait_all_blocked("quota_backend_bytes: 8192 bytes are too few");
+    model.etcdctl("etcd/0", "put still writable");
+
     let (management_port, others) = at_start.split_last().unwrap();
     settle(&others.iter().map(|(option, _)| *option).collect::<Vec<_>>());
     assert_eq!(restarts(0), 1, "{others:?}");

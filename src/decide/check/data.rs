@@ -178,6 +178,10 @@ pub(super) fn check_config(w: &World, settings: &Settings) -> Verdict {
     demand(settings.name == w.member_name(), "this is another member's name")?;
     let place = Place { data: settings.data_dir.clone(), log: settings.wal_dir.clone() };
     demand(place == w.host.place, "the file points away from the data")?;
+    let has_voted = w.host.owner.as_ref().is_some_and(|owner| owner.cluster.is_some());
+    let is_lost = w.host.config_text().is_some_and(|file| !file.contains("data-dir"));
+    demand(!has_voted || !is_lost || w.host.runs_in.is_some(), "nothing says where the data is")?;
+    demand(!(1..1 << 20).contains(&settings.quota_backend_bytes), "no database fits into this quota")?;
     match settings.initial_cluster_state {
         ClusterState::New => {
             demand(w.host.data != Data::Present, "a member with data must not start a new cluster")?;

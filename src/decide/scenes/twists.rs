@@ -51,7 +51,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 26] = [
+pub(super) const TOLD: [Twist; 27] = [
     twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
     twist("the model has a proxy", |w| {
         w.proxies.http = Some("http://10.0.0.99:3128".into());
@@ -77,6 +77,9 @@ pub(super) const TOLD: [Twist; 26] = [
     twist("the others serve the old store, and do not report their quota", |w| {
         let others = w.peers.units.values_mut();
         others.for_each(|peer| (peer.record.serves_v2, peer.record.quota) = (true, None));
+    }),
+    twist("the quota was meant as MiB", |w| {
+        w.options.iter_mut().for_each(|options| options.quota_backend_bytes = 8192);
     }),
     twist("the peer relation is not visible", without_relation),
     twist("the databags contain something else too", |w| {
@@ -134,7 +137,7 @@ pub(super) const TOLD: [Twist; 26] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 38] = [
+pub(super) const FOUND: [Twist; 40] = [
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| w.host.source = None),
@@ -170,6 +173,16 @@ pub(super) const FOUND: [Twist; 38] = [
     twist("an operator has moved the data back by hand", |w| {
         keep_data_in(w, Place::whole("/srv/etcd"));
         w.host.usual_is_newer = w.host.place.is_elsewhere();
+    }),
+    twist("the disks are nearly full", |w| {
+        let room = &mut w.host.room;
+        (room.free, room.usual_free) = (Reading::Known(200 << 20), Reading::Known(200 << 20));
+        room.is_apart = !w.host.place.is_in_snap();
+    }),
+    twist("the file of a stopped server was emptied", |w| {
+        if w.host.config.is_some() && w.host.service == Service::Stopped {
+            w.host.config = Some(ConfigFile::new(""));
+        }
     }),
     twist("copies of earlier data", |w| {
         let path = format!("{DATA}/member.removed-1");
@@ -256,6 +269,7 @@ pub(super) const FOUND: [Twist; 38] = [
     }),
     twist("the database is nearly full", |w| {
         own_status(w).into_iter().for_each(|own| own.db_size_bytes = 2_000_000_000);
+        w.etcd.largest_database_bytes = Some(2_000_000_000);
     }),
 ];
 
