@@ -2,6 +2,7 @@
 //! copied and never written to, so that the package's service can be started again at any moment until the
 //! snap's etcd is healthy; only then is the package purged.
 
+mod disks;
 mod several;
 
 use std::fs::OpenOptions;
@@ -20,10 +21,10 @@ use crate::data::backup::stamp;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
 use crate::event::Event;
-use crate::host::{self, Snap, directory, files, package};
+use crate::host::{self, Snap, directory, disk, files, package};
 use crate::juju::{Context, Tools};
 use crate::observe::{self, Facts};
-use crate::paths::{COMMON, DATA};
+use crate::paths::{COMMON, DATA, PARTIAL_COPY};
 use crate::process::Run;
 use crate::step::Step;
 use crate::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
@@ -67,6 +68,9 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         let target = (parameters.flag("backup")? && !has_moved)
             .then(|| parameters.directory("target", HOME))
             .transpose()?;
+        if !has_moved {
+            disks::check_room(&options.data(), size == Size::One, target.as_deref())?;
+        }
         let lock = match size {
             Size::Several if !has_moved => Some(several::check(&world, &options).await?),
             Size::Several | Size::One => None,
@@ -107,6 +111,13 @@ async fn check(world: &World, options: &package::PackageOptions) -> Result<Size>
         return Ok(Size::Several);
     }
     let log = options.data().join("member/wal");
+    if let Some(apart) = options.get("ETCD_WAL_DIR").filter(|apart| Path::new(apart) != log) {
+        bail!(
+            "the package's log is in {apart}, apart from its data; stop its etcd, move the log to {}, remove ETCD_WAL_DIR from {} and start it again",
+            log.display(),
+            package::OPTIONS
+        );
+    }
     ensure!(
         log.is_dir(),
         "the package's data is not in {}; correct ETCD_DATA_DIR in {}",
@@ -295,7 +306,7 @@ fn copy_member(from: &Path, home: &Path) -> Result<()> {
     if to.exists() {
         files::move_aside(&to, "unfinished").context("cannot set an earlier copy aside")?;
     }
-    directory::copy(from, home.join(".member.partial"), to).context("cannot copy the data")
+    directory::copy(from, home.join(PARTIAL_COPY), to).context("cannot copy the data")
 }
 
 /// The snap must have the package's minor version or the next one: etcd's data cannot go any other way. With
@@ -316,19 +327,26 @@ async fn check_version(world: &World, size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Moves the data, with its options, out of what purging the package deletes.
+/// Moves the data, with its options, out of what purging the package deletes. A mount cannot be moved, so the
+/// package is then only removed, which leaves both where they are.
 async fn purge(options: &package::PackageOptions) -> Result<PathBuf> {
     package::service().disable_now().await?;
-    let data = options.data();
+    let (data, home) = (options.data(), Path::new(package::HOME));
+    let is_inside = data.starts_with(home);
+    let deepest = if is_inside { data.join("member/wal") } else { home.to_owned() };
+    let refused = "the snap's etcd is healthy, but the package cannot be purged; fix the cause and run the action again";
+    if !disk::is_one_mount(deepest, home.parent().unwrap_or(home))? {
+        package::remove().await.context(refused)?;
+        return Ok(data);
+    }
     let mut kept = data.clone();
-    if data.starts_with(package::HOME) && Path::new(package::HOME).exists() {
-        let aside = files::move_aside(package::HOME, "migrated").context("cannot keep the package's data")?;
-        kept = aside.join(data.strip_prefix(package::HOME)?);
+    if is_inside && home.exists() {
+        let aside = files::move_aside(home, "migrated").context("cannot keep the package's data")?;
+        kept = aside.join(data.strip_prefix(home)?);
         if let Some(text) = files::read(package::OPTIONS)? {
             files::write_atomic(aside.join("options"), &text, 0o600)?;
         }
     }
-    let refused = "the snap's etcd is healthy, but the package cannot be purged; fix the cause and run the action again";
     package::purge().await.context(refused)?;
     Ok(kept)
 }

@@ -107,8 +107,17 @@ async fn ask(options: &PackageOptions, call: &str, document: &str) -> Option<ser
 /// Purges the package with its configuration, which deletes everything in [`HOME`]. dpkg refuses if another
 /// package needs it.
 pub async fn purge() -> std::result::Result<(), ProcessError> {
+    on_installed(Run::new("dpkg").arg("--purge")).await
+}
+
+/// Removes the package's programs and its service, and leaves its configuration and [`HOME`].
+pub async fn remove() -> std::result::Result<(), ProcessError> {
+    on_installed(Run::new("dpkg").arg("--remove")).await
+}
+
+async fn on_installed(dpkg: Run) -> std::result::Result<(), ProcessError> {
     let is_there = |name: &&str| Path::new(LISTS).join(format!("{name}.list")).exists();
-    let run = Run::new("dpkg").arg("--purge").args(NAMES.iter().filter(|name| is_there(name)));
+    let run = dpkg.args(NAMES.iter().filter(|name| is_there(name)));
     let run = run.env("DEBIAN_FRONTEND", "noninteractive").env("LC_ALL", "C.UTF-8").timeout(PURGE);
     run.output().await.map(drop)
 }

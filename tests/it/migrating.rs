@@ -73,6 +73,10 @@ fn the_package_becomes_the_snap(kind: Kind) {
     model.shell("etcd/0", SAVED_AND_ALONE_AGAIN);
     let failure = refused(&["use-resource=true"]);
     assert!(failure.starts_with("no etcd snap is attached"), "{failure}");
+    model.run(&["lab", "fill-disk", "etcd/0", "--free", "300000"]);
+    let failure = refused(&[]);
+    assert!(failure.contains(" MiB are needed in /var/snap/etcd/current, "), "{failure}");
+    model.run(&["lab", "free-disk", "etcd/0"]);
     assert_eq!(pid(), before, "the package's etcd was touched");
 
     let folder = folder();
@@ -114,6 +118,19 @@ fn the_package_becomes_the_snap(kind: Kind) {
     assert!(model.etcdctl("etcd/1", "get several").contains("members"));
     model.note_keys(2);
     model.assert_no_hook_failed();
+}
+
+#[test]
+fn the_packages_data_stays_on_a_mount_of_its_own() {
+    let model = with_package(OLD);
+    model.integrate("etcd", "easyrsa");
+    model.wait(&["easyrsa", "etcd", "--idle"]);
+    model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
+    let results = model.run_action("etcd/0", &["snap-upgrade", "backup=false"]);
+    assert_eq!(results["data-kept"], "/var/lib/etcd/default");
+    assert!(model.shell("etcd/0", "ls /var/lib/etcd/default/member/snap").contains("db"));
+    model.settle(1);
+    assert_eq!(model.get("etcd/0", "kept"), "here");
 }
 
 /// As an earlier charm left it: the package with the related authority's certificates, from this unit's
@@ -202,6 +219,11 @@ fn a_cluster_of_the_package_is_migrated_one_unit_at_a_time() {
     assert!(failure.contains("was not migrated: etcd2 is not healthy: "), "{failure}");
     assert!(failure.contains("or save a snapshot with the package's etcdctl"), "{failure}");
     model.shell("etcd/2", "systemctl start etcd");
+    // No rename leaves a mount, even of the same disk.
+    model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
+    let failure = model.failing_action("etcd/0", &order);
+    assert!(failure.contains("is on another mount than /var/snap/etcd/current: "), "{failure}");
+    model.shell("etcd/0", "umount /var/lib/etcd");
 
     for unit in UNITS {
         if unit == "etcd/1" {

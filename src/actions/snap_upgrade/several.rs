@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
+use super::disks;
 use crate::act;
 use crate::actions::cluster::{Cluster, Surveyed};
 use crate::decide;
@@ -47,6 +48,7 @@ async fn may_move(world: &World, options: &package::PackageOptions) -> Result<Lo
     else {
         bail!("this unit has no certificates yet");
     };
+    disks::check_movable(options)?;
     trusts(options, &pem.ca)?;
     let credentials = Credentials::from(pem);
     let urls = options.get("ETCD_ADVERTISE_CLIENT_URLS").unwrap_or_default();

@@ -63,6 +63,7 @@ files() { find /root/$U /root/$U.out -printf '%p %y %m %u:%g %s\n' | grep -v '\.
 const CLEAR: &str = "kill $(cat /root/busy.pid); rm -f /root/busy /root/busy.pid; rm -f /var/lib/dpkg/info/etcd*.prerm; dpkg --purge other etcd etcd-server etcd-client; rm -rf /usr/local/share/ca-certificates/$U* /root/$U /root/$U.out";
 
 const DPKG: &[Call] = &[
+    Call { words: &["dpkg", "--remove", "etcd"], reads: Reads::Refusal, effect: "packages" },
     Call { words: &["dpkg", "--purge", "etcd"], reads: Reads::Refusal, effect: "packages" },
     Call {
         words: &["dpkg", "--purge", "etcd-server", "etcd-client"],
