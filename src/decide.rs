@@ -38,6 +38,7 @@ pub mod restore_plan;
 mod restoring;
 mod revision;
 mod service;
+mod set_back;
 mod snapd;
 mod starting;
 mod status;
@@ -74,7 +75,7 @@ pub use status::{alarm_first, certificates_need_a_look, filling, has_no_alarms};
 pub use upgrade::why_no_rollout;
 pub use version_skew::needs_preparation;
 
-use crate::event::Event;
+use crate::event::{Event, LeavingHook};
 use crate::paths::STORAGE;
 use crate::reason::Reason;
 use crate::world::World;
@@ -82,9 +83,12 @@ use crate::world::World;
 /// Why the hook must fail, given the status of its run: Juju would otherwise take away something that is
 /// still needed.
 pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
+    // Juju discards what a failed hook has published, and `stop` is still to come.
+    let must_publish =
+        w.event == Event::Leaving(LeavingHook::PeerDeparted) && publication::owes_its_member(w);
     let (what, anyway) = if storage::is_in_use(w) {
         (format!("detach the storage at {STORAGE}"), "detach it")
-    } else if leaving::must_stay(w) {
+    } else if leaving::must_stay(w) && !must_publish {
         ("leave".to_owned(), "remove the unit")
     } else {
         return None;
@@ -123,8 +127,10 @@ fn half_done(world: &World) -> Option<Next> {
 }
 
 fn decided(world: &World) -> Next {
-    if let Some(next) =
-        ownership::next(world).or_else(|| inherited::kicker(world)).or_else(|| nagios_checks::next(world))
+    if let Some(next) = ownership::next(world)
+        .or_else(|| inherited::kicker(world))
+        .or_else(|| set_back::stop(world))
+        .or_else(|| nagios_checks::next(world))
     {
         return next;
     }
@@ -150,6 +156,7 @@ fn decided(world: &World) -> Next {
         .or_else(|| housekeeping::trust(world))
         .or_else(|| ownership::claim(world))
         .or_else(|| storage::why_not_start(world))
+        .or_else(|| set_back::next(world))
         .or_else(|| service::mend(world))
         .or_else(|| access::next(world))
         .or_else(|| membership::next(world))

@@ -41,8 +41,8 @@ pub use damage::{damage, was_removed};
 #[cfg(test)]
 pub(crate) use database::fixtures;
 pub use database::{
-    Contents, consistent_index, count_keys, describe, has_users, has_v3_store, raise_revision,
-    removed_member, starts_like_database, storage_version, verify, voters,
+    Contents, Roster, consistent_index, count_keys, describe, has_users, has_v3_store, raise_revision,
+    removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
 pub use lock::{Holder, Lock, Taken};

@@ -32,7 +32,8 @@ use crate::juju::Tools;
 use crate::servers::{Servers, own_endpoints};
 use crate::state::recovery::Recovery;
 use crate::world::generations::may_predate_recovery;
-use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World};
+use crate::world::history::{why_doubted, why_set_back};
+use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World, versions};
 
 /// This machine and its server, without asking Juju.
 #[derive(Debug)]
@@ -46,30 +47,29 @@ pub struct Local {
 /// Observes only this machine and its own server.
 pub async fn local() -> Result<Local> {
     let mut host = host::look().await.context("cannot inspect this machine")?;
-    let mut etcd = etcd::look(&host, &Servers::local(&host, None)).await;
+    let mut etcd = etcd::look(&host, &Servers::local(&host, None), &|_| None).await;
     service::judge(&mut host, &mut etcd).await;
     Ok(Local { host, etcd })
 }
 
 /// A server proves nothing if its data may turn out not to count, and neither do members that predate a
-/// recovery of the quorum.
+/// recovery of the quorum, or data that was set back.
 async fn look(facts: &Facts, host: &Host) -> Etcd {
     let is_half_done = host.recovery.as_ref().is_some_and(Recovery::is_half_done);
-    let is_doubtful = is_half_done || may_predate_recovery(&facts.juju.peers, host);
+    let is_void = is_half_done || why_set_back(&facts.juju, host).is_some();
+    let doubt = |members: &[Member]| why_doubted(&facts.juju, host, members);
+    let is_doubtful = is_void || may_predate_recovery(&facts.juju.peers, host);
     let mut servers = Servers::published(&facts.juju, host);
     if is_doubtful {
         servers.own.clear();
     }
-    let mut etcd = etcd::look(host, &servers).await;
+    let mut etcd = etcd::look(host, &servers, &doubt).await;
     let own = host.identity.map(|identity| identity.member);
     // It has joined since, and the hook that would have published that was interrupted.
     let is_listed = |members: &[Member]| members.iter().any(|member| Some(member.id) == own);
-    if is_doubtful
-        && !is_half_done
-        && matches!(&etcd.membership, Membership::Confirmed(all) if is_listed(all))
-    {
+    if is_doubtful && !is_void && matches!(&etcd.membership, Membership::Confirmed(all) if is_listed(all)) {
         servers.own = own_endpoints(host);
-        etcd = etcd::look(host, &servers).await;
+        etcd = etcd::look(host, &servers, &doubt).await;
     }
     etcd.rivals = etcd::rivals(&etcd, host, &facts.juju.peers).await;
     etcd
@@ -84,15 +84,8 @@ pub async fn world(
     needs_old_records: fn(&World) -> bool,
 ) -> Result<World> {
     let mut host = host::look().await?;
-    let has_members = facts.juju.peers.lowest_version().is_some();
-    // As long as there is no data, another version can still be installed.
-    let is_open = match &host.snap {
-        Reading::Known(None) => host.releases.current.is_none(),
-        Reading::Known(Some(snap)) => host.data == Data::Empty && !snap.is_from_file() && has_members,
-        Reading::Unknown(_) => false,
-    };
-    if is_open && !facts.juju.event.is_leaving() {
-        host.source = juju::source(facts, tools).await;
+    if host.data == Data::Present {
+        host.roster = place::roster(&host.place).await;
     }
     let (snapd_says, mut etcd) = tokio::join!(snapd::look(facts, &host, attempts), look(facts, &host));
     host.snapd_says = snapd_says;
@@ -113,8 +106,21 @@ pub async fn world(
         etcd,
         attempts: attempts.clone(),
     };
+    let lowest = versions::lowest(&world);
+    if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {
+        world.host.source = juju::source(facts, lowest, tools).await;
+    }
     if needs_old_records(&world) {
         world.host.old_records = old_records(&world).await;
     }
     Ok(world)
+}
+
+/// As long as there is no data, another version can still be installed to match the members.
+fn may_install(host: &Host, has_members: bool) -> bool {
+    match &host.snap {
+        Reading::Known(None) => host.releases.current.is_none(),
+        Reading::Known(Some(snap)) => host.data == Data::Empty && !snap.is_from_file() && has_members,
+        Reading::Unknown(_) => false,
+    }
 }

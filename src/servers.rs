@@ -41,22 +41,35 @@ impl Servers {
             peer.record.cluster.zip(cluster).is_none_or(|(theirs, agreed)| theirs == agreed)
                 && followed.counts(&peer.record)
         };
-        let others = juju.peers.all().filter(counts).filter_map(url).collect();
+        // If the known members have all left, their successors are among the other units.
+        let successor = |peer: &Peer| {
+            let address = peer.ingress.as_ref().filter(|_| juju.peers.knows_only_leavers())?;
+            Some(etcd::url(address, port))
+        };
+        let urls = juju.peers.all().filter(counts).filter_map(|peer| url(peer).or_else(|| successor(peer)));
+        let others = urls.collect();
         Servers { others, ..Servers::local(host, cluster) }
     }
 
-    /// For changes: this unit's server if it votes, and the other voters as they and the cluster publish them.
-    /// Members from before a recovery are left out: they have the same cluster id, and may have a quorum too.
+    /// For changes: this unit's server if it votes, and the other healthy voters; if there are none, all
+    /// that the units and the cluster publish. Members from before a recovery are left out: they have the same
+    /// cluster id, and may have a quorum too.
     pub fn voters(world: &World) -> Servers {
         let (own, name) = (world.own_status().map(|status| status.member), world.member_name());
         let is_other = |member: &&Member| Some(member.id) != own && member.name != name;
         let followed = followed(&world.peers, &world.host);
         let current = world.peers.all().filter(|peer| followed.counts(&peer.record));
         let published = current.filter_map(|peer| peer.record.client_url.clone());
-        let listed = voter_urls(world.members().unwrap_or_default().iter().filter(is_other));
+        let others = || world.members().unwrap_or_default().iter().filter(is_other);
+        // A server that is not healthy may have been set back, and have a quorum of its own.
+        let healthy = voter_urls(others().filter(|member| world.is_healthy(member.id)));
         Servers {
             own: if world.own_voter().is_some() { own_endpoints(&world.host) } else { Vec::new() },
-            others: published.chain(listed).collect(),
+            others: if healthy.is_empty() {
+                published.chain(voter_urls(others())).collect()
+            } else {
+                healthy
+            },
             cluster: world.cluster(),
         }
     }
@@ -109,12 +122,30 @@ mod tests {
             Servers::voters(w).others.contains(&member(number, false).client_urls[0])
         };
         let mut w = settled(1, &three());
-        w.etcd.membership = Membership::Confirmed(vec![member(0, false)]);
+        w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         assert!(asks(&w, 0) && asks(&w, 2), "no quorum was ever recovered");
         w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.generation =
             "1 etcd/0 65,66".parse().ok();
         assert!(asks(&w, 0) && !asks(&w, 2));
         w.etcd.membership = Membership::Confirmed(three());
         assert!(asks(&w, 2), "it has joined, and has not published that yet");
+    }
+
+    #[test]
+    fn the_successors_of_departing_members_are_asked_before_they_have_published() {
+        let asked = |w: &World| Servers::published(w, &w.host).others;
+        let mut w = settled(2, &three());
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record = Default::default();
+        assert_eq!(asked(&w), ["https://10.0.0.1:2379"]);
+        w.peers.leaving.insert("etcd/0".parse().unwrap());
+        assert_eq!(asked(&w), ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]);
+    }
+
+    #[test]
+    fn no_change_goes_through_a_member_that_follows_another_raft_leader() {
+        let mut w = settled(1, &three());
+        let apart = crate::world::Health::Unhealthy("follows another raft leader".into());
+        w.etcd.health.insert(member(0, false).id, apart);
+        assert_eq!(Servers::voters(&w).others, member(2, false).client_urls);
     }
 }

@@ -12,6 +12,7 @@ mod credentials;
 mod data;
 pub mod generations;
 mod heard;
+pub mod history;
 mod host;
 mod inherited;
 mod kept;
@@ -231,8 +232,8 @@ pub struct Etcd {
     pub versions: BTreeMap<MemberId, Version>,
     /// The size of the largest database among them; `None` if none answered.
     pub largest_database_bytes: Option<u64>,
-    /// Units whose servers prove a quorum of this very cluster without this unit's member, which proves one
-    /// without theirs.
+    /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
+    /// proves one without them.
     pub rivals: BTreeSet<UnitName>,
     /// Raised alarms. No answer does not mean "none".
     pub alarms: Reading<Vec<Alarm>>,
@@ -306,12 +307,6 @@ impl Peers {
         }
     }
 
-    /// The lowest minor version that members publish: a safe choice for a new member.
-    pub fn lowest_version(&self) -> Option<Minor> {
-        let published = self.units.values().filter(|peer| peer.record.member.is_some());
-        published.filter_map(|peer| peer.record.version.as_ref()).map(Version::minor_version).min()
-    }
-
     /// The upgrade that the operator has requested within the channel that the snap already follows.
     pub fn rollout(&self, host: &Host, channel: &Channel) -> Option<&Rollout> {
         let snap = host.installed_snap()?;
@@ -336,6 +331,13 @@ impl Peers {
     /// The same, without their names.
     pub fn all(&self) -> impl Iterator<Item = &Peer> {
         self.visible().map(|(_, peer)| peer)
+    }
+
+    /// Other units have published members, and all of those units are being removed. Their successors may be
+    /// members by now: Juju shows what a unit has published only in a hook about that unit.
+    pub fn knows_only_leavers(&self) -> bool {
+        let mut members = self.visible().filter(|(_, peer)| peer.record.was_member()).peekable();
+        members.peek().is_some() && members.all(|(unit, _)| self.leaving.contains(unit))
     }
 }
 

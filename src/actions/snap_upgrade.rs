@@ -141,7 +141,9 @@ async fn source(facts: &Facts, parameters: &Parameters, tools: &Tools) -> Result
         let attached = observe::attached_snap(facts.juju.unit.application(), tools).await?;
         return Ok(Source::Files { etcd: attached.etcd, core: attached.core });
     }
-    let channel = facts.channel().map(Source::Channel);
+    // Members that still run the package publish no version, and theirs may be too old for the snap.
+    let published = facts.juju.peers.all().filter_map(|peer| peer.record.version.as_ref());
+    let channel = facts.channel(published.map(Version::minor_version).min()).map(Source::Channel);
     channel.context("channel: cannot be read; correct it and run the action again")
 }
 

@@ -47,7 +47,7 @@ pub(super) fn agreed(w: &World) -> Option<Generation> {
 /// A unit with a later recovery than this one, according to itself or to the application's databag.
 pub fn later_unit(w: &World) -> Option<(&UnitName, Generation)> {
     let number = own(&w.peers, &w.host).map_or(0, |own| own.number);
-    let said = w.peers.units.iter().filter_map(|(unit, peer)| Some((unit, peer.record.generation.clone()?)));
+    let said = w.peers.visible().filter_map(|(unit, peer)| Some((unit, peer.record.generation.clone()?)));
     let agreed = w.peers.cluster.generation.iter().map(|agreed| (&agreed.unit, agreed.clone()));
     let later = said.chain(agreed).filter(|(unit, one)| w.peers.may_exist(unit) && one.number > number);
     later.max_by_key(|(_, one)| one.number)
@@ -149,6 +149,16 @@ mod tests {
         assert_eq!(next(&w), Next::Do(Step::StopService));
         (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
         assert!(matches!(next(&w), Next::Wait(_)), "its data stays until the recovered cluster answers");
+    }
+
+    #[test]
+    fn a_recovery_counts_while_its_unit_is_departing() {
+        let mut w = back_again();
+        let recovered: UnitName = "etcd/0".parse().unwrap();
+        let peer = w.peers.units.remove(&recovered).unwrap();
+        w.peers.departing.insert(recovered, peer);
+        assert_eq!(next(&w), Next::Do(Step::StopService));
+        assert!(why_down(&w).to_string().contains("bring etcd/0 back"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::juju::UnitName;
 use crate::reason::MembershipReason;
 use crate::state::recovery::Recovery;
 use crate::step::{Removal, Step, StepKind};
-use crate::world::{Data, Membership, OwnServer, Service, World, quorum};
+use crate::world::{Data, Membership, OwnServer, Service, World, history, quorum};
 
 /// Members that are removed together still remove each other, one at a time, within this many seconds.
 const LAST_S: u64 = 20;
@@ -90,6 +90,7 @@ fn may_start(w: &World) -> bool {
         && is_installed
         && is_current
         && !generation::predates_recovery(w)
+        && history::why_set_back(w, host).is_none()
         && (ownership::is_recorded(w) || storage::is_recorded(w))
         && host.lost_setting().is_none()
         && storage::why_not_start(w).is_none()

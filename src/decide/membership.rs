@@ -4,6 +4,7 @@
 //!   enough.
 //! - All others join as learners, one at a time, and become voters once they have caught up.
 //! - Data of a removed member is set aside, never deleted, and only if a quorum says that it was removed.
+//!   A quorum that may have been set back to an earlier state says nothing (`world::history`).
 //! - A member whose unit is gone is removed only if the remaining voters keep a working quorum.
 //! - A learner that does not start gives way to others that want to join: it has no data that they lack, and
 //!   its unit can join again at any time.
@@ -99,8 +100,18 @@ fn make_way_for_a_new_member(w: &World) -> Next {
 fn promote(w: &World, member: MemberId) -> Next {
     match w.attempts.failed(StepKind::Promote) {
         Some(refusal) => Next::done(MembershipReason::Joining { cause: refusal.to_owned() }),
+        None if w.members().is_none() && awaits_successor(w) => Next::done(MembershipReason::NobodyToJoin),
         None => Next::Do(Step::Promote(member)),
     }
+}
+
+/// The members that this hook knows of are departing, and another unit has yet to appear in the peer
+/// relation. Waiting would only hold up the hook that introduces it.
+fn awaits_successor(w: &World) -> bool {
+    let is_unseen = |unit: &UnitName| {
+        *unit != w.unit && !w.peers.leaving.contains(unit) && !w.peers.units.contains_key(unit)
+    };
+    w.peers.knows_only_leavers() && w.peers.expected.iter().flatten().any(is_unseen)
 }
 
 /// No member has ever run here.
@@ -142,7 +153,12 @@ fn join(w: &World) -> Next {
             return Next::done(MembershipReason::NobodyToJoin);
         }
         Membership::Unconfirmed { cause, .. } => {
-            return Next::Wait(Waiting::Cluster(MembershipReason::Joining { cause: cause.clone() }));
+            let reason = MembershipReason::Joining { cause: cause.clone() };
+            return if awaits_successor(w) {
+                Next::done(reason)
+            } else {
+                Next::Wait(Waiting::Cluster(reason))
+            };
         }
     };
     let Some(peer_url) = ports::peer_url(w) else {
@@ -224,9 +240,11 @@ fn replace_lost_member(w: &World, own: &Member) -> Next {
 }
 
 /// The leader removes members whose unit Juju no longer knows, whatever state its own server is in. It must
-/// be sure of both lists: the members from a quorum and the units from Juju's goal state.
+/// be sure of both lists: the members from a quorum and the units from Juju's goal state. Beside a rival
+/// it is unknown which quorum is the real one.
 pub(super) fn retire_members_without_unit(w: &World) -> Option<Next> {
-    let gone = w.members()?.iter().find(|member| may_retire(w, member.id))?;
+    let gone =
+        w.members().filter(|_| w.etcd.rivals.is_empty())?.iter().find(|member| may_retire(w, member.id))?;
     Next::unless_failed(w, Step::RemoveMember { member: gone.id, reason: Removal::UnitGone })
 }
 
@@ -327,6 +345,21 @@ mod tests {
         assert_eq!(next(&w), Next::Wait(Waiting::Turn("etcd/1 (10.0.0.2)".into())));
         w.peers.units.remove(&unit);
         assert_eq!(next(&w), Next::Wait(Waiting::Turn("member 65 (10.0.0.2)".into())));
+    }
+
+    #[test]
+    fn a_joiner_whose_known_members_have_left_makes_way_for_the_hook_about_their_successor() {
+        let learner = settled(1, &[member(0, false), member(1, true)]);
+        for mut w in [ready(1), learner] {
+            let old: UnitName = "etcd/0".parse().unwrap();
+            w.peers.units.clear();
+            w.peers.departing.insert(old.clone(), super::super::worlds::peer_of(&old));
+            w.peers.leaving.insert(old);
+            w.etcd.membership = Membership::Unconfirmed { cause: "refused".into(), last_known: vec![] };
+            assert!(!matches!(next(&w), Next::Done(_)), "no hook is bound to follow");
+            w.peers.expected.as_mut().unwrap().insert("etcd/2".parse().unwrap());
+            assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
+        }
     }
 
     #[test]

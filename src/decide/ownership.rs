@@ -109,8 +109,10 @@ fn is_own(w: &World) -> bool {
     let claim = w.own_claim();
     let known = own.cluster.or(claim.and_then(|claim| claim.cluster));
     if let Some(found) = w.host.identity.map(|identity| identity.cluster) {
-        let others = w.peers.units.values().filter_map(|peer| peer.record.cluster);
-        if known.into_iter().chain(agreed).chain(others).any(|cluster| cluster == found) {
+        let others = w.peers.all().filter_map(|peer| peer.record.cluster);
+        // The record names an earlier cluster than the databag if the whole machine was set back.
+        let recorded = claim.and_then(|claim| claim.cluster);
+        if known.into_iter().chain(recorded).chain(agreed).chain(others).any(|cluster| cluster == found) {
             return true;
         }
         if known.is_some() {

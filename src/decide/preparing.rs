@@ -93,7 +93,7 @@ pub(super) fn who_is_not_ready(w: &World, goal: Minor) -> Option<String> {
     let own = w.own_status().map(|status| status.member);
     let mut others = members.iter().filter(|member| Some(member.id) != own);
     others.find_map(|member| {
-        let unit = w.peers.units.iter().find(|(_, peer)| peer.record.member == Some(member.id));
+        let unit = w.peers.visible().find(|(_, peer)| peer.record.member == Some(member.id));
         let record = unit.map(|(_, peer)| &peer.record);
         let version = version_of(w, member.id, record);
         let has_moved = version.is_some_and(|version| version.minor_version() >= goal);

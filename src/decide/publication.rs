@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ca_rotation, client_certificates, generation, loss, monitoring, ownership, ports, preparing,
+    ca_rotation, client_certificates, generation, leaving, loss, monitoring, ownership, ports, preparing,
     related_authority, restoring, service, upgrade_window,
 };
 use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
@@ -17,7 +17,7 @@ use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
-use crate::world::{Consumer, Data, Reading, V2Store, World, generations, quota_restart};
+use crate::world::{Consumer, Data, Reading, V2Store, World, generations, history, quota_restart, versions};
 
 /// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
 /// patience, since their hooks may have begun earlier.
@@ -48,7 +48,7 @@ pub fn publication(w: &World, token: &str) -> Publication {
         return Publication::default();
     }
     if w.event.is_leaving() {
-        return Publication { unit: own_recovery(w).into_iter().collect(), ..Publication::default() };
+        return Publication { unit: while_leaving(w).into_iter().collect(), ..Publication::default() };
     }
     // For the application's own authority.
     let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
@@ -77,11 +77,23 @@ fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     was_slow.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 
-/// All that a departing unit publishes: without it, the members that it has replaced would serve again.
-fn own_recovery(w: &World) -> Option<(RelationId, Changes)> {
-    let recovered = generations::recovered(&w.host).filter(|_| !w.had_another_owner())?;
-    let news = changes(&w.peers.own, &[(RECOVERY.to_owned(), Some(recovered.to_string()))].into());
-    Some((w.peers.relation.clone()?, news)).filter(|(_, news)| !news.is_empty())
+/// All that a departing unit publishes: its member, if nobody could join it otherwise, and its recovery,
+/// without which the members that it has replaced would serve again.
+fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
+    let wanted = if owes_its_member(w) {
+        own_record(w).write(&w.own_record())
+    } else {
+        let recovered = generations::recovered(&w.host).filter(|_| !w.had_another_owner())?;
+        [(RECOVERY.to_owned(), Some(recovered.to_string()))].into()
+    };
+    Some((w.peers.relation.clone()?, changes(&w.peers.own, &wanted))).filter(|(_, news)| !news.is_empty())
+}
+
+/// The remaining units need this departing unit's member, and no databag leads them to the cluster.
+pub(super) fn owes_its_member(w: &World) -> bool {
+    let is_news = w.own_voter().is_some_and(|own| w.own_record().member != Some(own.member));
+    let is_unknown = !w.peers.all().any(|peer| peer.record.client_url.is_some());
+    is_news && is_unknown && w.peers.relation.is_some() && w.host.restore.is_none() && leaving::is_needed(w)
 }
 
 /// In both protocols, until the authority has shown that it understands the newer one.
@@ -133,7 +145,7 @@ fn own_record(w: &World) -> UnitRecord {
             log: log_end(w, &record),
             inquiry: inquiry(w, &record),
             sees_quorum: false,
-            is_data_lost: loss::is_own(w),
+            is_data_lost: loss::is_own(w) || is_set_back(w),
             ..record
         };
     };
@@ -152,6 +164,7 @@ fn own_record(w: &World) -> UnitRecord {
         inquiry: inquiry(w, &w.own_record()),
         sees_quorum: sees_quorum(w),
         is_data_lost: false,
+        removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
     }
 }
@@ -167,11 +180,16 @@ fn last_record(w: &World) -> UnitRecord {
     }
 }
 
+/// Such data must not be taken for the best survivor's, however long its log has grown since.
+fn is_set_back(w: &World) -> bool {
+    history::why_set_back(w, &w.host).is_some()
+}
+
 /// Where a member's log ends, for whoever has to choose among survivors. If it cannot be read now, the
 /// published value stays.
 fn log_end(w: &World, before: &UnitRecord) -> Option<LogEnd> {
     let has_voted = w.own_status().is_some() || before.was_member();
-    if w.members().is_some() || w.host.data != Data::Present || !has_voted {
+    if w.members().is_some() || w.host.data != Data::Present || !has_voted || is_set_back(w) {
         return None;
     }
     match &w.host.log_end {
@@ -183,7 +201,7 @@ fn log_end(w: &World, before: &UnitRecord) -> Option<LogEnd> {
 /// A unit without a quorum may just be cut off from the others, and must then not become a cluster of its
 /// own.
 fn sees_quorum(w: &World) -> bool {
-    w.members().is_some() && w.peers.units.values().any(|peer| peer.record.log.is_some())
+    w.members().is_some() && w.peers.all().any(|peer| peer.record.log.is_some())
 }
 
 /// The last inquiry that this unit has seen, while it publishes anything that answers it. A log that was
@@ -278,7 +296,7 @@ fn started_cluster(w: &World) -> Option<ClusterId> {
         return agreed;
     }
     let own = w.own_voter().map(|own| own.cluster);
-    own.or_else(|| w.peers.units.values().find_map(|peer| peer.record.cluster))
+    own.or_else(|| w.peers.all().find_map(|peer| peer.record.cluster))
 }
 
 fn settings(w: &World) -> Option<Changes> {
@@ -320,7 +338,7 @@ fn endpoints(w: &World, one: &Consumer, members: &[&Member]) -> Vec<String> {
         if member.name == w.member_name() {
             return own.get(&tag);
         }
-        let (_, peer) = w.peers.units.iter().find(|(unit, _)| unit.member_name() == member.name)?;
+        let (_, peer) = w.peers.visible().find(|(unit, _)| unit.member_name() == member.name)?;
         peer.record.reached_at.get(&tag)
     };
     let reached = |member: &Member| {
@@ -341,7 +359,9 @@ fn serves(w: &World, member: &Member) -> bool {
 
 /// A cluster offers what its oldest member offers, and units in the middle of an upgrade agree on that.
 fn oldest_version(w: &World) -> Option<Version> {
-    let others = w.peers.units.values().filter_map(|peer| peer.record.version.clone());
+    let staying = w.peers.units.values();
+    let departing = w.peers.departing.values().filter(|peer| versions::member_of(w, peer).is_some());
+    let others = staying.chain(departing).filter_map(|peer| peer.record.version.clone());
     others.chain(w.own_status().map(|status| status.version.clone())).min()
 }
 

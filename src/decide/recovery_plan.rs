@@ -8,7 +8,7 @@ use super::survey::Survey;
 use super::{access, generation, restoring, revision, wording};
 use crate::juju::UnitName;
 use crate::state::recovery::Generation;
-use crate::world::{Data, Heard, World};
+use crate::world::{Data, Heard, World, history};
 
 /// What the operator has agreed to.
 #[derive(Debug, Clone, Default)]
@@ -101,6 +101,10 @@ fn why_not_here(world: &World) -> Option<String> {
         )),
         Data::Present if restoring::is_replaced(world) => Some(
             "this unit's data belongs to the cluster from before a restore; run the action on a unit of the restored cluster, or run restore on the leader again"
+                .to_owned(),
+        ),
+        Data::Present if history::why_set_back(world, &world.host).is_some() => Some(
+            "this unit's data was set back to an earlier state; run the action on another unit, or if all others are lost for good, remove them (juju remove-unit --force)"
                 .to_owned(),
         ),
         Data::Present if has_never_voted(world) => Some(

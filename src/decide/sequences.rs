@@ -23,6 +23,7 @@ mod raft;
 mod recovery;
 mod restore;
 mod scripts;
+mod set_back;
 
 use std::collections::BTreeSet;
 
@@ -31,6 +32,7 @@ use proptest::test_runner::RngSeed;
 
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
+use self::set_back::Extent;
 use crate::reason::Reason;
 use crate::relations::cluster::ClusterRecord;
 use crate::world::Reading;
@@ -65,6 +67,9 @@ pub(super) enum Op {
     LoseMachine(usize),
     /// All machines except this one.
     LoseTheOthers(usize),
+    CopyMachine(usize),
+    /// Once all units have settled, a machine returns to its copy.
+    SetBack(usize, Extent),
     ChangeOption,
     SaveSnapshot,
     Restore(usize),
@@ -98,6 +103,9 @@ pub(super) fn ops() -> impl Strategy<Value = Op> {
         1 => Just(Op::RollOut),
         1 => place().prop_map(Op::LoseTheOthers),
         1 => place().prop_map(Op::LoseMachine),
+        1 => place().prop_map(Op::CopyMachine),
+        1 => (0..2usize, prop::sample::select(&[Extent::Data, Extent::Machine][..]))
+            .prop_map(|(place, extent)| Op::SetBack(place, extent)),
         1 => Just(Op::ChangeOption),
         1 => (1..90u64).prop_map(Op::Pass),
     ]
@@ -109,6 +117,9 @@ fn deployed(units: usize) -> Model {
     for _ in 0..units {
         model.add_unit();
     }
+    // The founder is named, starts the cluster, and is copied while it is alone.
+    (0..2).for_each(|_| model.hook(0));
+    model.copy_machine(0);
     settle(&mut model);
     model.write();
     model.save_snapshot();
@@ -151,6 +162,13 @@ fn happen(model: &mut Model, op: Op) {
         Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
         Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),
         Op::RecoverQuorum(place) => pick(place).into_iter().for_each(|unit| model.ask_to_recover(unit)),
+        Op::CopyMachine(place) => pick(place).into_iter().for_each(|unit| model.copy_machine(unit)),
+        Op::SetBack(place, extent) => {
+            settle(model);
+            // As with a lost machine, the others must have every write.
+            let unit = pick(place).filter(|_| model.units.len() > 1 && has_no_alarms(model));
+            unit.into_iter().for_each(|unit| model.set_back(unit, extent));
+        }
         Op::LoseMachine(place) => {
             let unit = pick(place).filter(|unit| model.can_bear_the_loss_of(*unit));
             unit.into_iter().for_each(|unit| model.lose(unit));

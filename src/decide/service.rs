@@ -191,7 +191,7 @@ fn serves_v2(w: &World, options: &Options) -> bool {
         (EnableV2::On, _) if version_skew::who_has_none(w).is_some() => false,
         (EnableV2::On, _) => true,
         (EnableV2::Off, _) => false,
-        (EnableV2::Auto, None) => w.peers.units.values().any(|peer| peer.record.serves_v2),
+        (EnableV2::Auto, None) => w.peers.all().any(|peer| peer.record.serves_v2),
         (EnableV2::Auto, Some(_)) => matches!(w.etcd.v2_store, V2Store::Used | V2Store::Unknown(_)),
     }
 }

@@ -7,7 +7,7 @@ use crate::etcd::{Channel, Minor, OldRecords, Track, Version};
 use crate::juju::UnitName;
 use crate::reason::{MembershipReason, Obstacle, Reason};
 use crate::step::Step;
-use crate::world::versions::{Other, member_of, others};
+use crate::world::versions::{self, Other, member_of, others};
 use crate::world::{Data, Reading, Source, V2Store, World};
 
 /// The first minor version without the old store; it also reads its members from a different place than
@@ -111,10 +111,10 @@ pub(super) fn why_not_join(w: &World) -> Option<Reason> {
     let by_snap = w.peers.cluster.attached.as_ref().is_some_and(|all| all.version.minor_version() == minor);
     let by_release = goal::wants_release(w) && goal::other_release(w).is_none();
     let is_wanted = by_snap || by_release || goal::channel_goal(w) == Reading::Known(Some(minor));
-    if is_wanted && w.peers.lowest_version().is_some_and(|lowest| lowest.next() == minor) {
+    if is_wanted && versions::lowest(w).is_some_and(|lowest| lowest.next() == minor) {
         return Some(MembershipReason::AwaitsUpgrade { installed, why }.into());
     }
-    let remedy = match (w.peers.lowest_version(), runs_snap_from_store(w)) {
+    let remedy = match (versions::lowest(w), runs_snap_from_store(w)) {
         (Some(lowest), true) => format!("set channel={}", Channel::stable(lowest)),
         (Some(lowest), false) => format!("install etcd {lowest} on this unit, or replace it"),
         (None, _) => return Some(MembershipReason::AwaitsVersions { installed, why }.into()),
@@ -146,7 +146,7 @@ pub(super) fn match_member_version(w: &World) -> Option<Next> {
         Track::Minor(minor) => (wanted.clone(), minor),
         // The store may have any version there.
         Track::Latest => {
-            let lowest = w.peers.lowest_version()?;
+            let lowest = versions::lowest(w)?;
             (Channel::stable(lowest), lowest)
         }
     };
@@ -377,12 +377,20 @@ mod tests {
     }
 
     #[test]
-    fn new_members_take_the_version_that_others_publish() {
-        let mut w = mixed("3.5.30", "3.6.1");
-        assert_eq!(w.peers.lowest_version(), "3.6".parse().ok());
+    fn new_members_take_the_lowest_version_of_those_who_still_are_members() {
+        let lowest = |w: &World| versions::lowest(w).map(|minor| minor.to_string()).unwrap_or_default();
+        let mut w = newcomer("3.4.23", "3.6.1", "3.4");
+        assert_eq!(lowest(&w), "3.6");
         run(&mut w, "etcd/2", Some("3.5.30"));
-        assert_eq!(w.peers.lowest_version(), "3.5".parse().ok());
-        w.peers.units.values_mut().for_each(|peer| peer.record.member = None);
-        assert_eq!(w.peers.lowest_version(), None);
+        assert_eq!(lowest(&w), "3.5");
+        w.peers.departing = std::mem::take(&mut w.peers.units);
+        assert_eq!(lowest(&w), "3.5", "departing units are members until they have left");
+        assert!(done(next(&w)).message.ends_with("the members run 3.5: set channel=3.5/stable"));
+        w.etcd.membership = Membership::Confirmed(three()[..2].to_vec());
+        assert_eq!(lowest(&w), "3.6", "etcd/2 has left");
+        w.peers.departing.clear();
+        assert_eq!(lowest(&w), "");
+        w.etcd.versions.insert(member(1, false).id, "3.7.0".parse().unwrap());
+        assert_eq!(lowest(&w), "3.7", "a member answers although its unit has published nothing");
     }
 }

@@ -24,12 +24,17 @@ pub(super) fn wrong_options(errors: &[OptionError]) -> Reason {
     OptionReason::Invalid { errors: all.join("; ") }.into()
 }
 
-/// A server that was started without a quorum does not answer at all. Only the other units' databags show
-/// that it has peers.
+/// A server that was started without a quorum does not answer at all. Only the other units' databags and its
+/// database show that it has peers.
 pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
-    let Membership::Unconfirmed { .. } = w.etcd.membership else { return None };
+    let stored = w.host.roster.known().map_or(0, |roster| roster.voters.len());
+    match w.etcd.membership {
+        Membership::Unconfirmed { .. } => {}
+        Membership::NobodyToAsk if stored > 1 => {}
+        Membership::NobodyToAsk | Membership::Confirmed(_) => return None,
+    }
     let others = w.peers.units.values().filter(|peer| peer.record.member.is_some()).count();
-    let known = KnownPeers(others + 1);
+    let known = KnownPeers(stored.max(others + 1));
     Some(HealthReason::SilentWithoutQuorum { known, says: says.to_owned() }.into())
 }
 

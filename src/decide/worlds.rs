@@ -128,6 +128,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
             ..Owner::default()
         }),
         identity: None,
+        roster: Reading::Unknown("it was not read".into()),
         log_end: Reading::Unknown("it was not read".into()),
         old_records: Reading::Unknown("it was not read".into()),
         damage: None,
@@ -263,6 +264,7 @@ pub(super) fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             inquiry: None,
             sees_quorum: false,
             is_data_lost: false,
+            removed: BTreeSet::new(),
             reached_at: BTreeMap::new(),
         },
         ingress: Some(address),

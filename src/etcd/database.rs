@@ -13,10 +13,12 @@ pub(crate) mod fixtures;
 mod keys;
 mod pages;
 mod revisions;
+mod roster;
 
 pub use keys::{count_keys, verify};
 pub use pages::starts_like_database;
 pub use revisions::raise_revision;
+pub use roster::{Roster, roster};
 
 use std::io;
 use std::path::Path;
@@ -99,18 +101,6 @@ pub fn removed_member(database: &Path, members: &[MemberId]) -> io::Result<Optio
         }
     }
     Ok(None)
-}
-
-/// How many voters the file lists, for a server that does not answer.
-pub fn voters(database: &Path) -> io::Result<usize> {
-    let (pages, mut voters) = (Pages::open(database)?, 0);
-    let top = pages.bucket(b"members")?.ok_or_else(|| damaged("it lists no members"))?;
-    pages.walk(&top, &mut |item| {
-        let member: serde_json::Value = serde_json::from_slice(item.value)?;
-        voters += usize::from(member["isLearner"] != true);
-        Ok(())
-    })?;
-    Ok(voters)
 }
 
 /// Whether etcd's users and roles are on. Its server may be running.

@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
 use crate::juju::UnitName;
 use crate::servers::Servers;
+use crate::world::quorum::quorum;
 use crate::world::{
     Data, Etcd, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
 };
@@ -16,7 +17,10 @@ use crate::world::{
 /// A healthy server answers in milliseconds, even on a busy machine.
 const PATIENCE: Duration = Duration::from_millis(2500);
 
-pub(super) async fn look(host: &Host, servers: &Servers) -> Etcd {
+/// Why the members that another unit's server has confirmed do not count, if so.
+type Doubt<'a> = &'a dyn Fn(&[Member]) -> Option<String>;
+
+pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Etcd {
     let Some(credentials) = host.client_credentials() else {
         return Etcd {
             own_server: OwnServer::Down,
@@ -31,7 +35,7 @@ pub(super) async fn look(host: &Host, servers: &Servers) -> Etcd {
         };
     };
     let (own_server, own) = knock(host, servers, &credentials).await;
-    let (membership, asked, permission) = membership(&own_server, own, servers, &credentials).await;
+    let (membership, asked, permission) = membership(&own_server, own, servers, &credentials, doubt).await;
     let members = match &membership {
         Membership::Confirmed(members) => members.as_slice(),
         Membership::Unconfirmed { last_known, .. } => last_known.as_slice(),
@@ -54,7 +58,7 @@ pub(super) async fn look(host: &Host, servers: &Servers) -> Etcd {
 }
 
 /// Units that claim to be members of this very cluster, are not listed by its quorum here, and confirm a
-/// quorum that does not list this one.
+/// quorum that lists them. Whether that lists this unit's member makes no difference.
 pub(super) async fn rivals(etcd: &Etcd, host: &Host, peers: &Peers) -> BTreeSet<UnitName> {
     let (OwnServer::Answering(own), Membership::Confirmed(members)) = (&etcd.own_server, &etcd.membership)
     else {
@@ -69,7 +73,7 @@ pub(super) async fn rivals(etcd: &Etcd, host: &Host, peers: &Peers) -> BTreeSet<
         let url = [peer.record.client_url.clone()?];
         let client = etcd::reach(&url, &credentials, Some(own.cluster)).await.ok()?;
         let theirs = client.with_timeout(PATIENCE).members().await.ok()?;
-        (!theirs.iter().any(|member| member.id == own.member)).then(|| unit.clone())
+        theirs.iter().any(|member| Some(member.id) == peer.record.member).then(|| unit.clone())
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -136,6 +140,7 @@ async fn membership(
     own: Option<Client>,
     servers: &Servers,
     credentials: &etcd::Credentials,
+    doubt: Doubt<'_>,
 ) -> (Membership, Option<Client>, Permission) {
     let cluster = counting(servers, own_server);
     let (own_counts, is_learner) = match own_server.status() {
@@ -154,10 +159,9 @@ async fn membership(
         return (Membership::NobodyToAsk, None, Permission::Granted);
     }
     if !servers.others.is_empty() {
-        let reached = async { confirmed(etcd::reach(&servers.others, credentials, cluster).await?).await };
-        match reached.await {
+        match confirmed_by_another(servers.others.clone(), cluster, credentials, doubt).await {
             Ok(found) => return found,
-            Err(error) => cause = error.to_string(),
+            Err(why) => cause = why,
         }
     }
     let last_known = match &own {
@@ -165,6 +169,25 @@ async fn membership(
         None => Vec::new(),
     };
     (Membership::Unconfirmed { cause, last_known }, own, Permission::Granted)
+}
+
+/// The first confirmation that is not in doubt. If there is none, a doubt explains more than an error.
+async fn confirmed_by_another(
+    mut urls: Vec<String>,
+    cluster: Option<ClusterId>,
+    credentials: &etcd::Credentials,
+    doubt: Doubt<'_>,
+) -> Result<(Membership, Option<Client>, Permission), String> {
+    let mut doubted: Option<String> = None;
+    // Each round takes one URL away, and fails if none is left.
+    loop {
+        let failed = |error: etcd::Error| doubted.clone().unwrap_or_else(|| error.to_string());
+        let client = etcd::reach(&urls, credentials, cluster).await.map_err(failed)?;
+        let found = confirmed(client.clone()).await.map_err(failed)?;
+        let Some(why) = doubt(found.0.last_known()) else { return Ok(found) };
+        urls.retain(|url| url != client.endpoint());
+        doubted = Some(format!("{}: {why}", client.endpoint()));
+    }
 }
 
 /// In every version of etcd the list itself is a local read; a linearizable one on the same connection
@@ -201,8 +224,23 @@ async fn answers(
         (member.id, health)
     });
     let all: Vec<_> = join_all(asked).await.into_iter().chain(own).collect();
-    let statuses = all.iter().filter_map(|(id, (_, status))| Some((*id, status.clone()?))).collect();
-    (all.into_iter().map(|(id, (health, _))| (id, health)).collect(), statuses)
+    let statuses: Vec<&MemberStatus> = all.iter().filter_map(|(_, (_, status))| status.as_ref()).collect();
+    let by_member = statuses.iter().map(|status| (status.member, (*status).clone())).collect();
+    let apart =
+        apart(members, &statuses).map(|id| (id, Health::Unhealthy("follows another raft leader".to_owned())));
+    (all.iter().map(|(id, (health, _))| (*id, health.clone())).chain(apart).collect(), by_member)
+}
+
+/// The members that name another raft leader than most of the voters do.
+fn apart(members: &[Member], statuses: &[&MemberStatus]) -> impl Iterator<Item = MemberId> {
+    let voters: Vec<MemberId> = members.iter().filter(|one| !one.learner).map(|one| one.id).collect();
+    let named =
+        || statuses.iter().filter(|one| voters.contains(&one.member)).filter_map(|one| one.raft_leader);
+    let agreed =
+        named().find(|leader| named().filter(|other| other == leader).count() >= quorum(voters.len()));
+    let differs =
+        move |one: &&&MemberStatus| one.raft_leader.zip(agreed).is_some_and(|(own, agreed)| own != agreed);
+    statuses.iter().filter(differs).map(|one| one.member)
 }
 
 /// What this world's members answer now: one may have been stopped for a restart since, and not be back yet.
@@ -260,5 +298,21 @@ mod tests {
         assert_eq!(stranger(&status(&other), &own, None), Some("another member (65)".to_owned()));
         let known = Some(ClusterId(0xd2));
         assert_eq!(stranger(&status(&own), &own, known), Some("another cluster (c1)".to_owned()));
+    }
+
+    #[test]
+    fn a_member_that_names_another_raft_leader_than_the_quorum_stands_apart() {
+        use crate::decide::worlds::{status, three};
+        let found = |leaders: [Option<u64>; 3]| {
+            let named = |(member, leader): (&Member, Option<u64>)| MemberStatus {
+                raft_leader: leader.map(MemberId),
+                ..status(member)
+            };
+            let all: Vec<MemberStatus> = three().iter().zip(leaders).map(named).collect();
+            apart(&three(), &all.iter().collect::<Vec<_>>()).collect::<Vec<_>>()
+        };
+        assert_eq!(found([Some(100), Some(101), Some(101)]), [MemberId(100)]);
+        assert_eq!(found([None, Some(101), Some(101)]), []);
+        assert_eq!(found([Some(100), Some(101), None]), [], "an election is under way");
     }
 }

@@ -24,7 +24,7 @@ pub async fn heard(world: &World) -> Heard {
     Heard {
         answers,
         there: there.into_iter().flatten().cloned().collect(),
-        voters: etcd::voters(&database).ok(),
+        voters: world.host.roster.known().map(|roster| roster.voters.len()),
         revision: etcd::describe(&database).map_or(0, |contents| contents.revision),
     }
 }

@@ -57,6 +57,7 @@ pub(super) async fn look() -> Result<Host> {
         room: place::room(&place),
         owner: StateFile::Owner.text()?.as_deref().map(Owner::parse),
         identity: place::identity(&place),
+        roster: Reading::Unknown("it was not read".to_owned()),
         log_end: Reading::Unknown("it was not read".to_owned()),
         old_records: Reading::Unknown("it was not read".to_owned()),
         damage,

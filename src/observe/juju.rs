@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use futures_util::future::join_all;
 use tokio::sync::OnceCell;
 
-use crate::etcd::{Channel, LogEnd};
+use crate::etcd::{Channel, LogEnd, Minor};
 use crate::event::Event;
 use crate::host::Offer;
 use crate::juju::{Context, Databag, GoalState, RelationId, ToolError, Tools, UnitName};
@@ -42,13 +42,12 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// The channel for a first installation; `None` if the options are invalid.
-    pub fn channel(&self) -> Option<Channel> {
+    /// The channel for a first installation; `None` if the options are invalid. `lowest`: the lowest version
+    /// of the other members.
+    pub fn channel(&self, lowest: Option<Minor>) -> Option<Channel> {
         Some(match &self.juju.options.as_ref().ok()?.channel {
             // A server older than the members cannot join them.
-            WantedChannel::Auto => {
-                self.juju.peers.lowest_version().map_or_else(Channel::first_install, Channel::stable)
-            }
+            WantedChannel::Auto => lowest.map_or_else(Channel::first_install, Channel::stable),
             WantedChannel::Named(channel) => channel.clone(),
         })
     }
@@ -122,14 +121,14 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
 }
 
 /// Attached files take precedence over the store: whoever attaches them has no store.
-pub(super) async fn source(facts: &Facts, tools: &Tools) -> Option<Source> {
+pub(super) async fn source(facts: &Facts, lowest: Option<Minor>, tools: &Tools) -> Option<Source> {
     let attached = facts.attached.get_or_init(|| async {
         let etcd = tools.resource("etcd").await?;
         Some((etcd, tools.resource("core").await))
     });
     match attached.await.clone() {
         Some((etcd, core)) => Some(Source::Files { etcd, core }),
-        None => facts.channel().map(Source::Channel),
+        None => facts.channel(lowest).map(Source::Channel),
     }
 }
 

@@ -127,6 +127,11 @@ pub(super) fn identity(place: &Place) -> Option<Identity> {
     found.inspect_err(|error| tracing::debug!(%place, %error, "the log does not name its owner")).ok()
 }
 
+/// The members that the database there has heard of; its server may be running.
+pub(super) async fn roster(place: &Place) -> Reading<etcd::Roster> {
+    of_log_and_snapshots(place, |_, snapshots| etcd::roster(&snapshots.join("db"))).await
+}
+
 /// Where the log there ends. Reading it may take a while.
 pub(super) async fn log_end(place: &Place) -> Reading<LogEnd> {
     let directory = log(place);

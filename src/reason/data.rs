@@ -69,6 +69,12 @@ reasons! {
             unit's member was already replaced less than a day ago",
         remedy: "keep the disk and bring the other members back; if the status says so, remove this unit and \
             add another";
+    SetBack { sign: String = "it is from before etcd/1 joined", why: String }
+        Blocked: "This unit's data was set back, {sign}: etcd stays stopped; {why}",
+        meaning: "the machine or its disk was returned to an earlier state, for example a hypervisor's \
+            snapshot, and the other members cannot replace its member yet",
+        remedy: "follow the status: [a machine that was set \
+            back](../how-to/replace-a-lost-machine.md#a-machine-that-was-set-back)";
     Unreadable { why: String }
         Blocked: "Data directory cannot be read: {why}; etcd stays stopped: check the disk",
         meaning: "the disk does not answer, or something else is at that path",

@@ -49,7 +49,8 @@ reasons! {
         Blocked: "{first} and {others} each serve as a separate cluster, so writes to one never reach the \
             other: stop the clients, run the action snapshot on each, keep one and remove the other, for \
             example juju remove-unit {last} --force",
-        meaning: "the quorum was recovered on both, or on one while the other still served",
+        meaning: "the quorum was recovered on both, or on one while the other still served; or several \
+            machines were set back to an earlier state together",
         remedy: "stop the clients, run `snapshot` on each unit and fetch the files, remove the unit you can \
             do without (`juju remove-unit etcd/1 --force`), and write back the data that only it had";
     PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0" }

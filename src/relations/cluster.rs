@@ -44,8 +44,10 @@ pub struct UnitRecord {
     pub inquiry: Option<u64>,
     /// `sees-quorum`: it has a quorum, although another unit has none.
     pub sees_quorum: bool,
-    /// `member-data`: it was a member, and nothing is left of its data.
+    /// `member-data`: it was a member, and nothing is left of its data, or only an earlier state.
     pub is_data_lost: bool,
+    /// `removed-members`: members that other units still publish, and that its cluster has removed.
+    pub removed: BTreeSet<MemberId>,
     /// `client-address-db-7`: where the other side of that relation reaches it, if that is a different
     /// address.
     pub reached_at: BTreeMap<String, String>,
@@ -72,6 +74,7 @@ impl UnitRecord {
     /// it, and every reader must cope without it anyway while a unit is new.
     pub fn read(bag: &Databag) -> UnitRecord {
         let text = |key: &str| bag.get(key).filter(|value| !value.is_empty()).cloned();
+        let removed = text("removed-members").unwrap_or_default();
         UnitRecord {
             address: text("db-ingress-address"),
             peer_url: text("peer-url"),
@@ -87,6 +90,7 @@ impl UnitRecord {
             inquiry: text(INQUIRY).and_then(|number| number.parse().ok()),
             sees_quorum: text("sees-quorum").is_some(),
             is_data_lost: text("member-data").is_some(),
+            removed: removed.split(',').filter_map(|id| id.parse().ok()).collect(),
             reached_at: bag
                 .iter()
                 .filter_map(|(key, address)| {
@@ -106,6 +110,7 @@ impl UnitRecord {
         let gone = before.reached_at.keys().map(|tag| (tag, None));
         let there = self.reached_at.iter().map(|(tag, address)| (tag, Some(address.clone())));
         let by_relation = gone.chain(there).map(|(tag, address)| (format!("{REACHED_AT}{tag}"), address));
+        let removed: Vec<String> = self.removed.iter().map(ToString::to_string).collect();
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
             ("peer-url".to_owned(), self.peer_url.clone()),
@@ -121,6 +126,7 @@ impl UnitRecord {
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
+            ("removed-members".to_owned(), (!removed.is_empty()).then(|| removed.join(","))),
         ];
         own.into_iter().chain(by_relation).collect()
     }
@@ -231,6 +237,7 @@ mod tests {
             inquiry: Some(2),
             sees_quorum: true,
             is_data_lost: true,
+            removed: [MemberId(7), MemberId(0xc)].into(),
             reached_at: [("db-7".to_owned(), "192.0.2.1".to_owned())].into(),
         };
         let before =
@@ -238,7 +245,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 15);
+        assert_eq!(written.len(), 16);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

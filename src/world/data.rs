@@ -112,6 +112,8 @@ pub enum SetAside {
     ElsewhereNow,
     /// No server can use it.
     Damaged,
+    /// It is older than what its member has acknowledged.
+    SetBack,
 }
 
 impl SetAside {
@@ -123,6 +125,7 @@ impl SetAside {
             SetAside::Unfinished => "unfinished",
             SetAside::ElsewhereNow => "moved",
             SetAside::Damaged => "damaged",
+            SetAside::SetBack => "set-back",
         }
     }
 }
@@ -135,6 +138,7 @@ impl fmt::Display for SetAside {
             SetAside::OfAnother => f.write_str("another member has left it on the storage"),
             SetAside::Unfinished => f.write_str("it is an unfinished copy"),
             SetAside::Damaged => f.write_str("it is damaged"),
+            SetAside::SetBack => f.write_str("it was set back to an earlier state"),
             SetAside::ElsewhereNow => f.write_str("the member has its data elsewhere now"),
         }
     }

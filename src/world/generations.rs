@@ -43,7 +43,8 @@ pub fn followed(peers: &Peers, host: &Host) -> Followed {
 
 /// All recoveries with the highest number. The application's databag counts if none of their units is left.
 pub fn newest(peers: &Peers, host: &Host) -> BTreeSet<Generation> {
-    let others = peers.existing().filter_map(|(_, peer)| peer.record.generation.clone());
+    let existing = peers.visible().filter(|(unit, _)| peers.may_exist(unit));
+    let others = existing.filter_map(|(_, peer)| peer.record.generation.clone());
     let told: BTreeSet<Generation> = others.chain(own(peers, host)).collect();
     let highest = told.iter().map(|one| one.number).max().unwrap_or(0);
     match &peers.cluster.generation {

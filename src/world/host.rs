@@ -4,7 +4,7 @@ use super::{
     ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
     Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
 };
-use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Version};
+use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
 use crate::host::{Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::state::healed::Healed;
@@ -60,6 +60,8 @@ pub struct Host {
     pub owner: Option<Owner>,
     /// Whose data it is, according to its log.
     pub identity: Option<Identity>,
+    /// The members that its database has heard of.
+    pub roster: Reading<Roster>,
     /// Where the log ends; read only while no quorum answers.
     pub log_end: Reading<LogEnd>,
     /// What the old store has left there; read only before an upgrade to an etcd without it.

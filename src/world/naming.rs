@@ -16,7 +16,7 @@ pub fn called(w: &World, member: &Member) -> String {
     if member.is_started() {
         return member.name.clone();
     }
-    let unit = w.peers.units.iter().find(|(_, peer)| is_at_unit(member, peer));
+    let unit = w.peers.visible().find(|(_, peer)| is_at_unit(member, peer));
     let at = member.peer_urls.first().map_or("", |url| host_of(url));
     format!("{} ({at})", unit.map_or_else(|| format!("member {}", member.id), |(unit, _)| unit.to_string()))
 }

@@ -54,8 +54,7 @@ pub fn dependents(w: &World, kind: RestartKind) -> Dependents {
         }
         OwnServer::Down | OwnServer::Silent(_) => true,
     };
-    let knows_others =
-        w.last_known().len() > 1 || w.peers.units.values().any(|peer| peer.record.member.is_some());
+    let knows_others = w.last_known().len() > 1 || w.peers.all().any(|peer| peer.record.member.is_some());
     if kind == RestartKind::Plain && (serves_nobody || !knows_others) {
         return Dependents::Alone;
     }

@@ -19,19 +19,24 @@ pub fn member_of(w: &World, peer: &Peer) -> Option<MemberId> {
     peer.record.member.filter(is_listed)
 }
 
-/// The other members.
+/// The other members, including those of departing units.
 pub fn others(w: &World) -> impl Iterator<Item = Other> {
-    let units = w.peers.units.iter().filter_map(move |(unit, peer)| {
+    let units = w.peers.visible().filter_map(move |(unit, peer)| {
         Some((unit.to_string(), version_of(w, member_of(w, peer)?, Some(&peer.record))))
     });
     let own = w.own_status().map(|status| status.member);
-    let has_unit = |id| w.peers.units.values().any(|peer| peer.record.member == Some(id));
+    let has_unit = |id| w.peers.all().any(|peer| peer.record.member == Some(id));
     // Units of the earlier charm do not say which member is theirs.
     let without = w.members().unwrap_or_default().iter().filter_map(move |member| {
         let is_told = Some(member.id) == own || has_unit(member.id);
         Some((member.name.clone(), Some(version_of(w, member.id, None).filter(|_| !is_told)?)))
     });
     units.chain(without)
+}
+
+/// The lowest minor version of the other members: a safe choice for a new member.
+pub fn lowest(w: &World) -> Option<Minor> {
+    others(w).filter_map(|(_, version)| Some(version?.minor_version())).min()
 }
 
 /// No member runs this minor version yet, and it is newer than the installed one: a snapshot saved now can

@@ -50,12 +50,14 @@ fn three_units_are_replaced_at_once_juju_3_6() {
     all_are_replaced_at_once(PRESENT, 3);
 }
 
-/// The departing leader no longer signs anything, and waits until its successor is a member.
+/// The departing leader no longer signs anything, and waits until its successor is a member. Only the
+/// departing unit shows which version that successor needs.
 #[test]
 fn the_only_unit_is_replaced_without_a_related_authority() {
     let model = Model::with_quick_retries(PRESENT);
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
+    model.configure("channel=auto").settle(1);
     model.add_units(1).remove_units(&["etcd/0"], 1);
 }
 
@@ -96,6 +98,48 @@ fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
 /// `make faults` runs this.
 mod long {
     use super::*;
+
+    const DATA: &str = "/var/snap/etcd/current/member";
+    const SERVICE: &str = "snap.etcd.etcd";
+
+    /// Its server runs on the earlier data before any of its hooks does, and while a real member is down.
+    #[test]
+    fn a_founder_that_is_set_back_joins_again_and_the_others_keep_their_data() {
+        let model = Model::with_cluster(PRESENT, 1);
+        model.shell(
+            "etcd/0",
+            &format!("systemctl stop {SERVICE}; cp -a {DATA} /root/then; systemctl start {SERVICE}"),
+        );
+        model.add_units(2).settle(3);
+        model.etcdctl("etcd/1", "put later yes");
+        let before = model.member_ids("etcd/1");
+        model.shell("etcd/1", &format!("systemctl stop {SERVICE}"));
+        model.shell("etcd/2", &format!("systemctl stop {SERVICE}"));
+        let set_back = format!(
+            "systemctl stop {SERVICE}; rm -r {DATA}; cp -a /root/then {DATA}; systemctl start {SERVICE}"
+        );
+        model.shell("etcd/0", &set_back);
+        assert_eq!(model.member_ids("etcd/0").len(), 1);
+
+        model.check("etcd/1").check("etcd/2").check("etcd/0");
+        wait_until("a new member", Duration::from_secs(180), || {
+            let now = model.member_ids("etcd/2");
+            now.len() == 3 && now != before
+        });
+        model.check_all().settle(3);
+        model.assert_one_cluster();
+        assert_eq!(model.get("etcd/0", "later"), "yes");
+        let kept = model.member_ids("etcd/0").iter().filter(|id| before.contains(id)).count();
+        assert_eq!(kept, 2, "only the founder's member is replaced");
+
+        // A member that really was removed still joins again.
+        let removed = model.etcdctl("etcd/0", "member list | grep etcd2 | cut -d, -f1");
+        model.etcdctl("etcd/0", &format!("member remove {}", removed.trim()));
+        model.check_all();
+        wait_until("three members", Duration::from_secs(180), || model.member_ids("etcd/0").len() == 3);
+        model.check_all().settle(3);
+        model.assert_no_hook_failed();
+    }
 
     #[test]
     fn three_units_are_replaced_at_once_juju_4_0() {

@@ -163,7 +163,7 @@ pub(super) fn check_version(w: &World, to: Minor) -> Verdict {
     };
     demand(is_clear, "the old store has left something here")?;
     let is_ready = |member: &Member| {
-        let records = || w.peers.units.values().map(|peer| &peer.record);
+        let records = || w.peers.all().map(|peer| &peer.record);
         let told = || records().find(|record| record.member == Some(member.id));
         let version = w.etcd.versions.get(&member.id).or(told().and_then(|record| record.version.as_ref()));
         let has_moved = version.is_some_and(|one| !is_below(one));
@@ -229,6 +229,7 @@ pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdic
             let differs = own.is_some() && wanted.is_some() && own != wanted;
             demand(differs || super::actions::is_replaced(w), "it belongs to the current cluster")
         }
+        SetAside::SetBack => super::members::check_set_back(w),
         SetAside::OfAnother => demand(check_owner(w).is_err(), "it is this unit's own data"),
         SetAside::Unfinished | SetAside::ElsewhereNow | SetAside::Damaged => {
             Err("it is the data that etcd runs on".into())

@@ -97,6 +97,7 @@ pub(super) fn check_given_up(w: &World, id: MemberId) -> Verdict {
 /// The leader asked Juju, and the answer is plausible.
 fn check_unit_is_gone(w: &World, member: &Member) -> Verdict {
     demand(w.leadership == Leadership::Leader, "only the leader retires members")?;
+    demand(w.etcd.rivals.is_empty(), "this quorum may not be the real one")?;
     // Juju may hide the relation from a departing unit, whose own server then says who the members are.
     let is_known = w.peers.relation.is_some() || (w.event.is_leaving() && w.own_status().is_some());
     demand(is_known, "it is unknown whose members these are")?;
@@ -121,14 +122,38 @@ fn check_unit_is_gone(w: &World, member: &Member) -> Verdict {
     demand(!units.iter().any(|unit| is_of(&unit)), "a unit at that address is joining")
 }
 
+/// Juju knows of something that this unit's data is too old for: another cluster, another member of this
+/// unit, or a voter that joined although the data has no other voter.
+pub(super) fn is_set_back(w: &World) -> bool {
+    let (Some(found), own) = (w.host.identity, w.own_record()) else { return false };
+    let is_replaced = own.member.is_some_and(|id| id != found.member)
+        && (own.generation.is_some_and(|one| one.replaces.contains(&found.member))
+            || (own.cluster != Some(found.cluster) && own.cluster == w.peers.cluster.cluster)
+            || confirmed(w).is_ok_and(|all| all.iter().all(|one| one.id != found.member)));
+    let is_unheard_of = w.host.roster.known().is_some_and(|roster| {
+        let others = w.peers.all().filter(|peer| peer.record.cluster == Some(found.cluster));
+        let mut published = others.filter_map(|peer| peer.record.member).chain(own.member);
+        roster.voters.iter().eq([&found.member]) && published.any(|id| !roster.known.contains(&id))
+    });
+    is_replaced || is_unheard_of
+}
+
+/// The others must be able to replace the member that they count on.
+pub(super) fn check_set_back(w: &World) -> Verdict {
+    demand(is_set_back(w), "nothing shows that the data was set back")?;
+    let members = confirmed(w)?;
+    let counted = members.iter().find(|one| is_own(w, one) && !one.learner);
+    demand(counted.is_none_or(|own| works_without(w, members, own.id)), "the others have no working quorum")
+}
+
 pub(super) fn check_stop(w: &World) -> Verdict {
-    if super::actions::is_replaced(w) {
+    if super::actions::is_replaced(w) || is_set_back(w) {
         return Ok(());
     }
     // The quorum was recovered elsewhere, with a higher number than this unit's.
     let number = |record: &UnitRecord| record.generation.as_ref().map_or(0, |one| one.number);
     let agreed = w.peers.cluster.generation.as_ref().map_or(0, |one| one.number);
-    let others = w.peers.units.values().map(|peer| number(&peer.record));
+    let others = w.peers.all().map(|peer| number(&peer.record));
     let is_later = others.chain([agreed]).any(|other| other > number(&w.own_record()));
     let recorded = w.own_record().member;
     if is_later && confirmed(w).map_or(true, |all| all.iter().all(|one| Some(one.id) != recorded)) {

@@ -202,3 +202,22 @@ fn only_a_slow_restart_wakes_the_other_units() {
     assert!(!wakes(StepKind::RestartService, 5));
     assert!(!wakes(StepKind::WriteConfig, 50), "units that only wait would wake each other forever");
 }
+
+/// It started the cluster in a hook that Juju has discarded.
+#[test]
+fn a_departing_founder_publishes_its_member_for_those_who_need_it() {
+    let mut w = settled(0, &three()[..1]);
+    w.event = crate::event::Event::Leaving("cluster-relation-departed".into());
+    w.peers.leaving = [w.unit.clone()].into();
+    assert_eq!(publication(&w, "t").unit, [], "nobody stays");
+    w.peers.expected.as_mut().unwrap().insert("etcd/1".parse().unwrap());
+    let fails = |w: &World| crate::decide::why_hook_fails(w, &reason_of(crate::decide::next(w))).is_some();
+    let told = publication(&w, "t").unit.remove(0).1;
+    assert_eq!(told["client-url"].as_deref(), Some("https://10.0.0.1:2379"));
+    assert!(!fails(&w), "Juju would discard it");
+    let mut last = w.clone();
+    last.event = crate::event::Event::Leaving("stop".into());
+    assert!(fails(&last), "its machine would go");
+    w.peers.own = told.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    assert!(fails(&w) && publication(&w, "t").unit.is_empty());
+}

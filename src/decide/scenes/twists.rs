@@ -6,7 +6,9 @@ use std::path::PathBuf;
 
 use super::super::service;
 use super::super::worlds::{CLUSTER, consumer, credentials};
-use crate::etcd::{Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission};
+use crate::etcd::{
+    Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
+};
 use crate::event::Event;
 use crate::host::{Installed, Offer};
 use crate::options::CertificateAuthority;
@@ -137,7 +139,7 @@ pub(super) const TOLD: [Twist; 27] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 40] = [
+pub(super) const FOUND: [Twist; 41] = [
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| w.host.source = None),
@@ -247,6 +249,13 @@ pub(super) const FOUND: [Twist; 40] = [
     twist("the charm is locked out", |w| {
         if w.members().is_some() {
             w.etcd.permission = Permission::Denied;
+        }
+    }),
+    twist("its database has heard of no other member", |w| {
+        if let Some(member) = w.own_record().member.filter(|_| own_status(w).is_none() && knows_its_member(w))
+        {
+            w.host.identity = Some(Identity { member, cluster: CLUSTER });
+            w.host.roster = Reading::Known(Roster { voters: [member].into(), known: [member].into() });
         }
     }),
     twist("another unit serves without this one", |w| {

@@ -15,6 +15,9 @@ pub(super) struct Clients {
     /// By history, the machines that an action could not reach, as its operator was told. Nothing can keep
     /// their members from serving before their next hook.
     excused: BTreeMap<Line, BTreeSet<Machine>>,
+    /// The histories of machines that were set back and have not completed a hook since. Nothing can keep
+    /// them from serving, or from giving out revisions again.
+    pub unnoticed: BTreeSet<Line>,
     /// The first invariant that was broken.
     pub fault: Option<String>,
 }
@@ -26,8 +29,9 @@ impl Clients {
             return;
         };
         self.writes += 1;
+        let counts = servers.accepting(machine).is_some_and(|line| !self.unnoticed.contains(&line));
         if let Some(revision) =
-            servers.write(machine, self.writes).filter(|revision| !self.seen.insert(*revision))
+            servers.write(machine, self.writes).filter(|revision| counts && !self.seen.insert(*revision))
         {
             self.fault.get_or_insert(format!("revision {revision} was given to two writes"));
         }
@@ -66,6 +70,6 @@ impl Clients {
                 rest.quorum(*line).is_some()
             })
         };
-        lines.into_iter().filter(counts).collect()
+        lines.difference(&self.unnoticed).copied().filter(counts).collect()
     }
 }

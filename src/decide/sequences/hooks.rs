@@ -149,6 +149,9 @@ impl Model {
     fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
         let fails = why_hook_fails(w, &status).is_some();
         let number = w.unit.number();
+        if let Some(disk) = self.servers.disk(number) {
+            self.clients.unnoticed.remove(&disk.line);
+        }
         let told = publication(w, &format!("token-{}", self.now_s));
         let Some(unit) = self.units.get_mut(&number) else { return Pace::Over };
         unit.told = Some(status);

@@ -8,6 +8,7 @@ use super::clients::Clients;
 use super::deed::Deed;
 use super::hooks::Run;
 use super::raft::{Line, Machine, Servers};
+use super::set_back::Image;
 use crate::host::Installed;
 use crate::juju::{Databag, UnitName};
 use crate::reason::Reason;
@@ -81,6 +82,10 @@ pub(super) struct Model {
     pub clients: Clients,
     /// The cluster's history, according to what the last successful action told the operator.
     pub word: Option<Line>,
+    /// The copies that a hypervisor has taken.
+    pub images: BTreeMap<Machine, Image>,
+    /// The histories that began because the only voter of a copy was set back to it.
+    pub branches: BTreeSet<Line>,
     added: Machine,
 }
 
@@ -98,6 +103,8 @@ impl Model {
             snapshot: (BTreeSet::new(), 1),
             clients: Clients::default(),
             word: None,
+            images: BTreeMap::new(),
+            branches: BTreeSet::new(),
             added: 0,
         }
     }

@@ -12,9 +12,10 @@ use crate::juju::{Databag, UnitName};
 use crate::options::WantedChannel;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::world::generations::{Followed, followed, may_predate_recovery};
+use crate::world::history::{why_doubted, why_set_back};
 use crate::world::{
-    Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, Leadership, Membership, OwnServer, Peer,
-    Peers, Reading, Service, TrackedChannel, World,
+    Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, JujuFacts, Leadership, Membership, OwnServer,
+    Peer, Peers, Reading, Service, TrackedChannel, World,
 };
 
 const CHANNEL: &str = "3.4/stable";
@@ -71,7 +72,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     };
     w.host = host(model, unit);
     w.authority.answer = w.host.credentials.clone().map_or(AuthorityReply::Nothing, AuthorityReply::Usable);
-    w.etcd = etcd(model, unit, &w.juju.peers, &w.host, w.etcd);
+    w.etcd = etcd(model, unit, &w.juju, &w.host, w.etcd);
     if w.members().is_none()
         && let Some(disk) = model.servers.disk(number)
     {
@@ -93,7 +94,8 @@ fn host(model: &Model, unit: &Unit) -> Host {
     let disk = server.and_then(|one| one.disk.as_ref());
     let identity = disk.map(|disk| Identity { member: disk.member, cluster: disk.line.cluster });
     let is_removed = server.is_some_and(|one| one.was_removed);
-    Host { service, is_removed, root_data: data.clone(), data, identity, ..unit.host.clone() }
+    let roster = disk.map_or(unit.host.roster.clone(), |disk| Reading::Known(disk.roster()));
+    Host { roster, service, is_removed, root_data: data.clone(), data, identity, ..unit.host.clone() }
 }
 
 /// Only a voter follows the channel. During a rollout, the channel offers it the patch.
@@ -118,20 +120,22 @@ struct Asked {
 }
 
 /// `quiet` has the values for everything that this model does not cover.
-fn etcd(model: &Model, unit: &Unit, peers: &Peers, host: &Host, quiet: Etcd) -> Etcd {
+fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) -> Etcd {
+    let peers = &juju.peers;
     let is_half_done = host.recovery.as_ref().is_some_and(crate::state::recovery::Recovery::is_half_done);
-    let is_doubtful = is_half_done || may_predate_recovery(peers, host);
+    let is_void = is_half_done || why_set_back(juju, host).is_some();
+    let is_doubtful = is_void || may_predate_recovery(peers, host);
     let mut asked = Asked {
         cluster: peers.agreed_cluster(host),
         followed: followed(peers, host),
         is_own_asked: !is_doubtful,
     };
-    let mut found = look(model, unit, peers, &asked);
+    let mut found = look(model, unit, (juju, host), &asked);
     let own = host.identity.map(|identity| identity.member);
     let is_listed = |members: &[Member]| members.iter().any(|member| Some(member.id) == own);
-    if is_doubtful && !is_half_done && matches!(&found.1, Membership::Confirmed(all) if is_listed(all)) {
+    if is_doubtful && !is_void && matches!(&found.1, Membership::Confirmed(all) if is_listed(all)) {
         asked.is_own_asked = true;
-        found = look(model, unit, peers, &asked);
+        found = look(model, unit, (juju, host), &asked);
     }
     let (own_server, membership) = found;
     let members = match &membership {
@@ -141,8 +145,14 @@ fn etcd(model: &Model, unit: &Unit, peers: &Peers, host: &Host, quiet: Etcd) -> 
     };
     let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
     let cluster = asked.cluster.or(own_cluster);
+    let judged = |member: &Member| match health(model, member, cluster) {
+        Health::Healthy if model.stands_apart(member.id, members) => {
+            Health::Unhealthy("follows another raft leader".into())
+        }
+        health => health,
+    };
     let health: BTreeMap<MemberId, Health> =
-        members.iter().map(|member| (member.id, health(model, member, cluster))).collect();
+        members.iter().map(|member| (member.id, judged(member))).collect();
     let rivals = rivals(model, &own_server, &membership, peers);
     let is_it = |disk: &&Disk| disk.members() == members && cluster.is_none_or(|it| it == disk.line.cluster);
     let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
@@ -175,7 +185,12 @@ pub(super) fn heard(model: &Model, w: &World) -> Heard {
     }
 }
 
-fn look(model: &Model, unit: &Unit, peers: &Peers, asked: &Asked) -> (OwnServer, Membership) {
+fn look(
+    model: &Model,
+    unit: &Unit,
+    (juju, host): (&JujuFacts, &Host),
+    asked: &Asked,
+) -> (OwnServer, Membership) {
     let own_server = own_server(model, unit, asked.is_own_asked);
     let own = match &own_server {
         OwnServer::Answering(own) if asked.cluster.is_none_or(|cluster| cluster == own.cluster) => Some(own),
@@ -187,13 +202,14 @@ fn look(model: &Model, unit: &Unit, peers: &Peers, asked: &Asked) -> (OwnServer,
         let members = disk.members();
         return (own_server, Membership::Confirmed(members));
     }
-    let others: Vec<Machine> = endpoints(model, peers, asked).collect();
+    let others: Vec<Machine> = endpoints(model, &juju.peers, asked).collect();
     if others.is_empty() && own.is_none() {
         return (own_server, Membership::NobodyToAsk);
     }
     let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
     let cluster = asked.cluster.or(own_cluster);
-    let membership = match others.into_iter().find_map(|other| confirmed_by(model, other, cluster)) {
+    let mut lists = others.into_iter().filter_map(|other| confirmed_by(model, other, cluster));
+    let membership = match lists.find(|members| why_doubted(juju, host, members).is_none()) {
         Some(members) => Membership::Confirmed(members),
         None => Membership::Unconfirmed {
             cause: "no server proves a quorum".into(),
@@ -267,9 +283,13 @@ pub(super) fn another_voter(model: &Model, w: &World) -> Option<Machine> {
         .all()
         .filter(|peer| followed.counts(&peer.record))
         .filter_map(|peer| peer.record.client_url.as_ref());
-    let by_roster = w.members().unwrap_or_default().iter().filter(|member| !member.learner);
-    let urls = told.chain(by_roster.flat_map(|member| &member.client_urls));
-    let mut machines = urls.filter_map(|url| machine_at(model, url));
+    let listed = || w.members().unwrap_or_default().iter().filter(|member| !member.learner);
+    let is_well = |member: &&Member| member.name != w.member_name() && w.is_healthy(member.id);
+    let mut urls: Vec<&String> = listed().filter(is_well).flat_map(|member| &member.client_urls).collect();
+    if urls.is_empty() {
+        urls.extend(told.chain(listed().flat_map(|member| &member.client_urls)));
+    }
+    let mut machines = urls.into_iter().filter_map(|url| machine_at(model, url));
     let own = w.unit.number();
     machines.find(|machine| *machine != own && confirmed_by(model, *machine, w.cluster()).is_some())
 }
@@ -304,7 +324,7 @@ fn health(model: &Model, member: &Member, cluster: Option<ClusterId>) -> Health 
     }
 }
 
-/// Units that serve the same cluster without this unit's member, while this unit serves it without theirs.
+/// Units that serve the same cluster with their members, while this unit serves it without them.
 fn rivals(
     model: &Model,
     own_server: &OwnServer,
@@ -319,7 +339,7 @@ fn rivals(
         let is_stranger = peer.record.member.is_some_and(|id| !lists(members, id));
         let url = peer.record.client_url.as_ref().filter(|_| is_stranger)?;
         let theirs = confirmed_by(model, machine_at(model, url)?, Some(own.cluster))?;
-        (peer.record.cluster == Some(own.cluster) && !lists(&theirs, own.member)).then_some(())
+        (peer.record.cluster == Some(own.cluster) && lists(&theirs, peer.record.member?)).then_some(())
     };
     peers.units.iter().filter(|(_, peer)| is_rival(peer).is_some()).map(|(unit, _)| unit.clone()).collect()
 }

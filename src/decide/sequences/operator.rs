@@ -2,11 +2,11 @@
 
 use super::deed::{Deed, Recover, Restore};
 use super::hooks::Pace;
-use super::model::{Model, name};
+use super::model::{Model, Unit, name};
 use super::observing::world;
 use super::raft::{Entry, Machine};
 use crate::juju::UnitName;
-use crate::relations::cluster::ROLLOUT;
+use crate::relations::cluster::{ROLLOUT, UnitRecord};
 use crate::world::{ConfigFile, World};
 
 impl Model {
@@ -21,9 +21,10 @@ impl Model {
         self.ask_for(number, Deed::Restore(Restore::Plan));
     }
 
-    /// The operator gives up every unit whose machine is down.
+    /// The operator gives up every unit whose machine is down, or that reports its data as lost.
     pub fn ask_to_recover(&mut self, number: Machine) {
-        let without = self.units.values().filter(|unit| !unit.is_up()).map(|unit| name(unit.number));
+        let is_lost = |unit: &&Unit| !unit.is_up() || UnitRecord::read(&unit.bag).is_data_lost;
+        let without = self.units.values().filter(is_lost).map(|unit| name(unit.number));
         self.ask_for(number, Deed::Recover(Recover::Plan(without.collect())));
     }
 

@@ -268,6 +268,13 @@ impl Servers {
         server.disk = Some(disk);
     }
 
+    /// A history that parts from this one, under the same ids.
+    pub fn branch(&mut self, from: Line) -> Line {
+        let line = Line { recovered: self.identifier(), ..from };
+        self.parents.insert(line, from);
+        line
+    }
+
     /// Whether a history is `earlier` or continues it.
     pub fn goes_on_from(&self, line: Line, earlier: Line) -> bool {
         let mut all = std::iter::successors(Some(line), |line| self.parents.get(line).copied());

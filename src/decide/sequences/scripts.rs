@@ -150,3 +150,25 @@ fn a_recovery_of_the_quorum_may_be_killed_at_any_stage() {
         assert_eq!(play(3, &ops), Ok(()), "killed after {steps} steps");
     }
 }
+
+#[test]
+fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
+    let mut model = Model::new();
+    (0..2).for_each(|_| model.add_unit());
+    [1, 0].into_iter().for_each(|unit| model.hook(unit));
+    while model.servers.disk(0).is_none() {
+        model.advance(0);
+    }
+    model.kill(0);
+    model.write();
+    model.remove_unit(0);
+    settle(&mut model);
+    assert_eq!(verdict(&model), Ok(()));
+    assert_eq!(model.units.len(), 1);
+}
+
+/// Its server does not answer, and no databag is left that names another member.
+#[test]
+fn a_survivor_that_reboots_after_the_lost_units_are_removed_names_the_recovery() {
+    assert_eq!(play(2, &[Op::LoseTheOthers(0), Op::Reboot(0)]), Ok(()));
+}

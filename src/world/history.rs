@@ -1,0 +1,85 @@
+//! Data that was set back to an earlier state, as by a hypervisor's snapshot. It has the same cluster id as the
+//! real members' data, and if it is from a time when its member was the only voter, it is a quorum by itself.
+//! Neither raft's term nor its index tells the two apart, since both go on counting. The databags do: they stay
+//! in Juju, and name members that such data has never heard of.
+
+use std::collections::BTreeSet;
+
+use super::generations::followed;
+use super::{Data, Host, JujuFacts, World};
+use crate::etcd::{Member, MemberId};
+use crate::juju::UnitName;
+use crate::relations::cluster::UnitRecord;
+use crate::state::recovery::Recovery;
+
+/// The members that units have published for the current cluster, including this unit's. Each has voted. A
+/// restore or a recovery explains why the others are missing from it.
+fn published(juju: &JujuFacts, host: &Host) -> Vec<(UnitName, MemberId)> {
+    let (cluster, followed) = (juju.peers.agreed_cluster(host), followed(&juju.peers, host));
+    let own = UnitRecord::read(&juju.peers.own);
+    let others = juju.peers.visible().map(|(unit, peer)| (unit, &peer.record));
+    let counts =
+        |record: &UnitRecord| cluster.is_some() && record.cluster == cluster && followed.counts(record);
+    let others = others.filter(|(_, record)| !record.is_data_lost);
+    let current = others.chain([(&juju.unit, &own)]).filter(|(_, record)| counts(record));
+    current.filter_map(|(unit, record)| Some((unit.clone(), record.member?))).collect()
+}
+
+/// What the databags say that this unit's data is too old to know. It takes no answer from any server.
+pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
+    let is_changing = host.restore.is_some() || host.recovery.as_ref().is_some_and(Recovery::is_half_done);
+    let found = host.identity.filter(|_| host.data == Data::Present && !is_changing)?;
+    let own = UnitRecord::read(&juju.peers.own);
+    let (member, cluster) = own.member.zip(own.cluster)?;
+    if found.cluster != cluster {
+        // Otherwise it has joined a restored cluster, and has not published that yet.
+        let is_current = juju.peers.cluster.cluster == Some(cluster);
+        return is_current.then(|| "it is from before a restore".to_owned());
+    }
+    let published = published(juju, host);
+    // Without other members it is the last copy, however old.
+    published.iter().find(|(unit, _)| *unit != juju.unit)?;
+    if found.member != member && own.generation.is_some_and(|one| one.replaces.contains(&found.member)) {
+        return Some("it is from before a recovery of the quorum".to_owned());
+    }
+    // A member of several may just have missed an addition, and raft will tell it.
+    let roster = host.roster.known().filter(|roster| roster.voters == [found.member].into())?;
+    let (unit, _) = published.iter().find(|(_, id)| !roster.known.contains(id))?;
+    Some(format!("it is from before {unit} joined"))
+}
+
+/// Why the members that another unit's server has confirmed do not count: they lack a published voter, and no
+/// unit has published that it was removed. That server may have been set back.
+pub fn why_doubted(juju: &JujuFacts, host: &Host, members: &[Member]) -> Option<String> {
+    let voters: Vec<&Member> = members.iter().filter(|member| !member.learner).collect();
+    let leaves = |member: &&Member| juju.peers.leaving.iter().any(|unit| unit.member_name() == member.name);
+    let is_lone = voters.len() == 1;
+    let matters = |unit: &UnitName, id: MemberId| {
+        // Departing units remove their members all the time, and publish no removals.
+        if juju.peers.leaving.contains(unit) && (!is_lone || voters.iter().all(leaves)) {
+            return false;
+        }
+        if *unit != juju.unit {
+            return is_lone && !juju.event.is_leaving();
+        }
+        host.data != Data::Empty
+            && host.identity.is_none_or(|own| own.member == id)
+            && host.dispensable != Some(id)
+    };
+    let is_removed = |id: &MemberId| juju.peers.all().any(|peer| peer.record.removed.contains(id));
+    let mut missing =
+        published(juju, host).into_iter().filter(|(_, id)| voters.iter().all(|one| one.id != *id));
+    let (unit, _) = missing.find(|(unit, id)| matters(unit, *id) && !is_removed(id))?;
+    Some(format!("its members lack {unit}, whose removal no unit has confirmed"))
+}
+
+/// The published members that this unit's cluster has removed, as far as others may doubt that. `None` unless
+/// a quorum and this unit's database agree on it.
+pub fn removed(w: &World) -> Option<BTreeSet<MemberId>> {
+    let (members, roster) = (w.members()?, w.host.roster.known()?);
+    let is_lone = members.iter().filter(|member| !member.learner).count() == 1;
+    let asked = published(w, &w.host).into_iter();
+    let asked = asked.filter(|(unit, _)| *unit != w.unit && (is_lone || !w.peers.leaving.contains(unit)));
+    let gone = asked.map(|(_, id)| id).filter(|id| members.iter().all(|member| member.id != *id));
+    Some(gone.filter(|id| roster.known.contains(id)).collect())
+}
