@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _};
 use std::time::Instant;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use tar::EntryType;
+use zip::CompressionMethod::{Deflated, Stored};
 use zip::result::ZipError;
 // The usual reader loads the whole list of entries, however long it is.
 use zip::unstable::read::ZipIterable;
@@ -127,12 +128,12 @@ impl Search<'_> {
             let size = entry.size();
             if entry.is_symlink() {
                 self.found.add_other(&place, " (a link)");
+            } else if entry.encrypted() || !matches!(entry.compression(), Stored | Deflated) {
+                self.leave_out(&place, UNUSUAL_ZIP);
             } else if !entry.is_dir() {
-                match entry.with_reader(entries.reader_mut(), Default::default()) {
-                    Ok(mut file) => self.file(&mut file, &place, Some(size))?,
-                    Err(error @ (ZipError::Io(_) | ZipError::InvalidArchive(_))) => bail!(damaged(error)),
-                    Err(_) => self.leave_out(&place, UNUSUAL_ZIP),
-                }
+                let mut file =
+                    entry.with_reader(entries.reader_mut(), Default::default()).map_err(damaged)?;
+                self.file(&mut file, &place, Some(size))?;
             }
         }
         Ok(())

@@ -203,6 +203,9 @@ fn an_unusable_snapshot_is_rejected_with_a_remedy() {
     let half = |bytes: Vec<u8>| bytes[..bytes.len() / 2].to_vec();
     let mut encrypted = zip(&[("a.db", good)]);
     let listed = encrypted.windows(4).rposition(|bytes| bytes == b"PK\x01\x02").unwrap();
+    // Windows compresses large files with Deflate64.
+    let mut deflate64 = encrypted.clone();
+    deflate64[listed + 10] = 9;
     encrypted[listed + 8] |= 1;
     let cases = [
         (vec![], "the snapshot resource contains no etcd database; accepted: "),
@@ -225,6 +228,7 @@ fn an_unusable_snapshot_is_rejected_with_a_remedy() {
         (half(gzip(good)), "the archive is damaged: "),
         (changed(tar_gz(&[("db", good)]), 8), "the archive is damaged: corrupt gzip stream"),
         (changed(gzip(good), 8), "the archive is damaged: corrupt gzip stream"),
+        (deflate64, "a.db in the archive is encrypted, or compressed in an unusual way, "),
         (changed(snapshot(), 99), "the database does not match its digest: "),
         (zip(&[("a", good), ("b", other)]), "the archive contains more than one backup (a, b); "),
         (
