@@ -44,7 +44,7 @@ pub struct Plan {
 /// How the old cluster is kept from accepting writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fence {
-    /// It has no member but this unit's, which is stopped anyway.
+    /// It has no member but this unit's, which is stopped anyway, and no unit can join it.
     Needless,
     /// By an alarm, raised before this unit's member is stopped.
     Alarm,
@@ -175,14 +175,13 @@ fn too_large(w: &World, bytes: u64, quota: u64) -> String {
     )
 }
 
+/// A cluster of one is fenced too: other units may join it until its member has stopped.
 fn fence(w: &World) -> Fence {
     let own = w.own_status().map(|own| own.member);
     match w.members() {
+        Some(_) if w.etcd.permission == Permission::Granted => Fence::Alarm,
         Some(members) if members.iter().all(|member| Some(member.id) == own) => Fence::Needless,
-        Some(_) if w.etcd.permission == Permission::Denied => {
-            Fence::Impossible("etcd's users and roles lock the charm out")
-        }
-        Some(_) => Fence::Alarm,
+        Some(_) => Fence::Impossible("etcd's users and roles lock the charm out"),
         None if w.host.data == Data::Empty || !w.peers.all().any(Peer::may_be_member) => Fence::Needless,
         None => Fence::Impossible("no quorum of it answers"),
     }

@@ -66,7 +66,10 @@ fn the_replaced_cluster_is_known_even_if_its_server_is_silent() {
 #[test]
 fn other_members_are_fenced_or_the_operator_is_told_why_not() {
     let fence = |w: &World| planned(w).unwrap().fence;
-    assert_eq!(fence(&leader(&three()[..1])), Fence::Needless);
+    let mut alone = leader(&three()[..1]);
+    assert_eq!(fence(&alone), Fence::Alarm);
+    alone.etcd.permission = Permission::Denied;
+    assert_eq!(fence(&alone), Fence::Needless);
     let mut w = leader(&three());
     assert_eq!(fence(&w), Fence::Alarm);
     w.etcd.permission = Permission::Denied;
@@ -77,9 +80,10 @@ fn other_members_are_fenced_or_the_operator_is_told_why_not() {
 
 #[test]
 fn what_has_changed_while_the_data_was_built_counts() {
-    let mut w = leader(&three()[..1]);
+    let mut w = leader(&three());
+    without_quorum(&mut w);
     let built = planned(&w).unwrap();
-    assert_eq!(swapped(&leader(&three()), &built).unwrap().fence, Fence::Alarm, "two units have joined");
+    assert_eq!(swapped(&leader(&three()), &built).unwrap().fence, Fence::Alarm, "the quorum is back");
     let ahead = Heard { revision: built.revision, ..Heard::default() };
     let told = swap(&w, &ahead, &built, ("member.1".into(), "t".to_owned())).unwrap_err();
     assert!(told.starts_with("the cluster has meanwhile reached revision"), "{told}");

@@ -5,8 +5,8 @@ use proptest::prelude::*;
 
 use super::{Op, config, ops, play};
 
-/// An action has at most this many stages and decisions.
-const STAGES: usize = 12;
+/// Enough stages and decisions for an action that nothing disturbs.
+const STAGES: usize = 14;
 
 /// What makes a disaster worse, or ends it at the wrong moment.
 fn trouble() -> impl Strategy<Value = Vec<Op>> {
