@@ -79,7 +79,8 @@ impl Attached {
         let users =
             "etcd's users and roles are on, as in the snapshot: clients need a user among those that it has";
         let all = [(self.v2_store().is_some(), v2), (self.contents.has_users, users)];
-        all.into_iter().filter(|(holds, _)| *holds).map(|(_, warning)| warning.to_owned()).collect()
+        let own = all.into_iter().filter_map(|(holds, warning)| holds.then_some(warning));
+        own.chain(self.content.warning()).map(str::to_owned).collect()
     }
 
     /// The results once it is restored; `admitted`: the user that was given the role `root` for the charm.

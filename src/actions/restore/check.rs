@@ -20,6 +20,7 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
     let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let (bytes, quota) = (attached.content.bytes(), plan.as_ref().map_or(in_effect, |plan| plan.quota));
     let mut said = vec![
+        ("format", attached.content.format().to_owned()),
         ("hash-checked", attached.content.is_proved().to_string()),
         ("db-size-bytes", bytes.to_string()),
         ("quota-bytes", quota.to_string()),
