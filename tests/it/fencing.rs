@@ -9,14 +9,26 @@ use crate::PRESENT;
 use crate::restoring::{fetched_snapshot, keys};
 use crate::sim::Model;
 
-const SWAPPED: &str = "ls /var/snap/etcd/current | grep -q before-restore";
+/// Makes the next start of etcd on a unit wait until a file says how it ends.
+const HOLD: &str = r#"rm -f /run/held /run/outcome
+echo '[ ! -e /run/held ] || exit 0; touch /run/held; until [ -s /run/outcome ]; do sleep 0.1; done; exit $(cat /run/outcome)' >/run/hold
+printf '[Service]\nTimeoutStartSec=900\nExecStartPre=/bin/sh /run/hold\n' >/etc/systemd/system/snap.etcd.etcd.service.d/zz-hold.conf
+systemctl daemon-reload"#;
 
-/// Starts an action on etcd/0 and holds it once `moment` has come.
-fn held_when(model: &Model, moment: &str, words: &[&str]) -> Child {
-    let mut watch = model.watch("etcd/0", &format!("within '{moment}' && pkill -STOP -x dispatch"));
+/// Runs an action on etcd/0 until it starts etcd.
+fn held(model: &Model, words: &[&str]) -> Child {
+    model.harm("etcd/0", HOLD);
     let action = model.start(&[&["run", "etcd/0", "--wait=10m"], words].concat());
-    assert!(watch.wait().unwrap().success(), "this moment never came: {moment}");
+    assert!(
+        model.watch("etcd/0", "within 'test -e /run/held'").wait().unwrap().success(),
+        "etcd was not started"
+    );
     action
+}
+
+fn said(action: Child) -> String {
+    let ended = action.wait_with_output().unwrap();
+    String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned()
 }
 
 fn refusal(model: &Model, unit: &str, words: &str) -> String {
@@ -46,7 +58,7 @@ fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     assert!(keys(&model, "etcd/0", "put", 300, "new-"));
     a_check_changes_nothing(&model);
 
-    let mut action = held_when(&model, SWAPPED, &["restore"]);
+    let action = held(&model, &["restore"]);
     for write in ["put key value", "del key/ --prefix"] {
         assert!(refusal(&model, "etcd/1", write).contains("corrupt cluster"), "{write}");
     }
@@ -54,8 +66,16 @@ fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     assert!(told.starts_with("waiting Waiting for the restore on etcd/0: "), "{told}");
     // This one has the fence in it, as any alarm would be.
     attach_plain_snapshot(&model, "etcd/1", "");
-    model.harm("etcd/0", "systemctl stop snap.etcd.etcd; pkill -KILL -x dispatch");
-    assert!(!action.wait().unwrap().success(), "it was killed");
+    model.shell("etcd/0", "echo 1 >/run/outcome");
+    let told = said(action);
+    assert!(told.contains("cannot restore; the old data is back and etcd runs on it"), "{told}");
+    model.etcdctl("etcd/1", "put after failing");
+    model.check_all().settle(3);
+
+    let action = held(&model, &["restore"]);
+    model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
+    said(action);
+    assert!(refusal(&model, "etcd/1", "put key value").contains("corrupt cluster"));
     model.check("etcd/0").check_all().settle(3);
     assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
     model.etcdctl("etcd/1", "put after undoing");
@@ -106,6 +126,8 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
 mod long {
     use super::*;
 
+    const START: &str = "echo 0 >/run/outcome";
+
     #[test]
     fn a_snapshot_with_users_on_takes_all_units_along() {
         let model = Model::with_cluster(PRESENT, 3);
@@ -150,7 +172,10 @@ mod long {
         let model = Model::with_cluster(PRESENT, 3);
         let others = ["etcd/1", "etcd/2"];
         for unit in others {
-            model.harm(unit, "systemctl kill -s STOP snap.etcd.etcd");
+            model.harm(
+                unit,
+                &format!("{HOLD}; systemctl stop snap.etcd.etcd; systemctl start --no-block snap.etcd.etcd"),
+            );
         }
         model.check_all();
         model.failing_action("etcd/0", &["recover-quorum"]);
@@ -159,15 +184,13 @@ mod long {
         assert!(told.contains("etcd/0 and etcd/1 and etcd/2 are up and have their data"), "{told}");
 
         let words = ["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"];
-        let action = held_when(&model, "test -e /var/lib/etcd-charm/recovery.json", &words);
-        model.harm("etcd/0", "systemctl stop snap.etcd.etcd");
+        let action = held(&model, &words);
         for unit in others {
-            model.shell(unit, "systemctl kill -s CONT snap.etcd.etcd");
+            model.shell(unit, START);
         }
         model.etcdctl("etcd/1", "put during recovery");
-        model.shell("etcd/0", "pkill -CONT -x dispatch");
-        let ended = action.wait_with_output().unwrap();
-        let told = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+        model.shell("etcd/0", START);
+        let told = said(action);
         assert!(
             told.contains("the previous data was put back: the other members have a quorum again"),
             "{told}"
