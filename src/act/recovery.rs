@@ -4,26 +4,23 @@
 //! continue.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::files::write_settings;
+use super::first_answer::first_answer;
 use crate::clock;
 use crate::data::restoring::swap::{start, stop};
 use crate::data::{backup, recovering};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::{self, directory, files};
 use crate::juju::Tools;
-use crate::observe;
 use crate::servers::own_endpoints;
 use crate::state::recovery::{Generation, Phase, Recovery};
 use crate::world::room::SPARE_BYTES;
 use crate::world::{ConfigFile, Host};
 
-const PAUSE: Duration = Duration::from_millis(300);
-/// After more failed starts than this, waiting does not help.
-const RESTARTS_MAX: u32 = 3;
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
 const WORKSHOP: &str = "/run/etcd-charm.private";
 
@@ -173,19 +170,9 @@ impl<'a> Rebuild<'a> {
         write_settings(&how.config)?;
         start().await?;
         let client = Client::connect(&how.endpoint, &self.credentials)?;
-        let deadline = Instant::now() + self.patience();
-        let says = loop {
-            tokio::time::sleep(PAUSE).await;
-            // etcd's own users and roles may lock the charm out.
-            let Err(error) = client.prove_quorum().await else { return Ok(()) };
-            if host::etcd_service().state().await?.restarts > RESTARTS_MAX {
-                break observe::log_excerpt().await;
-            }
-            if Instant::now() > deadline {
-                break error.to_string();
-            }
-        };
-        bail!("etcd does not start on this unit's data: {says}")
+        // etcd's own users and roles may lock the charm out.
+        let served = first_answer(self.patience(), async || Ok(client.prove_quorum().await.map(drop)?));
+        served.await.context("etcd does not start on this unit's data")
     }
 
     /// Shows a progress line to whoever runs the action; in a hook it only goes to the log.

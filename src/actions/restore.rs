@@ -228,8 +228,9 @@ async fn put_into_service(
     swap::exchange(&journal.kept, &restored.join("member"))?;
     swap::start().await?;
     let host = Host { config: Some(ConfigFile::new(config)), restart_due: None, ..world.host.clone() };
-    let served =
-        insist(patience(bytes), async || swap::restored(&own_client(&host, None).await?, journal).await);
+    let served = act::first_answer(patience(bytes), async || {
+        swap::restored(&own_client(&host, None).await?, journal).await
+    });
     served.await.context("etcd does not serve the restored data")
 }
 

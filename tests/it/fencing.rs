@@ -9,11 +9,13 @@ use crate::PRESENT;
 use crate::restoring::{fetched_snapshot, keys};
 use crate::sim::Model;
 
-/// Makes the next start of etcd on a unit wait until a file says how it ends.
+/// Makes the starts of etcd on a unit wait until a file says how they end, except once a restore is undone.
 const HOLD: &str = r#"rm -f /run/held /run/outcome
-echo '[ ! -e /run/held ] || exit 0; touch /run/held; until [ -s /run/outcome ]; do sleep 0.1; done; exit $(cat /run/outcome)' >/run/hold
+echo '! ls -d /var/snap/etcd/current/member.restored-* || exit 0
+touch /run/held; until [ -s /run/outcome ]; do sleep 0.1; done; exit $(cat /run/outcome)' >/run/hold
 printf '[Service]\nTimeoutStartSec=900\nExecStartPre=/bin/sh /run/hold\n' >/etc/systemd/system/snap.etcd.etcd.service.d/zz-hold.conf
 systemctl daemon-reload"#;
+const START: &str = "echo 0 >/run/outcome";
 
 /// Runs an action on etcd/0 until it starts etcd.
 fn held(model: &Model, words: &[&str]) -> Child {
@@ -71,6 +73,7 @@ fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     assert!(told.contains("cannot restore; the old data is back and etcd runs on it"), "{told}");
     model.etcdctl("etcd/1", "put after failing");
     model.check_all().settle(3);
+    model.run_action("etcd/0", &["remove-old-data", "confirm=true"]);
 
     let action = held(&model, &["restore"]);
     model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
@@ -79,6 +82,7 @@ fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
     model.check("etcd/0").check_all().settle(3);
     assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
     model.etcdctl("etcd/1", "put after undoing");
+    model.shell("etcd/0", START);
 
     a_member_out_of_reach_stops_at_once(&model);
     model.note_keys(300);
@@ -125,8 +129,6 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
 /// `make faults` runs these.
 mod long {
     use super::*;
-
-    const START: &str = "echo 0 >/run/outcome";
 
     #[test]
     fn a_snapshot_with_users_on_takes_all_units_along() {

@@ -16,9 +16,7 @@ use crate::host::files;
 use crate::juju::Tools;
 use crate::observe;
 use crate::world::World;
-
-/// Bytes that a restored member needs besides its database: etcd allocates 64 MB for its log at once.
-const BESIDE: u64 = 96 << 20;
+use crate::world::room::SPARE_BYTES;
 
 /// Its files are removed when it is dropped.
 pub(super) struct Attached {
@@ -35,7 +33,7 @@ impl Attached {
         let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         // The disk must hold the database twice: as received and as restored.
         let free = files::free_bytes(&home).context("cannot read the free disk space")?;
-        let limit = free.saturating_sub(BESIDE) / 2;
+        let limit = free.saturating_sub(SPARE_BYTES) / 2;
         let extracting = move || archive::extract(&resource, &home, limit, may_lack_digest);
         let content = tokio::task::spawn_blocking(extracting).await??;
         let mut attached = Attached { workshop, content, contents: Contents::default() };
