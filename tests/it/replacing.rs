@@ -134,7 +134,12 @@ mod long {
 
         // A member that really was removed still joins again.
         let removed = model.etcdctl("etcd/0", "member list | grep etcd2 | cut -d, -f1");
-        model.etcdctl("etcd/0", &format!("member remove {}", removed.trim()));
+        // etcd removes no member until all have been connected for five seconds.
+        let remove = format!("etcdctl member remove {} && exit", removed.trim());
+        model.shell(
+            "etcd/0",
+            &format!(". /etc/profile.d/etcd.sh; for n in $(seq 60); do {remove}; sleep 1; done; exit 1"),
+        );
         model.check_all();
         wait_until("three members", Duration::from_secs(180), || model.member_ids("etcd/0").len() == 3);
         model.check_all().settle(3);
