@@ -25,10 +25,11 @@ snapshot:
   additionalProperties: false
 restore:
   description: |
-    Replace the cluster's data with the snapshot resource: an archive from the snapshot action or an earlier charm,
-    or a plain snapshot file. Run it on the leader; the other units rejoin on their own. The snapshot is checked
-    first. The previous data is kept beside the new data, and put back if the restore fails. If all data of the
-    cluster is lost, this starts a new cluster from the snapshot.
+    Replace the cluster's data with the snapshot resource: a snapshot, a member's database or a data directory, plain
+    or packed with gzip, tar or zip. Run it on the leader; the other units rejoin on their own. The snapshot is checked
+    first, and the old cluster accepts no write once the restored one serves. The previous data is kept beside the new
+    data, and put back if the restore fails. If all data of the cluster is lost, this starts a new cluster from the
+    snapshot.
   params:
     check:
       type: boolean
@@ -47,8 +48,8 @@ restore:
       type: boolean
       default: false
       description: |
-        Also restore a database without a digest at its end, such as a copy of a member's file or a snapshot
-        from the earlier charm. There is no way to verify that such a file is complete.
+        Also restore a database without a digest, such as a member's file or data directory. Its structure is checked,
+        but not its values, and writes that only the member's log has are not restored.
   additionalProperties: false
 package-client-credentials:
   description: |

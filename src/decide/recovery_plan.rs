@@ -42,8 +42,7 @@ pub fn why_not(world: &World) -> Option<String> {
 /// The first look: the recovery that may begin, or why none does.
 pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, String> {
     let survey = Survey::of(world, heard);
-    let not_agreed =
-        || Some(format!("nothing was changed: {}", why_not_agreed(world, heard, &survey, consent)?));
+    let not_agreed = || Some(format!("nothing was changed: {}", why_not_agreed(world, &survey, consent)?));
     let not_lost = || why_not_lost(world, heard, &survey, &consent.without);
     if let Some(why) = why_not(world).or_else(not_lost).or_else(not_agreed) {
         return Err(why);
@@ -130,7 +129,7 @@ fn why_not_lost(
 ) -> Option<String> {
     let answering = heard.answers.values().flatten().filter(|status| !status.learner);
     // This unit's own member always counts: it is here.
-    let (present, voters) = (answering.count() + 1, voters(world, heard));
+    let (present, voters) = (answering.count() + 1, wording::voters(world.last_known()).count());
     if let Some(rivals) = generation::rivals(world) {
         return Some(format!("nothing was changed: {rivals}"));
     }
@@ -140,7 +139,7 @@ fn why_not_lost(
             generation.unit
         ));
     }
-    if let Some(voters) = voters.filter(|voters| present > 1 && present > voters / 2) {
+    if present > voters / 2 && voters > 0 {
         return Some(format!(
             "{present} of {} answer, which is a quorum: wait until they have elected a raft leader, then run the health action",
             counted(voters)
@@ -162,9 +161,9 @@ fn why_not_lost(
 }
 
 /// Why the recovery would, or could, lose data that the operator has not given up.
-fn why_not_agreed(world: &World, heard: &Heard, survey: &Survey, consent: &Consent) -> Option<String> {
+fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<String> {
     let Consent { is_confirmed, without } = consent;
-    let voters = voters(world, heard).unwrap_or(survey.logs.len());
+    let voters = voters(world, survey);
     if let Some((unit, why)) = survey.unknown(without).next() {
         let told = format!("the log of {unit} cannot be compared: {why}");
         return Some(match *unit == world.unit {
@@ -223,10 +222,13 @@ fn named(units: &BTreeSet<&UnitName>) -> String {
     units.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
-/// How many members vote, according to this unit's server or, if that does not answer, to its database.
-fn voters(world: &World, heard: &Heard) -> Option<usize> {
-    let remembered = wording::voters(world.last_known()).count();
-    Some(remembered).filter(|count| *count > 0).or(heard.voters.filter(|count| *count > 0))
+/// How many members vote. If this unit's server does not answer, its database may lack promotions, and Juju the
+/// units that were removed.
+fn voters(world: &World, survey: &Survey) -> usize {
+    match wording::voters(world.last_known()).count() {
+        0 => world.host.roster.known().map_or(0, |roster| roster.voters.len()).max(survey.logs.len()),
+        remembered => remembered,
+    }
 }
 
 fn counted(members: usize) -> String {

@@ -24,7 +24,6 @@ pub async fn heard(world: &World) -> Heard {
     Heard {
         answers,
         there: there.into_iter().flatten().cloned().collect(),
-        voters: world.host.roster.known().map(|roster| roster.voters.len()),
         revision: etcd::describe(&database).map_or(0, |contents| contents.revision),
     }
 }

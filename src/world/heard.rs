@@ -13,9 +13,7 @@ pub struct Heard {
     pub answers: BTreeMap<String, Result<MemberStatus, String>>,
     /// The units whose machines accept or refuse a connection, whatever their servers do.
     pub there: BTreeSet<UnitName>,
-    /// How many voters this unit's database lists, for when its server does not answer.
-    pub voters: Option<usize>,
-    /// The key-value revision of that database; 0 if it cannot be read.
+    /// The key-value revision of this unit's database; 0 if it cannot be read.
     pub revision: i64,
 }
 

@@ -68,12 +68,10 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
     let up =
         same.filter(|(unit, peer)| peer.record.member.is_some() && heard.there.contains(unit)).count() + 1;
     let is_latest = w.peers.cluster.generation.is_none() || w.peers.cluster.generation == own.generation;
-    let voters =
-        w.last_known().iter().filter(|member| !member.learner).count().max(heard.voters.unwrap_or(0));
-    demand(
-        up == 1 || voters == 0 || up * 2 <= voters || !is_latest,
-        "the units that are up can form a quorum",
-    )
+    let voters = w.last_known().iter().filter(|member| !member.learner).count();
+    let stored = w.host.roster.known().map_or(0, |roster| roster.voters.len());
+    let voters = if voters > 0 { voters } else { stored.max(w.peers.all().count() + 1) };
+    demand(up == 1 || up * 2 <= voters || !is_latest, "the units that are up can form a quorum")
 }
 
 fn check_idle(w: &World) -> Verdict {

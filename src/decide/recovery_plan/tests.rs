@@ -2,7 +2,7 @@
 
 use super::super::worlds::{CLUSTER, member, settled, status, three};
 use super::*;
-use crate::etcd::{Alarm, LogEnd, MemberStatus};
+use crate::etcd::{Alarm, LogEnd, MemberId, MemberStatus, Roster};
 use crate::state::recovery::{Phase, Recovery};
 use crate::world::{Membership, OwnServer, Reading};
 
@@ -88,13 +88,16 @@ fn a_unit_that_may_only_be_cut_off_makes_no_second_cluster() {
 /// After a power cut the servers read their databases for minutes, and none of them answers.
 #[test]
 fn servers_that_are_only_slow_to_start_are_waited_for() {
-    let w = survivor();
-    let of = |voters| Heard { voters: Some(voters), ..there(&["etcd/1"]) };
-    let told = plan(&w, &of(3), &consent(true, &[])).unwrap_err();
+    let planned = |count: u64, without: &[&str]| {
+        let (mut w, voters) = (survivor(), BTreeSet::from_iter((100..100 + count).map(MemberId)));
+        w.host.roster = Reading::Known(Roster { known: voters.clone(), voters });
+        plan(&w, &there(&["etcd/1"]), &consent(true, without))
+    };
+    let told = planned(3, &[]).unwrap_err();
     assert!(told.contains("etcd/0 and etcd/1 are up and have their data, which makes a quorum"), "{told}");
     assert!(told.ends_with("confirm=true without=etcd/1"), "{told}");
-    assert!(plan(&w, &of(3), &consent(true, &["etcd/1"])).is_ok(), "its server cannot start");
-    assert!(plan(&w, &of(5), &consent(true, &[])).is_ok(), "the units of three members are gone");
+    assert!(planned(3, &["etcd/1"]).is_ok(), "its server cannot start");
+    assert!(planned(5, &[]).is_ok(), "the units of three members are gone");
 }
 
 #[test]

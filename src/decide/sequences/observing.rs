@@ -180,7 +180,6 @@ pub(super) fn heard(model: &Model, w: &World) -> Heard {
     Heard {
         answers: up.iter().filter_map(answer).collect(),
         there: up.iter().map(|unit| name(unit.number)).collect(),
-        voters: own.map(|disk| disk.members().iter().filter(|member| !member.learner).count()),
         revision: own.map_or(0, Disk::revision),
     }
 }
