@@ -63,6 +63,7 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
 /// # Errors
 /// [`StepError`]; the next run sees and completes whatever was left half done.
 pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), StepError> {
+    let rebuild = || Rebuild::prepare(&world.host, tools);
     match step {
         Step::InstallSnap(source) => Ok(snap::install(source, tools).await?),
         Step::PrepareRelease { wanted, proxies } => release::prepare(wanted, proxies, world, tools).await,
@@ -80,9 +81,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::SignOwn => Ok(authority::sign_own(world, tools).await?),
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),
         Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials)?),
-        Step::WriteTrusted { authorities, restart } => {
-            Ok(files::write_trusted(authorities, *restart, world)?)
-        }
+        Step::WriteTrusted { authorities: pem, restart } => Ok(files::write_trusted(pem, *restart, world)?),
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),
         Step::DistrustAuthority => Ok(files::distrust_authority().await?),
         Step::WriteShellProfile(text) => Ok(files::write(host::SHELL_PROFILE, text, 0o644)?),
@@ -126,13 +125,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::EndRecovery => Ok(Recovery::end()?),
         Step::LiftFence(number) => fence::lift(world, *number).await,
         Step::ServeAlone { recovery, revision } => {
-            Ok(Rebuild::prepare(&world.host, tools)?.serve_alone(&mut recovery.clone(), *revision).await?)
+            Ok(rebuild()?.serve_alone(&mut recovery.clone(), *revision).await?)
         }
-        Step::FinishRecovery(recovery) => {
-            Ok(Rebuild::prepare(&world.host, tools)?.open(recovery.clone()).await?)
-        }
-        Step::UndoRecovery(recovery) => {
-            Ok(Rebuild::prepare(&world.host, tools)?.put_back(&mut recovery.clone()).await?)
-        }
+        Step::FinishRecovery(recovery) => Ok(rebuild()?.open(recovery.clone()).await?),
+        Step::UndoRecovery(recovery) => Ok(rebuild()?.put_back(&mut recovery.clone()).await?),
     }
 }

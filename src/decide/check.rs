@@ -9,7 +9,7 @@ mod words;
 
 use super::{Next, Waiting};
 use crate::etcd::{Member, Version};
-use crate::step::{Step, StepKind};
+use crate::step::Step;
 use crate::world::{Data, Leadership, Membership, World};
 
 /// Whether a decision is safe; if not, why.
@@ -83,11 +83,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         }
         Step::LiftFence(number) => actions::check_lift(w, *number),
         Step::ServeAlone { recovery, .. } => data::check_finished_recovery(w, recovery),
-        Step::FinishRecovery(recovery) => {
-            let is_proved = !recovery.is_half_done() || w.attempts.done(StepKind::ServeAlone);
-            demand(is_proved, "the member has not served alone")?;
-            data::check_finished_recovery(w, recovery)
-        }
+        Step::FinishRecovery(recovery) => data::check_opened_recovery(w, recovery),
         Step::UndoRecovery(recovery) => data::check_undone_recovery(w, recovery),
         Step::EndRecovery => {
             demand(w.host.recovery.as_ref().is_some_and(|one| !one.is_half_done()), "a recovery is half done")

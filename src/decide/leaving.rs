@@ -115,7 +115,7 @@ fn note(w: &World) -> Option<Next> {
 }
 
 /// The record is about this very member, as far as its log can be read.
-fn is_dispensable(w: &World) -> bool {
+pub(super) fn is_dispensable(w: &World) -> bool {
     let is_it = |noted: MemberId| w.host.identity.is_none_or(|it| it.member == noted);
     w.host.dispensable.is_some_and(is_it)
 }

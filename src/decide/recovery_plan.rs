@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::survey::Survey;
-use super::{access, generation, restoring, revision, wording};
+use super::{access, generation, leaving, restoring, revision, wording};
 use crate::juju::UnitName;
 use crate::state::recovery::Generation;
 use crate::world::{Data, Heard, World, history};
@@ -106,6 +106,10 @@ fn why_not_here(world: &World) -> Option<String> {
             "this unit's data was set back to an earlier state; run the action on another unit, or if all others are lost for good, remove them (juju remove-unit --force)"
                 .to_owned(),
         ),
+        // In its last hooks a departing unit no longer sees the others, which go on without it.
+        Data::Present if leaving::is_dispensable(world) => {
+            Some("this unit's member has left the cluster; run the action on a unit that stays".to_owned())
+        }
         Data::Present if has_never_voted(world) => Some(
             "this unit was still joining and may have little of the data; run the action on a unit that had joined"
                 .to_owned(),

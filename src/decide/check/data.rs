@@ -86,6 +86,12 @@ pub(super) fn check_finished_recovery(w: &World, recovery: &Recovery) -> Verdict
     demand(!recovery.is_half_done() || confirmed(w).is_err(), "a quorum of the others answers")
 }
 
+pub(super) fn check_opened_recovery(w: &World, recovery: &Recovery) -> Verdict {
+    let is_proved = !recovery.is_half_done() || w.attempts.done(StepKind::ServeAlone);
+    demand(is_proved, "the member has not served alone")?;
+    check_finished_recovery(w, recovery)
+}
+
 /// Clients can reach the recovered member once it has its usual configuration.
 pub(super) fn check_undone_recovery(w: &World, recovery: &Recovery) -> Verdict {
     let mark = w.host.recovery.as_ref().filter(|mark| mark.kept == recovery.kept);

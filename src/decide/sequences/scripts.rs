@@ -172,3 +172,8 @@ fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
 fn a_survivor_that_reboots_after_the_lost_units_are_removed_names_the_recovery() {
     assert_eq!(play(2, &[Op::LoseTheOthers(0), Op::Reboot(0)]), Ok(()));
 }
+
+#[test]
+fn a_member_that_has_left_is_not_recovered() {
+    assert_eq!(play(2, &[Op::RemoveUnit(1), Op::Advance(1), Op::RecoverQuorum(1), Op::Advance(0)]), Ok(()));
+}
