@@ -27,7 +27,7 @@ restore:
   description: |
     Replace the cluster's data with the snapshot resource: a snapshot, a member's database or a data directory, plain
     or packed with gzip, tar or zip. Run it on the leader; the other units rejoin on their own. The snapshot is checked
-    first, and the old cluster accepts no write once the restored one serves. The previous data is kept beside the new
+    first, and the old cluster is fenced against writes if it has a quorum. The previous data is kept beside the new
     data, and put back if the restore fails. If all data of the cluster is lost, this starts a new cluster from the
     snapshot.
   params:

@@ -127,7 +127,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ServeAlone { recovery, revision } => {
             Ok(rebuild()?.serve_alone(&mut recovery.clone(), *revision).await?)
         }
-        Step::FinishRecovery(recovery) => Ok(rebuild()?.open(recovery.clone()).await?),
+        Step::FinishRecovery(recovery) => Ok(rebuild()?.finish(recovery.clone(), world).await?),
         Step::UndoRecovery(recovery) => Ok(rebuild()?.put_back(&mut recovery.clone()).await?),
     }
 }

@@ -2,12 +2,17 @@
 
 use super::error::StepError;
 use super::membership::cluster;
-use crate::etcd::Alarm;
+use crate::etcd::{Alarm, Error, Permission};
 use crate::world::World;
 
-/// Sets this unit's fence in the cluster that this world has confirmed.
-pub async fn set(world: &World) -> Result<(), StepError> {
-    Ok(cluster(world).await?.raise(&Alarm::fence(world.unit.number())).await?)
+/// Sets this unit's fence in the cluster that this world has confirmed. Newer patches of etcd deny that to a user
+/// that may read but lacks the role `root`.
+pub async fn set(world: &World) -> Result<Permission, StepError> {
+    match cluster(world).await?.raise(&Alarm::fence(world.unit.number())).await {
+        Ok(()) => Ok(Permission::Granted),
+        Err(Error::Denied) => Ok(Permission::Denied),
+        Err(error) => Err(error.into()),
+    }
 }
 
 pub(super) async fn lift(world: &World, number: u32) -> Result<(), StepError> {

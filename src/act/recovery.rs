@@ -16,10 +16,11 @@ use crate::data::{backup, recovering};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::{self, directory, files};
 use crate::juju::Tools;
+use crate::observe;
 use crate::servers::own_endpoints;
-use crate::state::recovery::{Generation, Phase, Recovery};
+use crate::state::recovery::{Generation, Phase, Premises, Recovery};
 use crate::world::room::SPARE_BYTES;
-use crate::world::{ConfigFile, Host};
+use crate::world::{ConfigFile, Host, World};
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
 const WORKSHOP: &str = "/run/etcd-charm.private";
@@ -62,10 +63,10 @@ impl<'a> Rebuild<'a> {
     }
 
     /// Writes the mark, stops the server and copies its data. If it fails, everything is as before.
-    pub async fn begin(&self, generation: Generation) -> Result<Recovery> {
+    pub async fn begin(&self, generation: Generation, premises: Premises) -> Result<Recovery> {
         self.check_space()?;
         let kept = backup::name_before("recovery", &self.data, clock::now_s())?;
-        let mut recovery = Recovery::of(&kept, generation);
+        let mut recovery = Recovery { premises, ..Recovery::of(&kept, generation) };
         recovery.reach(Phase::Copying)?;
         self.tell("stopping etcd and keeping a copy of its data").await;
         if let Err(error) = keep(&recovery).await {
@@ -101,6 +102,18 @@ impl<'a> Rebuild<'a> {
         self.keep_log().await;
         let served = self.start_with(&self.usual).await;
         served.context("the member is recovered but not healthy yet; every hook retries, see its status")
+    }
+
+    /// [`open`](Rebuild::open) for a hook. Its rules see only a quorum, not machines whose servers are still
+    /// starting, so those are asked here.
+    pub async fn finish(&self, mut recovery: Recovery, world: &World) -> Result<()> {
+        if recovery.is_half_done()
+            && let Some(unit) = recovery.premises.who_is_back(&observe::heard(world).await.there)
+        {
+            self.tell(&format!("{unit} has come back: putting the previous data back")).await;
+            return self.put_back(&mut recovery).await;
+        }
+        self.open(recovery).await
     }
 
     /// Puts the previous data back and starts etcd on it as before. If it fails, running it again continues.

@@ -3,11 +3,12 @@
 
 use anyhow::Context as _;
 
+use super::error::StepError;
 use crate::etcd::{self, Client, Lock, Taken};
 use crate::servers::{ClusterLock, Servers};
 use crate::state::StateFile;
-use crate::world::World;
 use crate::world::restart_safety::may_hold_lock;
+use crate::world::{Service, World};
 
 /// The lease while snapd changes the snap, in seconds: longer than a hook waits for snapd, and than the time
 /// until the next hook.
@@ -44,13 +45,17 @@ pub(super) async fn take(client: &Client, world: &World) -> Result<Taken, etcd::
 }
 
 /// If this unit holds the lock, it outlasts this run, however that ends.
-pub(super) async fn prolong(world: &World) -> Result<(), etcd::Error> {
+pub(super) async fn prolong(world: &World) -> Result<(), StepError> {
     if !is_noted() {
         return Ok(());
     }
     let (name, holder) = (ClusterLock::Restart.name(), world.unit.to_string());
     let may_hold = |name: &str| may_hold_lock(world, name);
-    voter(world).await?.try_lock(name, &holder, CHANGE_TTL_S, may_hold).await.map(drop)
+    match voter(world).await?.try_lock(name, &holder, CHANGE_TTL_S, may_hold).await? {
+        Taken::Held(_) => Ok(()),
+        // The lease has run out during slow work.
+        Taken::Elsewhere(holder) => Err(StepError::Retry(holder.to_string())),
+    }
 }
 
 /// Releases the lock if this unit holds it, through any voter: the one that granted it may be gone.
@@ -72,7 +77,7 @@ pub async fn give_back_left_lock(world: &World) {
     if world.members().is_none() || !is_noted() {
         return;
     }
-    if world.host.pending_upgrade.is_none() || world.own_status().is_none() {
+    if world.host.pending_upgrade.is_none() || world.host.service != Service::Running {
         release(world).await;
     } else if let Err(error) = prolong(world).await {
         tracing::warn!(%error, "could not renew the restart lock for the unfinished switch");

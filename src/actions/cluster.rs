@@ -76,6 +76,15 @@ impl Cluster {
         Ok(Cluster { client, credentials, own })
     }
 
+    /// The same for a defragmentation, which would take over the restart lock that an unfinished switch to
+    /// another etcd holds for this unit, and release it.
+    pub async fn reach_to_defragment(look: &Local) -> Result<Cluster> {
+        if let Some(why) = look.host.why_half_done().filter(|_| look.host.pending_upgrade.is_some()) {
+            bail!(why);
+        }
+        Cluster::reach(look).await
+    }
+
     /// The cluster behind a client that is already connected.
     pub fn at(client: Client, credentials: Credentials) -> Cluster {
         Cluster { client, credentials, own: None }

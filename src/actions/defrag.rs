@@ -20,7 +20,7 @@ use crate::servers::ClusterLock;
 const SETTLE: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
-    let cluster = Cluster::reach(look).await?;
+    let cluster = Cluster::reach_to_defragment(look).await?;
     let exclusive = cluster.exclusively(unit).await?;
     let report = roll(&cluster, &exclusive, tools).await;
     exclusive.release().await;

@@ -17,7 +17,7 @@ use crate::observe::Local;
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
-    maintain(&Cluster::reach(look).await?, unit, tools).await
+    maintain(&Cluster::reach_to_defragment(look).await?, unit, tools).await
 }
 
 pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {

@@ -53,7 +53,7 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
             return Ok(Report { results, failure: Some(why) });
         }
     };
-    let revision = plan.revision;
+    let revision = plan.premises.revision;
     let kept = rebuild((&world, &heard), plan, &facts, tools).await;
     tell_others(&kept, Recovery::read().unwrap_or_default().as_ref(), &world, tools).await?;
     if let Ok(kept) = &kept {
@@ -72,8 +72,8 @@ async fn rebuild(
     tools: &Tools,
 ) -> Result<PathBuf> {
     let rebuild = Rebuild::prepare(&world.host, tools)?;
-    let mut recovery = rebuild.begin(plan.generation).await?;
-    rebuild.serve_alone(&mut recovery, plan.revision).await?;
+    let mut recovery = rebuild.begin(plan.generation, plan.premises.clone()).await?;
+    rebuild.serve_alone(&mut recovery, plan.premises.revision).await?;
     tell(tools, "asking the other members again").await;
     let why_not = match current_world(facts, tools).await {
         Ok(now) => {
@@ -187,7 +187,7 @@ mod tests {
 
     fn recovery(phase: Phase) -> Recovery {
         let generation = "1 etcd/0".parse().unwrap();
-        Recovery { phase, kept: "member.before-recovery-1".into(), generation }
+        Recovery { phase, ..Recovery::of("member.before-recovery-1".as_ref(), generation) }
     }
 
     /// The run that ends a successful action would mistake its own write for something that Juju has stored.

@@ -21,13 +21,14 @@ use crate::clock;
 use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
 use crate::decide::restore_plan::{self, Fence, Plan, Swap, unfenced};
-use crate::etcd::ClusterId;
+use crate::etcd::{ClusterId, Permission};
 use crate::event::Event;
 use crate::host::{self, files};
 use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::paths;
 use crate::reconcile;
+use crate::servers::ClusterLock;
 use crate::state::recovery::Recovery;
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Host, World};
@@ -71,17 +72,21 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
     journal.write()?;
-    let exposed = set_fence(&world, fence, tools).await;
-    let exchanged = exchange(&world, &journal, (&plan.config, &data), bytes, tools).await;
+    let exchanged = async {
+        let exposed = set_fence(&world, fence, tools).await?;
+        exchange(&world, &journal, (&plan.config, &data), bytes, tools).await.map(|()| exposed)
+    };
+    let exchanged = exchanged.await;
     let mut results = attached.results(&plan, built.admitted.as_deref());
-    let warnings: Vec<String> = attached.warnings().into_iter().chain(exposed).collect();
+    let mut warnings = attached.warnings();
     // Otherwise the unit's status would count it as old data.
     drop(attached);
     if exchanged.is_err() {
         // That lifts the fence.
         tell_what_stands_now("restore", context, tools).await;
     }
-    exchanged?;
+    warnings.extend(exchanged?);
+    drop_restart_lock(&world).await;
     tell_others(context, tools).await?;
     let optional = [
         ("restore.old-data", (!journal.from_nothing).then(|| journal.kept.display().to_string())),
@@ -175,19 +180,40 @@ async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<Pa
 }
 
 /// Returns a warning if the old cluster stays open. That does not stop the restore, which is the way out of
-/// a cluster that no longer works.
-async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Option<String> {
+/// a cluster that no longer works. After an error there is no journal any more.
+async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Result<Option<String>> {
     let why = match fence {
-        Fence::Needless => return None,
-        Fence::Impossible(why) => why.to_owned(),
+        Fence::Needless => return Ok(None),
+        Fence::Impossible(why) => why,
         Fence::Alarm => {
             tell(tools, "fencing the old cluster: it accepts no more writes").await;
-            insist(FENCING, async || Ok(act::set_fence(world).await?)).await.err()?.to_string()
+            match insist(FENCING, async || Ok(act::set_fence(world).await?)).await {
+                Ok(Permission::Granted) => return Ok(None),
+                Ok(Permission::Denied) => "the charm's user lacks the role root",
+                Err(error) => {
+                    Journal::remove()?;
+                    bail!(
+                        "nothing was changed: cannot fence the old cluster: {error}; run restore again, and if this lasts, stop etcd on all units first"
+                    );
+                }
+            }
         }
     };
-    let warning = unfenced(&why);
+    let warning = unfenced(why);
     tell(tools, &warning).await;
-    Some(warning)
+    Ok(Some(warning))
+}
+
+/// A snapshot that was saved during an upgrade contains the restart lock, with a lease of up to an hour.
+async fn drop_restart_lock(world: &World) {
+    let dropped = async {
+        let (client, name) = (own_client(&world.host, None).await?, ClusterLock::Restart.name());
+        let Some(holder) = client.lock_holder(name).await? else { return Ok(()) };
+        Ok::<_, Error>(client.release_lock(name, &holder).await?)
+    };
+    if let Err(error) = dropped.await {
+        tracing::warn!(%error, "could not look for a restart lock in the restored data; it expires with its lease");
+    }
 }
 
 /// Puts the data directory `restored` into service with this configuration, or else the old data back.

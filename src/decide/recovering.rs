@@ -50,9 +50,10 @@ fn step(w: &World, recovery: &Recovery) -> Option<Step> {
         Phase::Alone if w.members().is_some() || is_overtaken => Some(Step::UndoRecovery(recovery.clone())),
         // Two steps, so that the others are asked again after the slow one.
         Phase::Alone if w.attempts.done(StepKind::ServeAlone) => Some(Step::FinishRecovery(recovery.clone())),
-        Phase::Alone => {
-            Some(Step::ServeAlone { recovery: recovery.clone(), revision: revision::above(w, 0) })
-        }
+        Phase::Alone => Some(Step::ServeAlone {
+            recovery: recovery.clone(),
+            revision: revision::above(w, 0).max(recovery.premises.revision),
+        }),
         Phase::Recovered if w.host.config_text().and_then(replaced_by_start_alone).is_some() => {
             // No client could reach it yet, so it has nothing that its previous data lacks.
             let undo = Step::UndoRecovery(Recovery { phase: Phase::Alone, ..recovery.clone() });
@@ -82,6 +83,7 @@ mod tests {
         w.host.service = Service::Stopped;
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
         w.host.recovery = Some(Recovery {
+            premises: Default::default(),
             phase,
             kept: "/var/snap/etcd/current/member.before-recovery-1".into(),
             generation: "1 etcd/0".parse().unwrap(),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::survey::Survey;
 use super::{access, generation, leaving, restoring, revision, wording};
 use crate::juju::UnitName;
-use crate::state::recovery::Generation;
+use crate::state::recovery::{Generation, Premises};
 use crate::world::{Data, Heard, World, history};
 
 /// What the operator has agreed to.
@@ -24,8 +24,8 @@ pub struct Consent {
 pub struct Plan {
     /// Its mark.
     pub generation: Generation,
-    /// The key-value revision at which the recovered data starts: the survivor may be behind what clients saw.
-    pub revision: i64,
+    /// What is recorded with it.
+    pub premises: Premises,
 }
 
 /// Why there is nothing to recover here, whatever the other units answer.
@@ -50,7 +50,8 @@ pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, Str
     let revision = revision::above(world, revision::highest(world, heard));
     #[cfg(test)]
     super::check::actions::enforce_recovery(world, heard, (consent.is_confirmed, &consent.without), revision);
-    Ok(Plan { generation: generation::next_generation(world), revision })
+    let gone = survey.gone.iter().map(UnitName::number).collect();
+    Ok(Plan { generation: generation::next_generation(world), premises: Premises { revision, gone } })
 }
 
 /// The second look, while the member serves alone and out of everybody's reach: why its previous data has to

@@ -209,6 +209,10 @@ pub fn swap(
     if highest >= built.revision {
         return Err(format!("the cluster has meanwhile reached revision {highest}: run restore again"));
     }
+    // The operator was not warned, and building the data may have stalled the cluster for a moment.
+    if let (Fence::Alarm, Fence::Impossible(why)) = (built.fence, fence(w)) {
+        return Err(format!("the old cluster can no longer be fenced ({why}): run restore again"));
+    }
     let journal = Journal {
         phase: Phase::Swapping,
         kept,

@@ -1,6 +1,6 @@
 //! The one line that operators see: the cause, who is affected, and the next command if there is one.
 
-use super::wording::{list_of_sick, sick_members, voters, wrong_options};
+use super::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use super::{
     Next, Waiting, addresses, attached_snap, certificates, client_certificates, generation, healing,
     inherited, kept, leaving, monitoring, ownership, release, restoring, service, snapd, storage, upgrade,
@@ -98,6 +98,10 @@ pub fn alarm_first(w: &World, reason: Reason) -> Reason {
 /// This unit serves, but its cluster has no quorum. If that may be due to what is under way here, or to its
 /// new address, the run's own status says what helps.
 fn lost_quorum(w: &World) -> Option<Reason> {
+    // No rule for a departing unit says this, and its member may be the only survivor.
+    if let (true, OwnServer::Silent(says)) = (w.event.is_leaving(), &w.etcd.own_server) {
+        return mute_without_quorum(w, says).filter(|_| w.host.half_done().is_none());
+    }
     let own = w.own_status().filter(|own| !own.learner)?;
     let is_same_cluster = w.peers.cluster.cluster.is_none_or(|agreed| agreed == own.cluster);
     let is_busy = w.host.half_done().is_some() || addresses::awaited_certificate(w).is_some();

@@ -31,7 +31,7 @@ pub struct Survey {
     /// By unit.
     pub logs: BTreeMap<UnitName, Log>,
     /// The units among them whose machines do not answer at all. They may be lost, or only out of reach.
-    gone: BTreeSet<UnitName>,
+    pub(super) gone: BTreeSet<UnitName>,
 }
 
 impl Survey {

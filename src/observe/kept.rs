@@ -49,7 +49,7 @@ fn listed(home: &str, is_wanted: fn(&str) -> bool) -> Vec<PathBuf> {
 /// In an operator's directory, only what the charm has set aside to make way for a new member counts.
 fn is_set_aside(name: &str) -> bool {
     let has = |why: &SetAside| name.starts_with(&format!("member.{}-", why.label()));
-    [SetAside::MemberRemoved, SetAside::Damaged].iter().any(has)
+    [SetAside::MemberRemoved, SetAside::Damaged, SetAside::SetBack, SetAside::ClusterRestored].iter().any(has)
 }
 
 /// By the names that this charm and earlier ones use beside the member's data.

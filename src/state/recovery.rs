@@ -92,6 +92,25 @@ pub struct Recovery {
     pub kept: PathBuf,
     /// Which recovery it is.
     pub generation: Generation,
+    /// What the action knew when it began, for a hook that continues it. Format 2 did not record it.
+    #[serde(default)]
+    pub premises: Premises,
+}
+
+/// What a recovery was decided on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Premises {
+    /// The key-value revision at which the recovered data starts: the survivor may be behind what clients saw.
+    pub revision: i64,
+    /// The numbers of the units whose machines did not answer.
+    pub gone: BTreeSet<u32>,
+}
+
+impl Premises {
+    /// One of these units, whose machines answer now, that did not then.
+    pub fn who_is_back<'a>(&self, there: &'a BTreeSet<UnitName>) -> Option<&'a UnitName> {
+        there.iter().find(|unit| self.gone.contains(&unit.number()))
+    }
 }
 
 impl Recovery {
@@ -125,7 +144,7 @@ impl Recovery {
     /// A recovery of the member's data in this directory that has not changed anything yet. `kept` must be
     /// unused.
     pub fn of(kept: &Path, generation: Generation) -> Recovery {
-        Recovery { phase: Phase::Copying, kept: kept.to_owned(), generation }
+        Recovery { phase: Phase::Copying, kept: kept.to_owned(), generation, premises: Premises::default() }
     }
 
     /// Records durably that it has reached this phase.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::generations::followed;
 use super::{Data, Host, JujuFacts, World};
-use crate::etcd::{Member, MemberId};
+use crate::etcd::{Member, MemberId, Roster};
 use crate::juju::UnitName;
 use crate::relations::cluster::UnitRecord;
 use crate::state::recovery::Recovery;
@@ -34,7 +34,10 @@ pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
     if found.cluster != cluster {
         // Otherwise it has joined a restored cluster, and has not published that yet.
         let is_current = juju.peers.cluster.cluster == Some(cluster);
-        return is_current.then(|| "it is from before a restore".to_owned());
+        // Data of a cluster that this unit has never known may come from a restore by hand.
+        let was_own = host.owner.as_ref().is_some_and(|owner| owner.cluster == Some(found.cluster));
+        let is_earlier = was_own || juju.peers.cluster.replaced.contains(&found.cluster);
+        return (is_current && is_earlier).then(|| "it is from before a restore".to_owned());
     }
     let published = published(juju, host);
     // Without other members it is the last copy, however old.
@@ -43,7 +46,12 @@ pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
         return Some("it is from before a recovery of the quorum".to_owned());
     }
     // A member of several may just have missed an addition, and raft will tell it.
-    let roster = host.roster.known().filter(|roster| roster.voters == [found.member].into())?;
+    let is_lone = |roster: &&Roster| match roster.voters.len() {
+        // Its database has not recorded the promotion that its databag shows.
+        0 => found.member == member && roster.known.contains(&member),
+        _ => roster.voters == [found.member].into(),
+    };
+    let roster = host.roster.known().filter(is_lone)?;
     let (unit, _) = published.iter().find(|(_, id)| !roster.known.contains(id))?;
     Some(format!("it is from before {unit} joined"))
 }
@@ -78,7 +86,10 @@ pub fn why_doubted(juju: &JujuFacts, host: &Host, members: &[Member]) -> Option<
 pub fn removed(w: &World) -> Option<BTreeSet<MemberId>> {
     let (members, roster) = (w.members()?, w.host.roster.known()?);
     let is_lone = members.iter().filter(|member| !member.learner).count() == 1;
-    let asked = published(w, &w.host).into_iter();
+    // A unit that was set back waits for this too, although it says that its data is lost.
+    let lost = w.peers.visible().filter(|(_, peer)| peer.record.is_data_lost);
+    let lost = lost.filter_map(|(unit, peer)| Some((unit.clone(), peer.record.member?)));
+    let asked = published(w, &w.host).into_iter().chain(lost);
     let asked = asked.filter(|(unit, _)| *unit != w.unit && (is_lone || !w.peers.leaving.contains(unit)));
     let gone = asked.map(|(_, id)| id).filter(|id| members.iter().all(|member| member.id != *id));
     Some(gone.filter(|id| roster.known.contains(id)).collect())

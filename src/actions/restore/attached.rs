@@ -66,7 +66,7 @@ impl Attached {
         let plan = restore_plan::plan(world, &observe::heard(world).await, snapshot).map_err(Error::msg)?;
         ensure!(
             !is_v2 || plan.serves_v2,
-            "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again"
+            "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again; if it is a data directory and you only need its v3 keys, attach its file member/snap/db alone"
         );
         Ok(plan)
     }

@@ -1,7 +1,7 @@
 //! `restore check=true`: what the attached file is, and what a restore would do. It changes nothing, and fails
 //! if the restore would be refused.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use super::super::alarms::in_words;
 use super::super::parameters::Parameters;
@@ -14,6 +14,8 @@ use crate::world::{Data, World};
 
 pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -> Result<Report> {
     let resource = resource(world.unit.application(), tools).await?;
+    // Unpacking would create the directory where snapd puts its link.
+    ensure!(world.installed_version().is_some(), "etcd is not installed on this unit yet: see its status");
     tell(tools, "unpacking and checking the snapshot").await;
     let attached = Attached::unpack(resource, world, parameters).await?;
     let plan = attached.plan(world).await;

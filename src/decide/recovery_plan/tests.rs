@@ -61,7 +61,8 @@ fn a_recovery_that_was_just_finished_does_not_count_as_unfinished() {
     let mut w = settled(0, &three()[..1]);
     assert_eq!(why_not_here(&w), None);
     let (kept, generation) = ("member.before-recovery-1".into(), "1 etcd/0".parse().unwrap());
-    w.host.recovery = Some(Recovery { phase: Phase::Recovered, kept, generation });
+    w.host.recovery =
+        Some(Recovery { phase: Phase::Recovered, kept, generation, premises: Premises::default() });
     let told = why_not_here(&w).unwrap();
     assert!(told.starts_with("the interrupted recovery is finished"), "{told}");
     w.etcd.membership = Membership::NobodyToAsk;

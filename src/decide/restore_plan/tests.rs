@@ -84,6 +84,8 @@ fn what_has_changed_while_the_data_was_built_counts() {
     without_quorum(&mut w);
     let built = planned(&w).unwrap();
     assert_eq!(swapped(&leader(&three()), &built).unwrap().fence, Fence::Alarm, "the quorum is back");
+    let told = swapped(&w, &planned(&leader(&three())).unwrap()).unwrap_err();
+    assert!(told.starts_with("the old cluster can no longer be fenced (no quorum"), "{told}");
     let ahead = Heard { revision: built.revision, ..Heard::default() };
     let told = swap(&w, &ahead, &built, ("member.1".into(), "t".to_owned())).unwrap_err();
     assert!(told.starts_with("the cluster has meanwhile reached revision"), "{told}");

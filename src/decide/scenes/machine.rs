@@ -219,6 +219,7 @@ impl Machine {
         let Exchange::Recovering(phase) = self.exchange else { return None };
         let kept = "member.before-recovery-1".into();
         Some(Recovery {
+            premises: Default::default(),
             phase,
             kept,
             generation: Generation { number: 1, unit: w.unit.clone(), replaces: BTreeSet::new() },

@@ -66,6 +66,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let through = cluster(model, number, w)?;
             model.servers.append(through, Entry::Fence(*unit, false)).map_err(StepError::Retry)
         }
+        Step::FinishRecovery(recovery) => {
+            model.finish_recovery(number, recovery, w);
+            Ok(())
+        }
         Step::Promote(member) => promote(model, *member, w),
         Step::MovePeerUrl { member, peer_url } => {
             let through = cluster(model, number, w)?;
@@ -108,8 +112,6 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step) -> Outcome {
         Step::ServeAlone { revision, .. } => {
             model.serve_alone(number, *revision).map_err(StepError::Failed)?
         }
-        // A hook only asks whether the others have a quorum.
-        Step::FinishRecovery(_) => model.open(number, |_, _| true),
         Step::UndoRecovery(_) => model.undo_recovery(number),
         Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.recovery = None,
         step => write(&mut model.units.get_mut(&number).ok_or_else(gone)?.host, step),

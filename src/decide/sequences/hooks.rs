@@ -2,7 +2,7 @@
 //! What Juju says is read once, when the hook begins.
 
 use super::super::publication::publication;
-use super::super::{Next, next, why_hook_fails};
+use super::super::{Next, alarm_first, next, why_hook_fails};
 use super::acting::{StepError, perform};
 use super::model::{Life, Model};
 use super::observing::{peers, world};
@@ -147,6 +147,7 @@ impl Model {
     }
 
     fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
+        let status = alarm_first(w, status);
         let fails = why_hook_fails(w, &status).is_some();
         let number = w.unit.number();
         if let Some(disk) = self.servers.disk(number) {

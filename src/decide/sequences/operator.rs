@@ -2,7 +2,7 @@
 
 use super::deed::{Deed, Recover, Restore};
 use super::hooks::Pace;
-use super::model::{Model, Unit, name};
+use super::model::{Life, Model, Unit, name};
 use super::observing::world;
 use super::raft::{Entry, Machine};
 use crate::juju::UnitName;
@@ -21,9 +21,17 @@ impl Model {
         self.ask_for(number, Deed::Restore(Restore::Plan));
     }
 
-    /// The operator gives up every unit whose machine is down, or that reports its data as lost.
+    /// The operator gives up every unit whose machine is down, or that reports its data as lost. A departing
+    /// one that was set back reports nothing, so the action asks for it to be given up.
     pub fn ask_to_recover(&mut self, number: Machine) {
-        let is_lost = |unit: &&Unit| !unit.is_up() || UnitRecord::read(&unit.bag).is_data_lost;
+        let is_set_back = |unit: &Unit| {
+            self.servers.disk(unit.number).is_some_and(|disk| self.branches.contains(&disk.line))
+        };
+        let is_lost = |unit: &&Unit| {
+            !unit.is_up()
+                || UnitRecord::read(&unit.bag).is_data_lost
+                || (unit.life != Life::Stays && is_set_back(unit))
+        };
         let without = self.units.values().filter(is_lost).map(|unit| name(unit.number));
         self.ask_for(number, Deed::Recover(Recover::Plan(without.collect())));
     }

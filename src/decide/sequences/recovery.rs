@@ -31,7 +31,7 @@ impl Model {
                 Recover::ServeAlone(agreed)
             }
             Recover::ServeAlone(agreed) => {
-                self.serve_alone(number, agreed.plan.revision).ok()?;
+                self.serve_alone(number, agreed.plan.premises.revision).ok()?;
                 Recover::Open(agreed)
             }
             Recover::Open(agreed) => {
@@ -57,7 +57,10 @@ impl Model {
             return None;
         };
         let kept = PathBuf::from(format!("{}/member.before-recovery-{}", w.host.place.data, self.now_s));
-        self.units.get_mut(&number)?.host.recovery = Some(Recovery::of(&kept, plan.generation.clone()));
+        self.units.get_mut(&number)?.host.recovery = Some(Recovery {
+            premises: plan.premises.clone(),
+            ..Recovery::of(&kept, plan.generation.clone())
+        });
         Some(Agreed { plan, heard, without: consent.without })
     }
 
@@ -79,8 +82,19 @@ impl Model {
         Ok(())
     }
 
+    /// What a hook does once the member has served alone.
+    pub fn finish_recovery(&mut self, number: Machine, recovery: &Recovery, w: &World) {
+        if recovery.is_half_done() && recovery.premises.who_is_back(&heard(self, w).there).is_some() {
+            return self.undo_recovery(number);
+        }
+        // Those whose machines were up from the start are a minority, or were given up.
+        self.open(number, |model, other| {
+            !recovery.premises.gone.contains(&other) || model.units.get(&other).is_none_or(|it| !it.is_up())
+        });
+    }
+
     /// The point of no return. `may_return`: the operator knows that this machine's member may start again.
-    pub fn open(&mut self, number: Machine, may_return: impl Fn(&Model, Machine) -> bool) {
+    fn open(&mut self, number: Machine, may_return: impl Fn(&Model, Machine) -> bool) {
         let others = self.servers.all.iter().filter(|(other, _)| **other != number);
         let lines: BTreeSet<_> = others.clone().filter_map(|(_, it)| Some(it.disk.as_ref()?.line)).collect();
         let down = others.filter(|(other, server)| !server.runs && may_return(self, **other));

@@ -30,7 +30,7 @@ impl Model {
                 Restore::Fence(plan, fence)
             }
             Restore::Fence(plan, fence) => {
-                self.set_fence(number, fence);
+                self.set_fence(number, fence)?;
                 Restore::Stop(plan)
             }
             Restore::Stop(plan) => {
@@ -72,23 +72,20 @@ impl Model {
     }
 
     /// If the action warns that it cannot, the operator knows that the old cluster may go on for a while.
-    fn set_fence(&mut self, number: Machine, fence: Fence) {
-        let is_safe = match fence {
-            Fence::Needless => true,
-            Fence::Impossible(_) => false,
+    fn set_fence(&mut self, number: Machine, fence: Fence) -> Option<()> {
+        match fence {
+            Fence::Needless => {}
+            Fence::Impossible(_) => self.excuse_all(),
             Fence::Alarm => {
-                // The action asks the servers of its last look, which was before the journal.
-                let journal = self.journal(number);
-                self.set_journal(number, None);
-                let through = self.look(number).and_then(|w| cluster(self, number, &w).ok());
+                // The action asks the servers of its last look, which was before the journal. If it fails, the
+                // journal is removed.
+                let journal = self.units.get_mut(&number)?.host.restore.take();
+                let through = cluster(self, number, &self.look(number)?).ok()?;
+                self.servers.append(through, Entry::Fence(number, true)).ok()?;
                 self.set_journal(number, journal);
-                through
-                    .is_some_and(|through| self.servers.append(through, Entry::Fence(number, true)).is_ok())
             }
-        };
-        if !is_safe {
-            self.excuse_all();
         }
+        Some(())
     }
 
     fn journal(&self, number: Machine) -> Option<Journal> {

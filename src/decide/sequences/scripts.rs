@@ -1,6 +1,7 @@
 //! Named sequences: past failures, and what operators often do.
 
 use super::*;
+use crate::state::recovery::Phase;
 
 #[test]
 fn an_application_of_any_size_settles() {
@@ -176,4 +177,33 @@ fn a_survivor_that_reboots_after_the_lost_units_are_removed_names_the_recovery()
 #[test]
 fn a_member_that_has_left_is_not_recovered() {
     assert_eq!(play(2, &[Op::RemoveUnit(1), Op::Advance(1), Op::RecoverQuorum(1), Op::Advance(0)]), Ok(()));
+}
+
+/// After a power cut in the middle of it, all three machines boot, and two servers are slow to start.
+#[test]
+fn a_hook_finishes_no_recovery_beside_machines_that_have_come_back() {
+    let mut model = deployed(3);
+    [1, 2].into_iter().for_each(|unit| model.switch_off(unit));
+    model.ask_to_recover(0);
+    while model.units[&0].host.recovery.as_ref().is_none_or(|mark| mark.phase != Phase::Alone) {
+        model.advance(0);
+    }
+    model.kill(0);
+    for unit in [1, 2] {
+        model.slow_down(unit);
+        model.switch_on(unit);
+    }
+    model.hook(0);
+    assert_eq!(model.servers.disk(0).map(|disk| disk.members().len()), Some(3), "the previous data is back");
+    settle(&mut model);
+    assert_eq!(verdict(&model), Ok(()));
+}
+
+/// Of two units one was set back, and one is being removed.
+#[test]
+fn a_status_names_the_way_on_whichever_unit_departs() {
+    for (departing, then) in [(0, Op::Advance(0)), (1, Op::Advance(0)), (1, Op::Reboot(1))] {
+        let ops = [Op::AddUnit, Op::SetBack(0, Extent::Data), Op::RemoveUnit(departing), then];
+        assert_eq!(play(1, &ops), Ok(()), "{ops:?}");
+    }
 }

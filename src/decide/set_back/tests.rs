@@ -163,3 +163,19 @@ fn a_leader_with_a_rival_retires_no_member() {
     w.etcd.rivals.insert(unit(3));
     assert!(done(next(&w)).message.contains("each serve as a separate cluster"));
 }
+
+#[test]
+fn data_that_was_restored_by_hand_was_not_set_back() {
+    let mut w = with_roster(0, &[100, 101, 102], &[100, 101, 102]);
+    w.host.identity = Some(Identity { member: MemberId(7), cluster: ClusterId(0xd2) });
+    assert_eq!(why_set_back(&w, &w.host), None);
+    w.peers.cluster.replaced.insert(ClusterId(0xd2));
+    assert_eq!(why_set_back(&w, &w.host).as_deref(), Some("it is from before a restore"));
+}
+
+/// It had joined as a learner and was left alone, on an etcd that does not record promotions.
+#[test]
+fn a_lone_member_that_was_set_back_need_not_be_the_founder() {
+    let w = with_roster(1, &[], &[100, 101]);
+    assert_eq!(why_set_back(&w, &w.host).as_deref(), Some("it is from before etcd/2 joined"));
+}

@@ -100,6 +100,8 @@ pub(super) struct Found {
     pub unread: Option<String>,
     /// The first few other files.
     pub others: Vec<String>,
+    /// How many files of a backup were met, even if they could not be read to their end.
+    pub begun: usize,
     folder: PathBuf,
     /// Bytes that one database may have. All copies together may have twice as many, since only one is kept.
     limit: u64,
@@ -114,6 +116,7 @@ impl Found {
 
     /// Copies a database, and checks its digest on the way. `size`: what its archive announces.
     pub fn add_database(&mut self, from: &mut dyn Read, place: &Place, size: Option<u64>) -> Result<()> {
+        self.begun += 1;
         self.check_count()?;
         check_size(size.unwrap_or(0), self.limit)?;
         let path = self.new_path();
@@ -137,6 +140,7 @@ impl Found {
         if file.starts_with('.') || !file.ends_with(&format!(".{folder}")) {
             return Ok(false);
         }
+        self.begun += 1;
         let name = &place.name[..place.name.len() - file.len() - folder.len() - 1];
         let known = self.directories.iter().position(|directory| directory.place.name == name);
         let index = known.unwrap_or(self.directories.len());
@@ -239,11 +243,7 @@ pub(super) fn check_size(bytes: u64, limit: u64) -> Result<()> {
 pub(super) fn unreadable(error: io::Error) -> Error {
     match error.downcast::<Excess>() {
         Ok(Excess(what)) => dangerous(what),
-        Err(error) => {
-            anyhow!(
-                "the archive is damaged: {error}; copy it again and compare its SHA-256 with the original's"
-            )
-        }
+        Err(error) => Damaged(error.to_string()).into(),
     }
 }
 
@@ -251,3 +251,8 @@ pub(super) fn unreadable(error: io::Error) -> Error {
 pub(super) fn dangerous(what: &str) -> Error {
     anyhow!("the archive contains {what}, which no snapshot has; it was not restored")
 }
+
+/// An archive that cannot be read to its end; with the reason.
+#[derive(Debug, thiserror::Error)]
+#[error("the archive is damaged: {0}; copy it again and compare its SHA-256 with the original's")]
+pub(super) struct Damaged(String);

@@ -13,7 +13,7 @@ use zip::result::ZipError;
 use zip::unstable::read::ZipIterable;
 
 use super::super::bounded::{Bounded, Budget};
-use super::found::{Found, Place, Wrapping, dangerous, unreadable};
+use super::found::{Damaged, Found, Place, Wrapping, dangerous, unreadable};
 use super::gzip::Members;
 use super::kind::{HEAD, Kind, Unread};
 
@@ -87,6 +87,19 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// A file in an archive. If it is a damaged archive itself, that matters only if nothing else is found.
+    fn entry(&mut self, from: &mut dyn Read, place: &Place, size: u64) -> Result<()> {
+        let (head, before) = (head(from)?, self.found.begun);
+        let is_archive = matches!(Kind::of(&head), Kind::Gzip | Kind::Tar | Kind::Zip);
+        match self.file(&mut head.as_slice().chain(from), place, Some(size)) {
+            Err(error) if is_archive && self.found.begun == before && error.is::<Damaged>() => {
+                self.found.unread.get_or_insert_with(|| format!("{}: {error:#}", place.shown()));
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
     fn tar(&mut self, from: &mut dyn Read, place: &Place) -> Result<()> {
         let budget = Budget::new(HEADERS_BYTES, self.until);
         let mut archive = tar::Archive::new(Bounded { inner: from, budget: &budget });
@@ -102,7 +115,7 @@ impl Search<'_> {
             match kind {
                 _ if place.name.contains("GNUSparseFile.") => self.leave_out(&place, SPARSE),
                 EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
-                    self.file(&mut entry, &place, Some(size))?;
+                    self.entry(&mut entry, &place, size)?;
                 }
                 EntryType::Directory | EntryType::XGlobalHeader => {}
                 EntryType::Symlink | EntryType::Link => self.found.add_other(&place, " (a link)"),
@@ -133,7 +146,7 @@ impl Search<'_> {
             } else if !entry.is_dir() {
                 let mut file =
                     entry.with_reader(entries.reader_mut(), Default::default()).map_err(damaged)?;
-                self.file(&mut file, &place, Some(size))?;
+                self.entry(&mut file, &place, size)?;
             }
         }
         Ok(())

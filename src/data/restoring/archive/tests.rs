@@ -125,6 +125,19 @@ fn a_snapshot_is_found_whatever_its_name_and_wrapping() {
 }
 
 #[test]
+fn a_damaged_archive_beside_a_snapshot_matters_only_if_it_has_a_backup() {
+    let cut = |whole: Vec<u8>| whole[..whole.len() - 30].to_vec();
+    let (logs, backup) = (cut(tar_gz(&[("syslog", b"started")])), cut(tar_gz(&[("other.db", &snapshot())])));
+    assert!(
+        extracted(&tar_gz(&[("logs.tar.gz", &logs), ("snapshot.db", &snapshot())]), LIMIT, false).is_ok()
+    );
+    assert!(refusal(&tar_gz(&[("logs.tar.gz", &logs)])).contains("logs.tar.gz"));
+    assert!(
+        refusal(&tar_gz(&[("backup.tar.gz", &backup), ("snapshot.db", &snapshot())])).contains("damaged")
+    );
+}
+
+#[test]
 fn only_a_members_files_are_taken_from_a_v2_backup() {
     let home = tempfile::tempdir().unwrap();
     let (source, folder) = (home.path().join("resource"), home.path());
