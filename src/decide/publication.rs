@@ -70,11 +70,12 @@ pub fn publication(w: &World, token: &str) -> Publication {
 }
 
 /// Without this, a rolling restart of large databases would pause after each member until the next
-/// `update-status`.
+/// `update-status`, and the others would report a restore until then although its fence is lifted.
 fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let starts = [StepKind::RestartService, StepKind::MoveData];
     let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
-    was_slow.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
+    let wakes = was_slow || w.attempts.done(StepKind::LiftFence);
+    wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 
 /// All that a departing unit publishes: its member, if nobody could join it otherwise, and its recovery,
