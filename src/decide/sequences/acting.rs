@@ -66,10 +66,6 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let through = cluster(model, number, w)?;
             model.servers.append(through, Entry::Fence(*unit, false)).map_err(StepError::Retry)
         }
-        Step::FinishRecovery(recovery) => {
-            model.finish_recovery(number, recovery, w);
-            Ok(())
-        }
         Step::Promote(member) => promote(model, *member, w),
         Step::MovePeerUrl { member, peer_url } => {
             let through = cluster(model, number, w)?;
@@ -94,13 +90,13 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             }
             Ok(())
         }
-        _ => on_machine(model, number, step),
+        _ => on_machine(model, number, step, w),
     }
 }
 
 /// Steps that concern nothing but files, and those that finish or undo an interrupted restore or recovery of
 /// the quorum.
-fn on_machine(model: &mut Model, number: Machine, step: &Step) -> Outcome {
+fn on_machine(model: &mut Model, number: Machine, step: &Step, w: &World) -> Outcome {
     match step {
         Step::UndoRestore(_) => model.go_back(number),
         Step::AcceptRestore { journal, cluster } => {
@@ -112,6 +108,7 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step) -> Outcome {
         Step::ServeAlone { revision, .. } => {
             model.serve_alone(number, *revision).map_err(StepError::Failed)?
         }
+        Step::FinishRecovery(recovery) => model.finish_recovery(number, recovery, w),
         Step::UndoRecovery(_) => model.undo_recovery(number),
         Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.recovery = None,
         step => write(&mut model.units.get_mut(&number).ok_or_else(gone)?.host, step),
