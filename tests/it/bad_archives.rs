@@ -67,7 +67,7 @@ pub const ARCHIVES: &[(&str, &str, &str)] = &[
     (
         "a backup of v2 keys",
         "v2.tar.gz",
-        "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again",
+        "the archive contains a backup of v2 keys, which this etcd does not serve: set enable_v2=true, wait until the unit is active, then run restore again; if it is a data directory and you only need its v3 keys, attach its file member/snap/db alone",
     ),
 ];
 
