@@ -119,7 +119,9 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
         "the restored cluster does not answer",
         "--idle",
     ]);
-    assert_eq!(model.shell("etcd/2", "systemctl is-active snap.etcd.etcd || true").trim(), "inactive");
+    // A server without its peers may hang while it shuts down, and is then killed.
+    let state = model.shell("etcd/2", "systemctl is-active snap.etcd.etcd || true");
+    assert!(["inactive", "failed"].contains(&state.trim()), "{state}");
     model.run(&["lab", "heal", "etcd/2"]);
     model.check_all().settle(3);
     assert!(keys(model, "etcd/2", "compare", 300, "new-"));
