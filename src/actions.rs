@@ -27,7 +27,7 @@ use anyhow::{Context as _, Result, bail};
 
 use self::parameters::Parameters;
 use self::report::{Report, Results, tell_what_stands_now};
-use crate::decide;
+use crate::decide::data::ownership;
 use crate::event::Event;
 use crate::juju::{Context, Tools};
 use crate::observe;
@@ -101,6 +101,6 @@ async fn refuse_foreign(context: &Context, tools: &Tools) -> Result<()> {
         return Ok(());
     };
     let world = cluster::current_world(&facts, tools).await?;
-    let Some(whose) = decide::foreign(&world) else { return Ok(()) };
+    let Some(whose) = ownership::foreign(&world) else { return Ok(()) };
     bail!("the etcd on this machine does not belong to this unit: {} holds data of {whose}", world.host.place)
 }

@@ -4,77 +4,29 @@
 //! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
 //! step the world is observed again, so no rule needs to know what another has done.
 
-mod access;
-mod addresses;
-mod attached_snap;
-mod ca_rotation;
-mod certificates;
-mod client_certificates;
-mod downgrade;
-mod generation;
-mod goal;
-mod healing;
-mod housekeeping;
-mod inherited;
-mod install;
-pub mod internal_authority;
-mod kept;
-mod leaving;
-mod loss;
-mod membership;
-mod monitoring;
-mod nagios_checks;
+pub(crate) mod certificates;
+pub(crate) mod data;
+pub(crate) mod disasters;
+pub(crate) mod members;
 mod outcome;
-mod own_request;
-mod ownership;
-mod ports;
-mod preparing;
-pub mod publication;
-mod recovering;
-pub mod recovery_plan;
-mod related_authority;
-mod release;
-pub mod restore_plan;
-mod restoring;
-mod revision;
-mod service;
-mod set_back;
-mod snapd;
-mod starting;
-mod status;
-mod storage;
-pub mod survey;
-mod upgrade;
-mod upgrade_window;
-mod version_skew;
-mod wording;
-
+pub(crate) mod reports;
 #[cfg(test)]
-mod check;
-#[cfg(test)]
-mod properties;
-#[cfg(test)]
-mod scenes;
-#[cfg(test)]
-mod sequences;
+pub(crate) mod rig;
+pub(crate) mod server;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-pub(crate) mod worlds;
+pub(crate) mod versions;
+mod wording;
 
-pub use access::why_refused;
-pub use client_certificates::{forgets_authority, to_share};
-pub use downgrade::{is_prepared as is_prepared_for_downgrade, may_go_back, target as downgrade_target};
-pub use leaving::nobody_stays;
-pub use monitoring::has_open_requests;
 pub use outcome::{Next, Waiting};
-pub use ownership::{claim_of, foreign};
-pub use ports::{peer_url, port_change_pending};
-pub use preparing::{goal as prepares_for, why_not_yet};
-pub use status::{alarm_first, certificates_need_a_look, filling, has_no_alarms};
-pub use upgrade::why_no_rollout;
-pub use version_skew::needs_preparation;
 
+use self::certificates::client_certificates;
+use self::data::{inherited, kept, ownership, storage};
+use self::disasters::{recovering, restoring};
+use self::members::{etcd_users, leaving, membership, set_back};
+use self::reports::{housekeeping, nagios_checks, publication, status};
+use self::server::service;
+use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
 use crate::event::{Event, LeavingHook};
 use crate::paths::STORAGE;
 use crate::reason::Reason;
@@ -107,70 +59,95 @@ pub fn look_again_s(w: &World) -> Option<u64> {
 
 /// Whether the rules need to know what the old store has left in this member's files.
 pub fn needs_old_records(w: &World) -> bool {
-    preparing::goal(w).is_some()
+    v2_cleanup::goal(w).is_some()
 }
 
-/// The runbook.
-pub fn next(world: &World) -> Next {
-    let next = decided(world);
+/// The runbook: the first phase with an answer decides.
+pub fn next(w: &World) -> Next {
+    let next = guard(w)
+        .or_else(|| leave(w))
+        .or_else(|| prepare(w))
+        .or_else(|| serve(w))
+        .or_else(|| change(w))
+        .or_else(|| tidy_up(w))
+        .unwrap_or_else(|| status::next(w));
     #[cfg(test)]
-    check::enforce(world, &next);
+    rig::check::enforce(w, &next);
     next
 }
 
-/// An interrupted recovery or restore.
-fn half_done(world: &World) -> Option<Next> {
-    if world.had_another_owner() {
-        return None;
-    }
-    recovering::next(world).or_else(|| restoring::next(world))
+/// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
+/// server on outdated data stops, and the checks follow their agent.
+fn guard(w: &World) -> Option<Next> {
+    ownership::next(w)
+        .or_else(|| inherited::kicker(w))
+        .or_else(|| set_back::stop(w))
+        .or_else(|| nagios_checks::next(w))
 }
 
-fn decided(world: &World) -> Next {
-    if let Some(next) = ownership::next(world)
-        .or_else(|| inherited::kicker(world))
-        .or_else(|| set_back::stop(world))
-        .or_else(|| nagios_checks::next(world))
-    {
-        return next;
-    }
-    if world.event.is_leaving() {
-        return upgrade::before_leaving(world)
-            .or_else(|| restoring::before_leaving(world))
-            .unwrap_or_else(|| leaving::next(world));
-    }
+/// A departing unit gets no further: any later phase would set up what it is giving up.
+fn leave(w: &World) -> Option<Next> {
+    w.event.is_leaving().then(|| {
+        upgrade::before_leaving(w)
+            .or_else(|| restoring::before_leaving(w))
+            .unwrap_or_else(|| leaving::next(w))
+    })
+}
+
+/// What a server needs before it may start: programs, a place for its data, certificates. Members without a
+/// unit are removed before any of that can hold the leader up.
+fn prepare(w: &World) -> Option<Next> {
     // An interrupted recovery or restore is finished before storage is detached, so that the storage leaves
     // with the right data.
-    let is_detaching = matches!(world.event, Event::Detaching(_));
-    membership::retire_members_without_unit(world)
-        .or_else(|| upgrade::unfinished(world))
-        .or_else(|| snapd::next(world))
-        .or_else(|| install::next(world))
-        .or_else(|| storage::why_place_is_unknown(world))
-        .or_else(|| if is_detaching { half_done(world) } else { None })
-        .or_else(|| storage::next(world))
-        .or_else(|| half_done(world))
-        .or_else(|| certificates::next(world))
-        .or_else(|| release::replace_failed_release(world))
-        .or_else(|| storage::data(world))
-        .or_else(|| housekeeping::trust(world))
-        .or_else(|| ownership::claim(world))
-        .or_else(|| storage::why_not_start(world))
-        .or_else(|| set_back::next(world))
-        .or_else(|| service::mend(world))
-        .or_else(|| access::next(world))
-        .or_else(|| membership::next(world))
-        .or_else(|| restoring::under_way(world).map(Next::Done))
-        .or_else(|| release::next(world))
-        .or_else(|| service::next(world))
-        .or_else(|| preparing::next(world))
-        .or_else(|| upgrade::next(world))
-        .or_else(|| attached_snap::next(world))
-        .or_else(|| storage::move_in(world))
-        .or_else(|| storage::move_home(world))
-        .or_else(|| housekeeping::next(world))
-        .or_else(|| inherited::rest(world))
-        .or_else(|| ownership::record(world))
-        .or_else(|| kept::next(world))
-        .unwrap_or_else(|| status::next(world))
+    let is_detaching = matches!(w.event, Event::Detaching(_));
+    membership::retire_members_without_unit(w)
+        .or_else(|| upgrade::unfinished(w))
+        .or_else(|| snapd::next(w))
+        .or_else(|| install::next(w))
+        .or_else(|| storage::why_place_is_unknown(w))
+        .or_else(|| if is_detaching { half_done(w) } else { None })
+        .or_else(|| storage::next(w))
+        .or_else(|| half_done(w))
+        .or_else(|| certificates::next(w))
+        .or_else(|| release::replace_failed_release(w))
+        .or_else(|| storage::data(w))
+        .or_else(|| housekeeping::trust(w))
+        .or_else(|| ownership::claim(w))
+        .or_else(|| storage::why_not_start(w))
+}
+
+/// An interrupted recovery or restore.
+fn half_done(w: &World) -> Option<Next> {
+    if w.had_another_owner() {
+        return None;
+    }
+    recovering::next(w).or_else(|| restoring::next(w))
+}
+
+/// The unit becomes a voting member, or one again: every planned change needs that.
+fn serve(w: &World) -> Option<Next> {
+    set_back::next(w)
+        .or_else(|| service::mend(w))
+        .or_else(|| etcd_users::next(w))
+        .or_else(|| membership::next(w))
+        .or_else(|| restoring::under_way(w).map(Next::Done))
+}
+
+/// Planned changes, each of which may restart the member: other settings, another etcd, another place.
+fn change(w: &World) -> Option<Next> {
+    release::next(w)
+        .or_else(|| service::next(w))
+        .or_else(|| v2_cleanup::next(w))
+        .or_else(|| upgrade::next(w))
+        .or_else(|| attached_snap::next(w))
+        .or_else(|| storage::move_to_storage(w))
+        .or_else(|| storage::move_home(w))
+}
+
+/// Last, since no client waits for it.
+fn tidy_up(w: &World) -> Option<Next> {
+    housekeeping::next(w)
+        .or_else(|| inherited::rest(w))
+        .or_else(|| ownership::record(w))
+        .or_else(|| kept::next(w))
 }

@@ -116,7 +116,7 @@ pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::juju::FakeTools;
 
     #[tokio::test]

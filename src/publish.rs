@@ -7,8 +7,8 @@ use std::fmt;
 
 use anyhow::{Context as _, Result};
 
-use crate::decide;
-use crate::decide::publication::{self, Publication};
+use crate::decide::members::leaving;
+use crate::decide::reports::publication::{self, Publication};
 use crate::juju::{RelationId, Status, StatusKind, Tools};
 use crate::options::CertificateAuthority;
 use crate::reason::{CertificateReason, Reason};
@@ -151,7 +151,7 @@ async fn only_open_ports(ports: &BTreeSet<u16>, tools: &Tools) -> Result<()> {
 /// while others stay speaks only for itself.
 async fn statuses(world: &World, status: &Status, tools: &Tools) -> Result<()> {
     tools.status_set(status).await.context("cannot set the status")?;
-    let is_for_all = !world.event.is_leaving() || decide::nobody_stays(world);
+    let is_for_all = !world.event.is_leaving() || leaving::nobody_stays(world);
     if world.leads()
         && is_for_all
         && let Err(error) = tools.application_status_set(status).await
@@ -164,7 +164,7 @@ async fn statuses(world: &World, status: &Status, tools: &Tools) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::event::Event;
     use crate::juju::FakeTools;
     use crate::world::Leadership;
@@ -217,6 +217,6 @@ mod tests {
         let alarm = Reason::from(crate::reason::HealthReason::NoSpace);
         let told = with_trouble(alarm.clone(), trouble.clone()).status().to_string();
         assert_eq!(told, format!("blocked {alarm}; The application's own authority: it has no key"));
-        assert_eq!(with_trouble(crate::decide::worlds::healthy(3), trouble.clone()), trouble);
+        assert_eq!(with_trouble(crate::decide::rig::worlds::healthy(3), trouble.clone()), trouble);
     }
 }

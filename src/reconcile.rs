@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use crate::act::{self, StepError};
+use crate::decide::reports::status;
 use crate::decide::{self, Next, Waiting};
 use crate::event::Event;
 use crate::juju::{Context, Status, Tools};
@@ -53,7 +54,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;
         let (world, reason) = Run::new(&facts, tools).settle().await?;
-        let reason = decide::alarm_first(&world, reason);
+        let reason = status::alarm_first(&world, reason);
         match publish::publish(world, reason, tools).await? {
             Published::Told(world, reason) => break (world, reason),
             // Happens at most once: from now on nothing questionable is remembered.

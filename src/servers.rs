@@ -113,7 +113,7 @@ fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{member, settled, three};
+    use crate::decide::rig::worlds::{member, settled, three};
     use crate::world::Membership;
 
     #[test]

@@ -276,7 +276,7 @@ fn the_code_map_has_a_place_for_every_file() {
     let named: BTreeSet<&str> = quoted(map).collect();
     let is_named = |path: &str| match path.strip_prefix("src/decide/") {
         Some("tests.rs") => true,
-        Some(rule) => named.contains(rule.split('/').next().unwrap().trim_end_matches(".rs")),
+        Some(rule) => rule.split('/').take(2).all(|name| named.contains(name.trim_end_matches(".rs"))),
         None => {
             named.contains(path) || named.iter().any(|name| name.ends_with('/') && path.starts_with(name))
         }

@@ -160,7 +160,7 @@ pub(super) async fn another(world: &World) -> Result<Client, StepError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{member, settled, three};
+    use crate::decide::rig::worlds::{member, settled, three};
     use crate::juju::FakeTools;
     use crate::world::Leadership;
     use crate::world::Membership;

@@ -236,7 +236,7 @@ fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
 
     #[test]
     fn undoing_a_recovery_keeps_everything_and_can_be_interrupted_anywhere() {

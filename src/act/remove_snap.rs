@@ -194,7 +194,7 @@ fn unlink_revisions(home: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::host::FakeSnapd;
 
     /// As snapd leaves it: revision 2 in use, revision 1 before it, and what both share.

@@ -185,7 +185,7 @@ async fn go_back(pending: &PendingUpgrade, why: &str, world: &World) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::host::{FakeSnapd, Installed, Release};
     use crate::state::installation::Installation;
 

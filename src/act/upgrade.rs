@@ -264,7 +264,7 @@ pub(super) async fn follow(channel: &Channel) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
 
     #[test]
     fn a_refresh_needs_room_for_another_copy_of_everything() {

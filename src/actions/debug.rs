@@ -274,7 +274,7 @@ mod tests {
 
     #[tokio::test]
     async fn earlier_copies_of_the_data_are_listed() {
-        let w = crate::decide::worlds::settled(0, &crate::decide::worlds::three()[..1]);
+        let w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three()[..1]);
         let mut look = Local { host: w.host, etcd: w.etcd };
         let path = "/var/lib/etcd-charm/kept/member.removed-1".to_owned();
         look.host.kept.copies = vec![crate::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];

@@ -10,7 +10,7 @@ use super::parameters::Parameters;
 use super::report::{Report, Results, tell};
 use super::upgrade;
 use crate::act;
-use crate::decide;
+use crate::decide::versions::downgrade;
 use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
 use crate::juju::{Context, Tools};
 use crate::world::World;
@@ -28,8 +28,8 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         client(&world).await?.downgrade(Downgrade::Cancel).await.context("cannot cancel the downgrade")?;
         return output("the cluster keeps its version".to_owned());
     }
-    let to = decide::downgrade_target(&world).map_err(|why| anyhow!(why))?;
-    if !decide::is_prepared_for_downgrade(&world, to) {
+    let to = downgrade::target(&world).map_err(|why| anyhow!(why))?;
+    if !downgrade::is_prepared(&world, to) {
         let client = client(&world).await?;
         let is_new = is_new(&client, to, world.installed_version()).await?;
         if only_look {

@@ -5,7 +5,9 @@ use anyhow::{Context as _, Result, bail};
 use super::cluster::current_world;
 use super::report::{Report, Results, tell};
 use crate::act;
-use crate::decide;
+use crate::decide::members::etcd_users;
+use crate::decide::versions::downgrade;
+use crate::decide::versions::v2_cleanup;
 use crate::etcd::Version;
 use crate::event::Event;
 use crate::host::Installed;
@@ -50,7 +52,7 @@ fn why_not(world: &World) -> Option<String> {
     world
         .host
         .why_half_done()
-        .or_else(|| decide::why_refused(world).map(|refused| refused.to_string()))
+        .or_else(|| etcd_users::why_refused(world).map(|refused| refused.to_string()))
         .or_else(|| is_kept_down.then(|| "etcd is stopped on this unit; its status says why".to_owned()))
 }
 
@@ -71,10 +73,10 @@ fn check_member(world: &World, before: &Installed, wanted: &Version) -> Result<(
         return Ok(());
     }
     let minor = wanted.minor_version();
-    check(before, wanted, decide::may_go_back(world, minor))?;
-    match decide::why_not_yet(world, &format!("the attached snap is etcd {wanted}"), minor) {
+    check(before, wanted, downgrade::may_go_back(world, minor))?;
+    match v2_cleanup::why_not_yet(world, &format!("the attached snap is etcd {wanted}"), minor) {
         None => Ok(()),
-        Some(why @ VersionReason::Preparing { .. }) if decide::prepares_for(world).is_some() => {
+        Some(why @ VersionReason::Preparing { .. }) if v2_cleanup::goal(world).is_some() => {
             bail!("{why}; then try again")
         }
         Some(why @ VersionReason::Preparing { .. }) => {
@@ -103,7 +105,7 @@ pub(super) fn check(before: &Installed, wanted: &Version, may_go_back: bool) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::etcd::Permission;
     use crate::state::recovery::Recovery;
 

@@ -12,8 +12,8 @@ use super::cluster::current_world;
 use super::parameters::Parameters;
 use super::report::{Report, Results, tell};
 use crate::act::Rebuild;
-use crate::decide::recovery_plan::{self, Consent, Plan};
-use crate::decide::survey::{Log, Survey};
+use crate::decide::disasters::recovery_plan::{self, Consent, Plan};
+use crate::decide::disasters::survey::{Log, Survey};
 use crate::event::Event;
 use crate::juju::{Context, Tools, UnitName};
 use crate::observe::{self, Facts};
@@ -181,7 +181,7 @@ fn done(world: &World) -> Results {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::juju::FakeTools;
     use crate::state::recovery::Phase;
 

@@ -66,7 +66,7 @@ fn why_needed(look: &Local) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::world::{Kept, KeptCopy};
 
     fn with_copy(path: &Path) -> Local {

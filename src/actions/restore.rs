@@ -20,7 +20,7 @@ use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
-use crate::decide::restore_plan::{self, Fence, Plan, Swap, unfenced};
+use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
 use crate::event::Event;
 use crate::host::{self, files};

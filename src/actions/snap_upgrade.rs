@@ -18,6 +18,8 @@ use super::report::{HOME, Report, Results, tell, tell_what_stands_now};
 use crate::act;
 use crate::clock;
 use crate::data::backup::stamp;
+use crate::decide::data::ownership;
+use crate::decide::versions::version_skew;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
 use crate::event::Event;
@@ -201,7 +203,7 @@ impl Migration<'_> {
         }
         // The operator has said that this data belongs to the unit.
         let world = self.look().await?;
-        self.perform(&Step::ClaimMachine(decide::claim_of(&world)), &world).await?;
+        self.perform(&Step::ClaimMachine(ownership::claim_of(&world)), &world).await?;
         self.start().await?;
         Ok(archive)
     }
@@ -322,7 +324,7 @@ async fn check_version(world: &World, size: Size) -> Result<()> {
     let snap = world.installed_version().context("cannot tell the version of the snap")?;
     let (from, to) = (package.minor_version(), snap.minor_version());
     ensure!(
-        to == from || (to == from.next() && size == Size::One && !decide::needs_preparation(to)),
+        to == from || (to == from.next() && size == Size::One && !version_skew::needs_preparation(to)),
         "the snap is etcd {snap} and the package {package}: set channel={} and run the action again",
         Channel::stable(from)
     );

@@ -8,7 +8,10 @@ use super::cluster::current_world;
 use super::install;
 use super::parameters::Parameters;
 use super::report::{Report, Results, tell, tell_what_stands_now};
-use crate::decide;
+use crate::decide::versions::downgrade;
+use crate::decide::versions::upgrade;
+use crate::decide::versions::v2_cleanup;
+use crate::decide::versions::version_skew;
 use crate::etcd::{Channel, Version};
 use crate::event::Event;
 use crate::host::Installed;
@@ -80,19 +83,20 @@ pub(super) async fn world(
 async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Result<Request> {
     let version = observe::attached_snap(world.unit.application(), tools).await?.version;
     let minor = version.minor_version();
-    install::check(installed, &version, decide::may_go_back(world, minor))?;
+    install::check(installed, &version, downgrade::may_go_back(world, minor))?;
     let mut with_log = world.clone();
-    if decide::needs_preparation(minor) {
+    if version_skew::needs_preparation(minor) {
         with_log.host.old_records = observe::old_records(world).await;
     }
-    let first = match decide::why_not_yet(&with_log, &format!("the attached snap is etcd {version}"), minor) {
-        // The units prepare once they are told.
-        Some(VersionReason::Preparing { .. }) => {
-            Some(format!("each unit restarts once more, to clear its log for {minor}"))
-        }
-        Some(why) => bail!(why),
-        None => None,
-    };
+    let first =
+        match v2_cleanup::why_not_yet(&with_log, &format!("the attached snap is etcd {version}"), minor) {
+            // The units prepare once they are told.
+            Some(VersionReason::Preparing { .. }) => {
+                Some(format!("each unit restarts once more, to clear its log for {minor}"))
+            }
+            Some(why) => bail!(why),
+            None => None,
+        };
     let before = world.peers.cluster.attached.as_ref().filter(|before| before.version == version);
     let attempt = before.map_or(1, |before| before.attempt.saturating_add(1));
     let wanted = AttachedRollout { version: version.clone(), attempt };
@@ -120,7 +124,7 @@ async fn to_offer(world: &World, tools: &Tools) -> Result<Request> {
             )
         }
     };
-    if let Some(why) = decide::why_no_rollout(world, offer.clone()) {
+    if let Some(why) = upgrade::why_no_rollout(world, offer.clone()) {
         bail!(why);
     }
     let revision = offer.revision.parse::<u64>();
@@ -203,7 +207,7 @@ pub(super) async fn withdraw(world: &World, tools: &Tools) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::juju::FakeTools;
 
     #[test]

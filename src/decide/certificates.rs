@@ -2,14 +2,20 @@
 //!
 //! This module covers the first start; [`ca_rotation`] covers changes under a running server.
 
-use super::{Next, ca_rotation, internal_authority, related_authority, wording};
+pub(crate) mod ca_rotation;
+pub(crate) mod client_certificates;
+pub(crate) mod internal_authority;
+pub(crate) mod own_request;
+pub(crate) mod related_authority;
+
+use crate::decide::{Next, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
 use crate::world::{AuthorityReply, Credentials, Unread, World};
 
-pub(super) fn next(w: &World) -> Option<Next> {
+pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
     let is_due = |step: &Step| w.host.credentials.is_none() || w.attempts.failed(step.kind()).is_none();
     let own = internal_authority::next(w).filter(is_due).map(Next::Do);
@@ -30,7 +36,7 @@ fn take(w: &World) -> Option<Next> {
 }
 
 /// Problems with the authority, whether or not etcd is running already.
-pub(super) fn trouble(w: &World) -> Option<Reason> {
+pub(crate) fn trouble(w: &World) -> Option<Reason> {
     let authority = match &w.authority.relation {
         _ if w.authority.is_internal() => "the application's own authority",
         Some((_, authority)) => authority,
@@ -64,7 +70,7 @@ fn rejected(w: &World, authority: &str) -> Option<Reason> {
 
 /// With expired certificates members reach neither each other nor this charm, which looks like a lost quorum:
 /// only new certificates help.
-pub(super) fn expired(w: &World) -> Option<Reason> {
+pub(crate) fn expired(w: &World) -> Option<Reason> {
     let certificates = w.host.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
     let what = if certificates.days_left(w.now_s) < 0 { "have expired" } else { "are not valid yet" };
     let awaited = || format!("waiting for new ones from {}", w.authority.signer());
@@ -103,8 +109,8 @@ fn asking(w: &World) -> Reason {
 
 #[cfg(test)]
 mod tests {
-    use super::super::worlds::{done, ready, settled, three};
     use super::*;
+    use crate::decide::rig::worlds::{done, ready, settled, three};
     use crate::options::Options;
     use crate::world::{Membership, OwnServer};
 
@@ -120,10 +126,10 @@ mod tests {
         let told = "relation certificates:1 cannot be read: permission denied; if its other side is gone: juju remove-relation 1 --force";
         let mut w = unread(ready(0));
         w.host.credentials = None;
-        assert_eq!(done(super::super::next(&w)).to_string(), format!("blocked No TLS certificates: {told}"));
+        assert_eq!(done(crate::decide::next(&w)).to_string(), format!("blocked No TLS certificates: {told}"));
         let w = unread(settled(0, &three()));
         assert_eq!(
-            done(super::super::next(&w)).to_string(),
+            done(crate::decide::next(&w)).to_string(),
             format!("active Healthy with 3 known peers ({told})")
         );
     }
@@ -134,7 +140,7 @@ mod tests {
         let mut w = settled(0, &three());
         w.etcd.own_server = OwnServer::Silent("certificate expired".into());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
-        let told = |w: &World| done(super::super::next(w)).to_string();
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
         assert!(told(&w).contains("recover-quorum"), "{}", told(&w));
         w.host.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
         w.authority.answer = AuthorityReply::Nothing;
@@ -155,6 +161,6 @@ mod tests {
         let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
         w.options = Options::parse(&values);
         let told = "blocked port: 0 is not a port; accepted: 1 to 65535";
-        assert_eq!(done(super::super::next(&w)).to_string(), told);
+        assert_eq!(done(crate::decide::next(&w)).to_string(), told);
     }
 }

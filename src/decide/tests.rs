@@ -1,8 +1,8 @@
 //! The runbook in given worlds: each test names a situation that an operator would recognize.
 
-use super::publication::publication;
-use super::worlds::*;
-use super::*;
+use crate::decide::reports::{publication::publication, status::certificates_need_a_look};
+use crate::decide::rig::worlds::*;
+use crate::decide::*;
 use crate::etcd::MemberId;
 use crate::host::Installed;
 use crate::juju::{Databag, StatusKind};

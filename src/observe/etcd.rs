@@ -279,7 +279,7 @@ mod tests {
     /// It was healthy when this run looked, and has not come back from its own restart.
     #[tokio::test]
     async fn members_are_asked_again_before_another_one_restarts() {
-        use crate::decide::worlds::{settled, three};
+        use crate::decide::rig::worlds::{settled, three};
         let mut members = three();
         members[1].client_urls = vec!["https://127.0.0.1:1".into()];
         let w = settled(0, &members[..2]);
@@ -291,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_reassigned_address_makes_no_member_healthy() {
-        use crate::decide::worlds::{CLUSTER, member, status};
+        use crate::decide::rig::worlds::{CLUSTER, member, status};
         let (own, other) = (member(0, false), member(1, false));
         assert_eq!(stranger(&status(&own), &own, Some(CLUSTER)), None);
         assert_eq!(stranger(&status(&own), &own, None), None);
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_member_that_names_another_raft_leader_than_the_quorum_stands_apart() {
-        use crate::decide::worlds::{status, three};
+        use crate::decide::rig::worlds::{status, three};
         let found = |leaders: [Option<u64>; 3]| {
             let named = |(member, leader): (&Member, Option<u64>)| MemberStatus {
                 raft_leader: leader.map(MemberId),

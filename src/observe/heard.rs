@@ -75,7 +75,7 @@ fn place_of(address: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{member, status};
+    use crate::decide::rig::worlds::{member, status};
 
     /// Otherwise it would count towards a quorum, and the recovery would be refused forever.
     #[test]

@@ -3,8 +3,8 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::decide::internal_authority::{Issue, to_issue};
-use crate::decide::{forgets_authority, to_share};
+use crate::decide::certificates::client_certificates::{forgets_authority, to_share};
+use crate::decide::certificates::internal_authority::{Issue, to_issue};
 use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::authority::{AuthorityRecord, KEY, SHARED_NAME};

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock;
 use crate::decide;
+use crate::decide::reports::monitoring;
+use crate::decide::reports::status;
+use crate::decide::server::ports;
 use crate::etcd::Permission;
 use crate::host::files;
 use crate::juju::{Context, Tools};
@@ -51,7 +54,7 @@ impl LastCheck {
         Some(LastCheck {
             voters: *voters,
             look_again_s: decide::look_again_s(world),
-            has_open_requests: decide::has_open_requests(world),
+            has_open_requests: monitoring::has_open_requests(world),
         })
     }
 
@@ -84,14 +87,14 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let Membership::Confirmed(members) = &look.etcd.membership else { return false };
     let healthy = matches!(look.etcd.own_server, OwnServer::Answering(_))
         && look.etcd.permission == Permission::Granted
-        && decide::has_no_alarms(&look.etcd)
+        && status::has_no_alarms(&look.etcd)
         && look.host.restart_due.is_none()
         && look.host.restore.is_none()
         && look.host.recovery.is_none()
         && look.host.pending_upgrade.is_none()
-        && !decide::certificates_need_a_look(&look.host, clock::now_s())
-        && !decide::port_change_pending(&look.host)
-        && decide::filling(&look.host, &look.etcd).is_none()
+        && !status::certificates_need_a_look(&look.host, clock::now_s())
+        && !ports::port_change_pending(&look.host)
+        && status::filling(&look.host, &look.etcd).is_none()
         && members.iter().all(|member| !member.learner)
         && members.iter().all(|member| look.etcd.health.get(&member.id) == Some(&Health::Healthy));
     let is_time = last.look_again_s.is_some_and(|at_s| at_s <= clock::now_s());
@@ -109,7 +112,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{healthy, settled, three};
+    use crate::decide::rig::worlds::{healthy, settled, three};
     use crate::juju::{Answers, FakeTools, Memory};
     use crate::step::StepKind;
 

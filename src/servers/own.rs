@@ -60,7 +60,7 @@ mod tests {
     /// Another member may have the address by now, and would be taken for this unit's own server.
     #[test]
     fn a_server_that_waits_for_its_restart_is_asked_only_on_this_machine() {
-        use crate::decide::worlds::{settled, three};
+        use crate::decide::rig::worlds::{settled, three};
         let mut host = settled(0, &three()).host;
         (host.config, host.restart_due) = (None, Some(RestartDue::parse("https://192.0.2.1:2379")));
         assert!(own_endpoints(&host).is_empty());

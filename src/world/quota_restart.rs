@@ -40,7 +40,7 @@ pub fn why_not_without_lock(w: &World) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::worlds::{settled, three};
+    use crate::decide::rig::worlds::{settled, three};
     use crate::world::{Peer, RestartDue};
 
     /// Unit `number` of three, whose configuration already has the new quota.

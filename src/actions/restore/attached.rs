@@ -9,7 +9,7 @@ use super::super::parameters::Parameters;
 use super::super::report::Results;
 use crate::data::restoring::archive::{self, Content};
 use crate::data::restoring::{swap, versions};
-use crate::decide::restore_plan::{self, Plan, Snapshot};
+use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, Contents};
 use crate::host::directory::Workshop;
 use crate::host::files;

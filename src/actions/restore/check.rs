@@ -7,7 +7,7 @@ use super::super::alarms::in_words;
 use super::super::parameters::Parameters;
 use super::super::report::{Report, Results, tell};
 use super::attached::{Attached, resource};
-use crate::decide::restore_plan::{Fence, Plan, unfenced};
+use crate::decide::disasters::restore_plan::{Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
 use crate::juju::Tools;
 use crate::world::{Data, World};

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use super::disks;
 use crate::act;
 use crate::actions::cluster::{Cluster, Surveyed};
-use crate::decide;
+use crate::decide::server::ports;
 use crate::etcd::{Client, Credentials, Lock};
 use crate::host::{files, package};
 use crate::paths::DATA;
@@ -81,7 +81,7 @@ fn fits(world: &World, surveyed: &[Surveyed]) -> Result<()> {
     let Some((member, _)) = surveyed.iter().find(|(member, _)| member.name == own) else {
         bail!("no member is called {own}");
     };
-    let wanted = decide::peer_url(world).unwrap_or_default();
+    let wanted = ports::peer_url(world).unwrap_or_default();
     ensure!(
         member.peer_urls == [wanted.as_str()],
         "its peer URL is {} and would become {wanted}",

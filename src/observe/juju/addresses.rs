@@ -168,7 +168,7 @@ mod tests {
     fn the_certificate_covers_the_address_for_another_model() {
         let seen_at = |ingress: Reading<Option<String>>| {
             let bindings = Bindings { cluster: cluster(), db: db(), hostname: String::new() };
-            let elsewhere = Consumer { ingress, ..crate::decide::worlds::consumer("db:7") };
+            let elsewhere = Consumer { ingress, ..crate::decide::rig::worlds::consumer("db:7") };
             bindings.choose(&UnitRecord::default(), &[elsewhere])
         };
         let (addresses, unknown) = seen_at(Reading::Known(Some("192.0.2.7".to_owned())));

@@ -82,7 +82,7 @@ async fn removed_units_are_dropped_and_departing_ones_still_read() {
 
 #[tokio::test]
 async fn leadership_and_goal_state_are_read_again_after_a_long_run() {
-    let mut w = crate::decide::worlds::settled(0, &crate::decide::worlds::three());
+    let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
     w.peers.expected = Some([unit("etcd/0")].into());
     let fake = goal(r#"{"units":{"etcd/0":{"status":"active"},"etcd/1":{"status":"dying"}}}"#);
     let now = asked_again(&w, &fake.tools()).await.unwrap();

@@ -1,0 +1,250 @@
+//! A change of the certificate authority under a running cluster, during which any two members that must talk
+//! always trust each other. Every unit follows three rules, and the data published by all units says when:
+//!
+//! 1. Trust every CA that any unit needs. etcd reads its CAs only at start, so this is a rolling restart.
+//! 2. Switch to the new certificates once every member trusts their CA, in the order of the units' numbers.
+//!    etcd reads them at the next handshake, so this needs no restart.
+//! 3. Drop CAs that no unit needs any more: another rolling restart.
+//!
+//! Clients get the same bundle as the members, before the first certificate changes.
+
+use crate::decide::{Next, Waiting};
+use crate::etcd::Member;
+use crate::juju::UnitName;
+use crate::reason::{CertificateReason, Reason, StepReason};
+use crate::relations::ca_trust::UnitTrust;
+use crate::step::{Step, StepKind};
+use crate::tls::{self, Bundle, PemError};
+use crate::world::naming::called;
+use crate::world::{AuthorityReply, Consumer, Credentials, Data, InstalledCertificates, Peer, World};
+
+/// Clients learn of the new CA in their own hooks, and nothing reports when those have run. This is the time
+/// they get, in seconds.
+const CLIENTS_S: u64 = 10;
+
+/// The available certificates, and the CAs that came with them.
+type Offer<'a> = (&'a Credentials, Bundle);
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    match movement(w)? {
+        Next::Do(step) => Next::unless_failed(w, step),
+        wait @ Next::Wait(_) => Some(wait),
+        // The hook has more to do.
+        Next::Done(_) => None,
+    }
+}
+
+/// Whom a change of the authority is waiting for, or what has failed here: other units wait for that.
+pub(crate) fn rotation_blocker(w: &World) -> Option<Reason> {
+    match movement(w)? {
+        Next::Do(step) => {
+            let why = w.attempts.failed(step.kind())?;
+            Some(StepReason::GivenUp { step: step.to_string(), why: why.to_owned() }.into())
+        }
+        Next::Wait(_) => None,
+        Next::Done(reason) => Some(reason),
+    }
+}
+
+/// What this unit publishes. A server that has not been restarted yet trusts what it did before.
+pub(crate) fn own(w: &World) -> UnitTrust {
+    let Some(certificates) = &w.host.certificates else { return UnitTrust::default() };
+    let is_loaded = w.host.restart_due.is_none();
+    UnitTrust { trusted: is_loaded.then(|| certificates.trusted.clone()), needed: Some(own_needs(w)) }
+}
+
+/// Every CA that some unit needs, in the same order everywhere, so that all units write the same file.
+pub(crate) fn needed(w: &World) -> Bundle {
+    let others = w.peers.existing().filter_map(|(_, peer)| peer.trust.needed.as_ref());
+    others.fold(own_needs(w), |all, more| all.union(more)).sorted()
+}
+
+fn own_needs(w: &World) -> Bundle {
+    let used = w.host.certificates.as_ref().map(|own| own.issuers.clone()).unwrap_or_default();
+    used.union(&offered(w).map(|(_, authorities)| authorities).unwrap_or_default()).sorted()
+}
+
+fn offered(w: &World) -> Option<Offer<'_>> {
+    let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
+    Some((new, Bundle::parse(&new.ca).ok()?))
+}
+
+/// The units that change before this one.
+fn earlier(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
+    w.peers.existing().filter(|(unit, peer)| unit.number() < w.unit.number() && may_have_certificates(peer))
+}
+
+/// What this unit has to do for a change of the authority.
+fn movement(w: &World) -> Option<Next> {
+    let (old, certificates) = (w.host.credentials.as_ref()?, w.host.certificates.as_ref()?);
+    let offer = offered(w);
+    let needed = needed(w);
+    let all = certificates.trusted.union(&needed).sorted();
+    let differs = offer.as_ref().filter(|(new, _)| !same_leaves(old, new));
+    if let Some(offer) = differs {
+        let (new, authorities) = offer;
+        let may_follow = is_renewed(certificates, new, authorities) || is_half_written(old);
+        if certificates.trusted.contains_all(authorities) && may_follow {
+            return write(new, &certificates.trusted);
+        }
+        // This server has never run.
+        if w.host.data == Data::Empty && w.host.service.is_stopped() {
+            return write(new, &needed);
+        }
+        // If the files cannot be written, stopping the server does not help.
+        if certificates.are_useless(w.now_s) && w.attempts.failed(StepKind::WriteCredentials).is_none() {
+            return replace_useless(w, offer, &all);
+        }
+    }
+    if !certificates.trusted.contains_all(&needed) {
+        return trust(w, &all);
+    }
+    if w.host.restart_due.is_some() {
+        return None;
+    }
+    match (differs, &offer) {
+        (Some(offer), _) => take(w, certificates, offer),
+        (None, Some((_, authorities))) if certificates.trusted != authorities.clone().sorted() => {
+            drop_the_rest(w, authorities, &needed)
+        }
+        (None, _) => None,
+    }
+}
+
+/// Nobody accepts its certificates any more, so there is nothing to protect. But if only the client
+/// certificate has expired, which all units share, the members still accept each other: they keep their
+/// server certificates for now, and stop one after the other.
+fn replace_useless(w: &World, (new, authorities): &Offer<'_>, all: &Bundle) -> Option<Next> {
+    let old = w.host.credentials.as_ref()?;
+    let serves =
+        tls::why_not_usable(&old.server_certificate, &old.server_key, &old.ca, &[], w.now_s).is_none();
+    if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && !trusts(peer, authorities)) {
+        return Some(Next::done(CertificateReason::AwaitsTrust { name: unit.member_name() }));
+    }
+    let server = if serves { old } else { *new };
+    let new = Credentials {
+        server_certificate: server.server_certificate.clone(),
+        server_key: server.server_key.clone(),
+        ..(*new).clone()
+    };
+    if w.host.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }
+}
+
+/// Whether it is certain that no unit trusts or needs any of these CAs any more.
+pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
+    let Some(certificates) = &w.host.certificates else { return false };
+    let is_free = |all: &Bundle| !authorities.certificates().iter().any(|one| all.contains(one));
+    let own = w.host.restart_due.is_none() && is_free(&certificates.trusted) && is_free(&needed(w));
+    own && who_does_not(w, |peer| peer.trust.trusted.as_ref().is_some_and(is_free)).is_none()
+}
+
+/// Rule 2.
+fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Offer<'_>) -> Option<Next> {
+    if let Some(name) = who_does_not(w, |peer| trusts(peer, authorities)) {
+        return Some(Next::done(CertificateReason::AwaitsTrust { name }));
+    }
+    if let Some((unit, _)) = earlier(w).find(|(_, peer)| !needs_only(peer, authorities)) {
+        return Some(Next::done(CertificateReason::AwaitsUse { name: unit.member_name() }));
+    }
+    let has_bundle = |one: &Consumer| {
+        let told = Bundle::parse(one.published.get("client_ca")?).ok()?;
+        Some(told.contains_all(authorities))
+    };
+    if !are_clients_told(w, has_bundle) {
+        return Some(Next::done(CertificateReason::ClientsNotTold));
+    }
+    // The units after the first wait anyway.
+    if earlier(w).next().is_none() && clients_need_time(w) {
+        return Some(Next::Wait(Waiting::Clients));
+    }
+    write(new, &certificates.trusted)
+}
+
+/// Rule 3.
+fn drop_the_rest(w: &World, wanted: &Bundle, needed: &Bundle) -> Option<Next> {
+    if let Some(name) = who_does_not(w, |peer| needs_only(peer, wanted)) {
+        return Some(Next::done(CertificateReason::AwaitsUse { name }));
+    }
+    let stays_trusted = |one: &Consumer| {
+        let issuers = tls::issuers(one.published.get("client_cert")?, needed);
+        Some(!issuers.certificates().is_empty())
+    };
+    if !are_clients_told(w, stays_trusted) {
+        return Some(Next::done(CertificateReason::ClientsNotTold));
+    }
+    if clients_need_time(w) { Some(Next::Wait(Waiting::Clients)) } else { trust(w, needed) }
+}
+
+/// Whether an earlier hook has told clients what they need from now on; `knows` says so for one of them, if
+/// it was told anything. Several members wait for each other between the phases, and publish meanwhile. A
+/// single member could go through all phases in one hook, and Juju passes nothing on before that ends.
+fn are_clients_told(w: &World, knows: impl Fn(&Consumer) -> Option<bool>) -> bool {
+    let is_alone = w.members().is_some_and(|members| members.len() == 1);
+    !is_alone || w.consumers.iter().filter_map(knows).all(|knows| knows)
+}
+
+fn trusts(peer: &Peer, authorities: &Bundle) -> bool {
+    peer.trust.trusted.as_ref().is_some_and(|trusted| trusted.contains_all(authorities))
+}
+
+fn needs_only(peer: &Peer, authorities: &Bundle) -> bool {
+    peer.trust.needed.as_ref().is_some_and(|needed| authorities.contains_all(needed))
+}
+
+/// A unit reports its CAs once it has certificates; one whose databag cannot be read may have some.
+fn may_have_certificates(peer: &Peer) -> bool {
+    peer.unread.is_some() || peer.trust != UnitTrust::default()
+}
+
+/// The first member that is not known to do this. Unless a quorum confirms the members, none is known to.
+fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
+    let Some(members) = w.members() else { return Some("a quorum".to_owned()) };
+    let is_known = |member: &Member| {
+        member.name == w.member_name()
+            || w.peers.existing().any(|(unit, peer)| unit.member_name() == member.name && does(peer))
+    };
+    if let Some(member) = members.iter().find(|member| !is_known(member)) {
+        return Some(called(w, member));
+    }
+    // It is about to become a member, and already has its certificates.
+    let mut joining = w.peers.existing().filter(|(_, peer)| may_have_certificates(peer));
+    joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.member_name())
+}
+
+fn clients_need_time(w: &World) -> bool {
+    w.has_clients() && w.attempts.run_age_s < CLIENTS_S
+}
+
+fn same_leaves(old: &Credentials, new: &Credentials) -> bool {
+    Credentials { ca: new.ca.clone(), ..old.clone() } == *new
+}
+
+/// Whether the CA that signed the current certificates signed the new ones too: an authority may hand out its
+/// old and its new CA together. Nobody accepts current ones without a known CA, so any others replace them.
+fn is_renewed(certificates: &InstalledCertificates, new: &Credentials, authorities: &Bundle) -> bool {
+    let issuers = |leaf: &str| tls::issuers(leaf, authorities);
+    let next = issuers(&new.server_certificate).union(&issuers(&new.client_certificate));
+    let current = &certificates.issuers;
+    authorities.contains_all(current) && (*current == Bundle::default() || current.contains_all(&next))
+}
+
+/// A run was killed after it had written a key and before it wrote the certificate. It had already waited for
+/// the others, and with such files this unit can neither serve nor ask for a quorum.
+fn is_half_written(files: &Credentials) -> bool {
+    let is_split =
+        |certificate: &str, key: &str| tls::key_matches(certificate, key) == Err(PemError::WrongKey);
+    is_split(&files.server_certificate, &files.server_key)
+        || is_split(&files.client_certificate, &files.client_key)
+}
+
+fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
+    Some(Next::Do(Step::WriteCredentials(Credentials { ca: authorities.to_pem(), ..new.clone() })))
+}
+
+fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
+    let restart = !w.host.service.is_stopped();
+    Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
+}
+
+#[cfg(test)]
+mod tests;

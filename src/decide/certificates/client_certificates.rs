@@ -1,0 +1,192 @@
+//! Which client certificate a related application gets: its own, so that etcd can tell who is asking. The
+//! leader signs it, or requests it from the related authority, and shares it in the application's peer
+//! databag. Until there is one that every member trusts, the application gets the shared certificate: nobody
+//! has to wait for an authority that issues no others.
+
+use std::collections::BTreeSet;
+
+use super::{ca_rotation, related_authority};
+use crate::decide::members::healing;
+use crate::decide::reports::monitoring;
+use crate::reason::Warning;
+use crate::relations::Endpoint;
+use crate::relations::authority::{AuthorityRecord, Client};
+use crate::relations::certificates::{Pair, clients_asked_for};
+use crate::relations::csr::CsrReplies;
+use crate::tls::{self, Bundle, Certificate};
+use crate::world::renewal::PairState;
+use crate::world::{AuthorityReply, Consumer, World};
+
+/// The pair for this consumer: its own, if that comes from the same authority as this unit's certificates,
+/// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
+/// long as that condition holds for it.
+pub(crate) fn pair(w: &World, one: &Consumer) -> Option<Pair> {
+    let shared = w.host.credentials.as_ref()?;
+    let record = &w.peers.authority;
+    let before = published(w, one);
+    let name = Some(one.common_name());
+    let is_own = |pair: &&Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| it.common_name == name);
+    let mut own = record.consumers.get(&one.relation.tag()).into_iter().chain(before.as_ref().filter(is_own));
+    if let Some(pair) = own.find(|pair| serves(w, pair)) {
+        return Some(pair.clone());
+    }
+    // Its own pair comes soon: the leader signs without waiting for anyone.
+    if w.authority.is_internal() && record.is_issuer_of(&shared.client_certificate) {
+        return before;
+    }
+    Some(Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() })
+}
+
+fn published(w: &World, one: &Consumer) -> Option<Pair> {
+    if one.endpoint == Endpoint::Prometheus {
+        return monitoring::handed(w, one);
+    }
+    let (certificate, key) = (one.published.get("client_cert")?, one.published.get("client_key")?);
+    Some(Pair { certificate: certificate.clone(), key: key.clone() })
+}
+
+/// Whether a client can use the pair now. Certificates change only when every member trusts the new ones' CA,
+/// so the CA of this unit's own certificates is trusted everywhere. A pair overdue for renewal counts as
+/// expired early if the shared one is still good.
+fn serves(w: &World, pair: &Pair) -> bool {
+    let (Some(own), Some(certificates)) = (&w.host.credentials, &w.host.certificates) else { return false };
+    let authorities = tls::issuers(&own.client_certificate, &certificates.trusted);
+    let ends_s = |pem: &str| Certificate::leaf(pem).map_or(i64::MIN, |leaf| leaf.not_after_s);
+    let is_overdue = PairState::of(&pair.certificate, w.now_s).is_overdue();
+    let is_outlived = is_overdue && ends_s(&own.client_certificate) > ends_s(&pair.certificate);
+    !is_outlived && is_usable(w, pair, &authorities.to_pem())
+}
+
+/// When a pair becomes overdue (Unix time, in seconds).
+fn overdue_s(pair: &Pair) -> Option<u64> {
+    u64::try_from(Certificate::leaf(&pair.certificate)?.overdue_s()).ok()
+}
+
+fn is_usable(w: &World, pair: &Pair, ca: &str) -> bool {
+    tls::why_not_usable(&pair.certificate, &pair.key, ca, &[], w.now_s).is_none()
+}
+
+/// The new content of the application's databag under a related authority; the leader writes it.
+pub fn to_share(w: &World) -> Option<AuthorityRecord> {
+    if w.authority.is_internal() || !w.writes_for_application() {
+        return None;
+    }
+    let old = &w.peers.authority;
+    let before = old.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
+    // The application's own authority was replaced by a related one, and nobody trusts it any more.
+    let is_left = before.is_some_and(|before| ca_rotation::is_dropped(w, &before));
+    let mut record = if is_left { old.without_authority() } else { old.clone() };
+    if w.sees_every_relation() {
+        record.consumers.retain(|tag, _| w.may_have_client(tag));
+    }
+    if w.authority.relation.is_some() {
+        record.client = match w.authority.signed {
+            // An authority that has not answered the request hands the shared certificate to every unit.
+            CsrReplies::Silent => record.client.filter(|pair| is_in_use(w, pair)),
+            CsrReplies::Said(_) | CsrReplies::Unreadable(_) => {
+                related_authority::client(w, &Client::Shared).to_share().or(record.client)
+            }
+        };
+        for (tag, name) in w.client_names() {
+            match own(w, &tag, &name) {
+                Some(pair) => drop(record.consumers.insert(tag, pair)),
+                None => drop(record.consumers.remove(&tag)),
+            }
+        }
+    }
+    Some(record)
+}
+
+/// The application's own authority and its key should be deleted, and nothing has been created in its place.
+pub fn forgets_authority(w: &World, record: &AuthorityRecord) -> bool {
+    w.peers.authority.certificate.is_some() && record.certificate.is_none()
+}
+
+/// This consumer's pair, if it is to be shared.
+fn own(w: &World, tag: &str, name: &str) -> Option<Pair> {
+    let shared = w.peers.authority.consumers.get(tag);
+    let AuthorityReply::Usable(offered) = &w.authority.answer else { return shared.cloned() };
+    let new = match w.authority.signed {
+        CsrReplies::Said(_) => related_authority::client(w, &Client::Relation(tag.to_owned())).to_share(),
+        CsrReplies::Silent => {
+            let made = made(w, name).filter(|pair| is_usable(w, pair, &offered.ca));
+            made.filter(|pair| is_fresh(w, pair) || !shared.is_some_and(|pair| is_good(w, pair))).cloned()
+        }
+        CsrReplies::Unreadable(_) => None,
+    };
+    new.or_else(|| shared.filter(|pair| is_in_use(w, pair)).cloned())
+}
+
+/// It comes from the current authority, or from the one that is still in use. While that is uncertain, every
+/// pair counts as in use.
+fn is_in_use(w: &World, pair: &Pair) -> bool {
+    let AuthorityReply::Usable(offered) = &w.authority.answer else { return true };
+    is_usable(w, pair, &offered.ca) || serves(w, pair)
+}
+
+/// The client whose pair from the authority cannot be used, and why, for the operator. That client keeps
+/// another pair.
+pub(crate) fn refused(w: &World) -> Option<Warning> {
+    let AuthorityReply::Usable(offered) = &w.authority.answer else { return None };
+    if w.authority.is_internal() || !w.leads() {
+        return None;
+    }
+    let answered = |tag: &str, name: &str| match w.authority.signed {
+        CsrReplies::Said(_) => related_authority::client(w, &Client::Relation(tag.to_owned())).answered(),
+        CsrReplies::Silent => made(w, name).cloned(),
+        CsrReplies::Unreadable(_) => None,
+    };
+    w.client_names().into_iter().find_map(|(tag, name)| {
+        let shared = w.peers.authority.consumers.get(&tag);
+        let new = answered(&tag, &name).filter(|_| !shared.is_some_and(|pair| is_good(w, pair)))?;
+        let why = tls::why_not_usable(&new.certificate, &new.key, &offered.ca, &[], w.now_s)?;
+        Some(Warning::ClientCertificate { name, why: why.to_string() })
+    })
+}
+
+/// What an authority of the older protocol has created for a request that still exists.
+fn made<'a>(w: &'a World, name: &str) -> Option<&'a Pair> {
+    w.authority.clients.get(name).filter(|_| clients_asked_for(&w.authority.published).contains(name))
+}
+
+fn is_fresh(w: &World, pair: &Pair) -> bool {
+    !PairState::of(&pair.certificate, w.now_s).is_due()
+}
+
+/// A pair that needs no replacement, as far as is known now.
+fn is_good(w: &World, pair: &Pair) -> bool {
+    match &w.authority.answer {
+        AuthorityReply::Usable(offered) => is_usable(w, pair, &offered.ca) && is_fresh(w, pair),
+        AuthorityReply::Nothing | AuthorityReply::Incomplete(_) | AuthorityReply::Refused(_) => true,
+    }
+}
+
+/// The common names that this unit requests from an authority of the older protocol. The leader requests what
+/// is not shared yet; a unit repeats its request as long as the answer is in use.
+pub(crate) fn asks_for(w: &World) -> BTreeSet<String> {
+    let asked = clients_asked_for(&w.authority.published);
+    let wants = |tag: &str, name: &str| {
+        let shared = w.peers.authority.consumers.get(tag);
+        let is_used = shared.is_some_and(|pair| made(w, name).is_some_and(|made| made.key == pair.key));
+        if asked.contains(name) {
+            return w.leads() || is_used;
+        }
+        w.leads() && w.peers.relation.is_some() && !shared.is_some_and(|pair| is_good(w, pair))
+    };
+    w.client_names().into_iter().filter(|(tag, name)| wants(tag, name)).map(|(_, name)| name).collect()
+}
+
+/// When this unit has to check the client pairs again (Unix time, in seconds). The leader renews them when
+/// they are due; if nobody has, every unit replaces a pair before it expires.
+pub fn look_again_s(w: &World) -> Option<u64> {
+    let record = &w.peers.authority;
+    let renews = w.authority.is_internal() || matches!(w.authority.signed, CsrReplies::Said(_));
+    let all = record.client.iter().chain(record.consumers.values()).filter(|_| renews && w.leads());
+    let due = all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok());
+    let own = w.consumers.iter().filter_map(|one| record.consumers.get(&one.relation.tag()));
+    let late = own.filter(|pair| serves(w, pair)).filter_map(overdue_s);
+    due.chain(late).chain(healing::note_ends_s(w)).min()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,117 @@
+//! Replaces the earlier charm: its service that restarts etcd is removed before anything may stop etcd, its
+//! other leftovers once something has replaced them. Other systemd units that start etcd are reported and
+//! left alone.
+
+use crate::decide::Next;
+use crate::reason::Warning;
+use crate::step::Step;
+use crate::world::{Leftover, LeftoverKind, World};
+
+/// That service restarts etcd seconds after every intended stop.
+pub(crate) fn kicker(w: &World) -> Option<Next> {
+    remove(w, |leftover| leftover.kind == LeftoverKind::Kicker)
+}
+
+/// The other leftovers, once the member serves.
+pub(crate) fn rest(w: &World) -> Option<Next> {
+    w.own_status()?;
+    remove(w, |leftover| is_replaced(w, leftover))
+}
+
+fn remove(w: &World, is_ripe: impl Fn(&Leftover) -> bool) -> Option<Next> {
+    let ripe: Vec<Leftover> = w.host.inherited.leftovers.iter().filter(|one| is_ripe(one)).cloned().collect();
+    if ripe.is_empty() { None } else { Next::unless_failed(w, Step::RemoveLeftovers(ripe)) }
+}
+
+fn is_replaced(w: &World, leftover: &Leftover) -> bool {
+    match leftover.kind {
+        LeftoverKind::Kicker => true,
+        LeftoverKind::AlarmCheck => {
+            !w.host.checks.files.values().any(|text| text.contains("check_etcd-alarms.py"))
+        }
+        LeftoverKind::RestartRules => w.host.drop_in.is_some(),
+        LeftoverKind::Mount => w.host.volume.unit.is_some(),
+        LeftoverKind::Aliases => w.host.shell_profile.is_some(),
+    }
+}
+
+/// The status note about systemd units that undo an intended stop.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let inherited = &w.host.inherited;
+    let kicker = inherited.leftovers.iter().any(|one| one.kind == LeftoverKind::Kicker);
+    let mut names: Vec<&str> = inherited.starters.iter().map(String::as_str).collect();
+    names.extend(kicker.then_some("cdk-service-kicker.service"));
+    (!names.is_empty()).then(|| Warning::OtherStarters { names: names.join(" ") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::next;
+    use crate::decide::rig::worlds::*;
+    use crate::event::Event;
+    use crate::step::StepKind;
+    use crate::world::{OwnServer, RestartDue};
+
+    fn left(kind: LeftoverKind) -> Leftover {
+        Leftover { kind, path: "/etc/left".into(), rest: None }
+    }
+
+    fn with(kinds: &[LeftoverKind]) -> World {
+        let mut w = settled(0, &three());
+        w.host.inherited.leftovers = kinds.iter().map(|kind| left(*kind)).collect();
+        w
+    }
+
+    fn removed(w: &World) -> Vec<LeftoverKind> {
+        match next(w) {
+            Next::Do(Step::RemoveLeftovers(all)) => all.iter().map(|one| one.kind).collect(),
+            _ => vec![],
+        }
+    }
+
+    #[test]
+    fn services_that_restart_etcd_are_removed_before_etcd_is_stopped() {
+        let mut w = with(&[LeftoverKind::Kicker, LeftoverKind::Aliases]);
+        w.host.restart_due = Some(RestartDue::default());
+        assert_eq!(removed(&w), [LeftoverKind::Kicker]);
+        w.event = Event::Leaving("stop".into());
+        assert_eq!(removed(&w), [LeftoverKind::Kicker]);
+        w.attempts.failed.insert(StepKind::RemoveLeftovers, "systemd refuses".into());
+        assert_eq!(removed(&w), []);
+    }
+
+    #[test]
+    fn other_leftovers_are_removed_once_replaced() {
+        use LeftoverKind::{AlarmCheck, Aliases, Mount, RestartRules};
+        let mut w = with(&[AlarmCheck, RestartRules, Mount, Aliases]);
+        assert_eq!(removed(&w), [AlarmCheck, RestartRules, Aliases], "nothing else mounts the storage yet");
+        w.host.volume.unit = Some("[Mount]".into());
+        w.host
+            .checks
+            .files
+            .insert("/etc/nagios/nrpe.d/check_etcd-alarms.cfg".into(), "check_etcd-alarms.py".into());
+        w.options = Err(vec![]);
+        let kinds = [RestartRules, Mount, Aliases];
+        let ripe: Vec<_> = [AlarmCheck, RestartRules, Mount, Aliases]
+            .into_iter()
+            .filter(|kind| is_replaced(&w, &left(*kind)))
+            .collect();
+        assert_eq!(ripe, kinds, "the agent still runs the old plugin");
+        let mut w = with(&[Aliases]);
+        w.etcd.own_server = OwnServer::Down;
+        assert_eq!(removed(&w), []);
+    }
+
+    #[test]
+    fn other_systemd_units_that_start_etcd_are_reported() {
+        let mut w = settled(0, &three());
+        w.host.inherited.starters = vec!["watchdog.timer".into()];
+        let message = done(next(&w)).message;
+        let note = "(etcd is also started by watchdog.timer: systemctl disable --now watchdog.timer";
+        assert!(message.starts_with("Healthy with 3 known peers") && message.contains(note), "{message}");
+        let mut w = with(&[LeftoverKind::Kicker]);
+        w.attempts.failed.insert(StepKind::RemoveLeftovers, "systemd refuses".into());
+        assert!(done(next(&w)).message.contains("cdk-service-kicker.service"));
+    }
+}

@@ -1,0 +1,341 @@
+//! Whose data is on the machine's own disk. The machine may have belonged to another application, or still
+//! belong to it.
+//!
+//! Invariant: data that is not this unit's is never started, served or touched, and neither is a server that
+//! runs on it. The proof is what Juju says about this very unit, what etcd wrote into the log, and the record
+//! that this charm keeps beside them; for data older than that record, the first two are enough.
+
+use crate::decide::Next;
+use crate::etcd::Identity;
+use crate::event::Event;
+use crate::reason::{DataReason, MembershipReason};
+use crate::step::Step;
+use crate::world::{Data, DataPlace, OwnServer, Owner, World};
+
+/// On a machine with another unit's data, the charm only reports it.
+pub(crate) fn next(w: &World) -> Option<Next> {
+    // Juju shows a new unit its relations only after `install`. A machine that has been used before may have
+    // another application's data, unfinished work and server, and that server lists members that are not this
+    // application's.
+    let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_));
+    let is_at_work = w.host.restore.is_some() || w.host.recovery.is_some();
+    let has_server = !matches!(w.etcd.own_server, OwnServer::Down);
+    if is_new && (w.host.data != Data::Empty || is_at_work || has_server) {
+        return Some(Next::done(MembershipReason::NoPeerRelation));
+    }
+    let whose = foreign(w)?;
+    if w.event.is_leaving() {
+        return Some(Next::done(MembershipReason::LeftUnchanged));
+    }
+    let (place, data, unit) = (w.host.place.to_string(), w.host.place.data.clone(), w.unit.clone());
+    Some(Next::done(if w.host.service.is_stopped() {
+        DataReason::Foreign { place, whose, unit, data }
+    } else {
+        DataReason::ForeignAndRunning { place, whose, unit, data, service: w.host.service_name() }
+    }))
+}
+
+/// The machine is marked as this unit's before it has any data.
+pub(crate) fn claim(w: &World) -> Option<Next> {
+    w.peers.relation.as_ref()?;
+    if w.own_claim().is_some() || is_restoring(w) {
+        return None;
+    }
+    Next::unless_failed(w, Step::ClaimMachine(claim_of(w)))
+}
+
+/// The record is updated with the cluster that the member belongs to.
+pub(crate) fn record(w: &World) -> Option<Next> {
+    w.peers.relation.as_ref().filter(|_| w.host.restore.is_none())?;
+    let wanted = Owner { cluster: Some(w.own_voter()?.cluster), ..claim_of(w) };
+    if w.host.owner.as_ref() == Some(&wanted) {
+        return None;
+    }
+    Next::unless_failed(w, Step::ClaimMachine(wanted))
+}
+
+/// The member whose data is here, if it has voted: the record names its cluster only from then on.
+pub(crate) fn voter(w: &World) -> Option<Identity> {
+    let claim = w.own_claim()?;
+    w.host.identity.filter(|found| claim.cluster == Some(found.cluster))
+}
+
+/// The record for a member whose cluster is not known yet.
+pub fn claim_of(w: &World) -> Owner {
+    Owner {
+        unit: w.unit.to_string(),
+        model: w.model.clone(),
+        relation: w.peers.relation.clone(),
+        ..Owner::default()
+    }
+}
+
+/// The same for the record on storage, in which earlier revisions left out the relation.
+pub(crate) fn is_mine_on_storage(w: &World, owner: &Owner) -> bool {
+    w.is_mine(owner) || (owner.relation.is_none() && owner.is(&w.unit, &w.model))
+}
+
+/// This unit's own restore is under way.
+fn is_restoring(w: &World) -> bool {
+    w.host.restore.is_some() && !w.had_another_owner()
+}
+
+/// The data on the machine's own disk is recorded as this unit's.
+pub(crate) fn is_recorded(w: &World) -> bool {
+    w.host.place.directory() != DataPlace::Storage && w.own_claim().is_some()
+}
+
+/// Whose data it is, if it is not this unit's.
+pub fn foreign(w: &World) -> Option<String> {
+    if let Some(owner) = runs_on_storage_of(w) {
+        return Some(called(w, owner, ""));
+    }
+    // Storage has its own owner file, and restored data is identified by the journal.
+    let is_asked = w.host.place.directory() != DataPlace::Storage && !is_restoring(w) && !w.host.package;
+    let has_data = !matches!(w.host.data, Data::Empty | Data::Unreadable(_));
+    let is_strange = if w.peers.relation.is_some() { !is_own(w) } else { w.had_another_owner() };
+    (is_asked && has_data && is_strange).then(|| whose(w))
+}
+
+/// A server that runs on storage was started by whoever has claimed that storage.
+fn runs_on_storage_of(w: &World) -> Option<&Owner> {
+    w.host.runs_in.as_ref().filter(|place| place.directory() == DataPlace::Storage)?;
+    let inside = w.host.volume.mounted.as_ref()?.inside.known()?;
+    inside.owner.as_ref().filter(|owner| !is_mine_on_storage(w, owner))
+}
+
+fn is_own(w: &World) -> bool {
+    let (own, agreed) = (w.own_record(), w.peers.cluster.cluster);
+    let claim = w.own_claim();
+    let known = own.cluster.or(claim.and_then(|claim| claim.cluster));
+    if let Some(found) = w.host.identity.map(|identity| identity.cluster) {
+        let others = w.peers.all().filter_map(|peer| peer.record.cluster);
+        // The record names an earlier cluster than the databag if the whole machine was set back.
+        let recorded = claim.and_then(|claim| claim.cluster);
+        if known.into_iter().chain(recorded).chain(agreed).chain(others).any(|cluster| cluster == found) {
+            return true;
+        }
+        if known.is_some() {
+            return false;
+        }
+    }
+    claim.is_some() || own.was_member() || has_token(w)
+}
+
+/// The configuration was written for a member of this very cluster, by either charm.
+fn has_token(w: &World) -> bool {
+    let config = w.host.valid_config();
+    let written = config.and_then(|config| config.token.as_ref()).filter(|token| !token.is_empty());
+    written.is_some() && written == w.peers.cluster.token.as_ref()
+}
+
+fn whose(w: &World) -> String {
+    let of = w.host.identity.map(|identity| format!(" of cluster {}", identity.cluster)).unwrap_or_default();
+    match w.host.owner.as_ref().filter(|owner| !owner.unit.is_empty()) {
+        Some(owner) => called(w, owner, &of),
+        None => format!("a member{of} of another application"),
+    }
+}
+
+fn called(w: &World, owner: &Owner, of: &str) -> String {
+    if owner.model == w.model {
+        format!("{}{of}, from an earlier or another application", owner.unit)
+    } else {
+        format!("{}{of} in model {}", owner.unit, owner.model)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::reports::publication::{Publication, publication};
+    use crate::decide::rig::worlds::*;
+    use crate::decide::{next, why_hook_fails};
+    use crate::etcd::{ClusterId, MemberId};
+    use crate::juju::{Databag, StatusKind};
+    use crate::paths;
+    use crate::world::{ConfigFile, Inside, Leadership, Membership, Mounted, Place, Reading, Service};
+
+    const FOREIGN: ClusterId = ClusterId(0xf0);
+
+    fn identity(cluster: ClusterId) -> Option<Identity> {
+        Some(Identity { member: MemberId(100), cluster })
+    }
+
+    /// A unit of a new application on a machine with data of an earlier application of the same name.
+    fn redeployed() -> World {
+        let mut w = ready(0);
+        w.host.data = Data::Present;
+        w.host.root_data = Data::Present;
+        w.host.identity = identity(FOREIGN);
+        let file = "data-dir: /var/snap/etcd/current\ninitial-cluster-token: earlier\n";
+        w.host.config = Some(ConfigFile::new(file));
+        w.host.owner = Some(Owner {
+            unit: "etcd/0".into(),
+            model: "m".into(),
+            relation: "cluster:7".parse().ok(),
+            cluster: Some(FOREIGN),
+            voters: None,
+        });
+        w.peers.cluster.token = Some("token".into());
+        w.peers.cluster.bootstrap_unit = "etcd/0".parse().ok();
+        w
+    }
+
+    #[test]
+    fn data_of_another_application_is_left_alone_and_reported() {
+        let w = redeployed();
+        let status = done(next(&w));
+        assert_eq!(status.kind, StatusKind::Blocked);
+        let told = "/var/snap/etcd/current holds data of etcd/0 of cluster f0, from an earlier or another application: it is not started";
+        assert!(status.message.starts_with(told), "{}", status.message);
+        assert!(status.message.contains("juju exec --unit etcd/0 'mv /var/snap/etcd/current/member "));
+        let mut w = redeployed();
+        w.host.owner = None;
+        assert!(done(next(&w)).message.contains("a member of cluster f0 of another application"));
+        w.host.identity = None;
+        assert_eq!(done(next(&w)).kind, StatusKind::Blocked, "a log that cannot be read proves nothing");
+    }
+
+    /// The other application's server runs, and both applications have the same authority.
+    fn beside_a_server() -> World {
+        let mut w = redeployed();
+        w.leadership = Leadership::Leader;
+        let own = member(0, false);
+        w.host.service = Service::Running;
+        w.etcd.own_server =
+            OwnServer::Answering(Box::new(crate::etcd::MemberStatus { cluster: FOREIGN, ..status(&own) }));
+        w.etcd.membership = Membership::Confirmed(three());
+        w.etcd.health = three().iter().map(|one| (one.id, crate::world::Health::Healthy)).collect();
+        w
+    }
+
+    /// In `install` Juju does not show any relation yet.
+    #[test]
+    fn a_new_unit_changes_nothing_before_it_can_tell_whose_etcd_is_there() {
+        let (mut stopped, mut serving) = (redeployed(), beside_a_server());
+        (stopped.peers.relation, serving.peers.relation) = (None, None);
+        let told = "waiting Waiting for the peer relation: ";
+        assert!(done(next(&stopped)).to_string().starts_with(told), "the data is not started");
+        assert!(done(next(&serving)).to_string().starts_with(told), "no member is removed");
+    }
+
+    #[test]
+    fn a_unit_that_no_longer_sees_its_relation_leaves_others_etcd_alone() {
+        let mut w = beside_a_server();
+        w.peers.relation = None;
+        w.event = Event::Leaving("stop".into());
+        w.host.owner.as_mut().unwrap().unit = "etcd/8".into();
+        assert_eq!(done(next(&w)).kind, StatusKind::Maintenance);
+    }
+
+    #[test]
+    fn a_server_that_belongs_to_others_is_neither_published_nor_changed() {
+        let mut w = beside_a_server();
+        let told = done(next(&w)).message;
+        assert!(
+            told.contains("it is not touched")
+                && told.contains("'systemctl disable --now snap.etcd.etcd && mv "),
+            "{told}"
+        );
+        assert_eq!(publication(&w, "t"), Publication::default());
+        w.event = Event::Leaving("stop".into());
+        assert_eq!(done(next(&w)).kind, StatusKind::Maintenance, "its server is not stopped");
+    }
+
+    #[test]
+    fn data_of_this_unit_is_recognized_without_a_record() {
+        let adopted = |change: &dyn Fn(&mut World)| {
+            let mut w = redeployed();
+            w.host.owner = None;
+            change(&mut w);
+            foreign(&w).is_none()
+        };
+        let said = |key: &str, value: &str| Databag::from([(key.to_owned(), value.to_owned())]);
+        assert!(!adopted(&|_| {}));
+        // A member of an earlier revision of this charm, and one of the Python charm.
+        assert!(adopted(&|w| w.peers.own = said("member-id", "64")));
+        assert!(adopted(&|w| w.peers.own = said("db-ingress-address", "10.0.0.1")));
+        // It was killed before it could say so.
+        assert!(adopted(&|w| w.host.config = Some(ConfigFile::new("initial-cluster-token: token\n"))));
+        assert!(adopted(&|w| w.peers.cluster.cluster = Some(FOREIGN)));
+        assert!(adopted(&|w| {
+            w.peers.units.insert("etcd/1".parse().unwrap(), peer_of(&"etcd/1".parse().unwrap()));
+            w.host.identity = identity(CLUSTER);
+        }));
+    }
+
+    #[test]
+    fn a_disk_from_another_cluster_is_foreign() {
+        let mut w = settled(0, &three());
+        w.host.identity = identity(FOREIGN);
+        assert!(foreign(&w).is_some());
+        // After a restore the application's databag, or the journal, identifies the cluster.
+        w.peers.cluster.cluster = Some(FOREIGN);
+        assert_eq!(foreign(&w), None);
+    }
+
+    /// Two applications on one machine, the first with its data on storage.
+    #[test]
+    fn a_server_on_storage_of_another_unit_is_left_alone() {
+        let mut w = settled(0, &three());
+        w.host.place = Place::whole(paths::STORAGE_DATA);
+        w.host.runs_in = Some(Place::whole(paths::STORAGE_DATA));
+        let owner = |unit: &str| Some(Owner { unit: unit.into(), model: "m".into(), ..Owner::default() });
+        let mount = |w: &mut World, owner| {
+            w.host.volume.mounted = Some(Mounted {
+                number: (8, 16),
+                source: "/dev/sdb".into(),
+                inside: Reading::Known(Inside { data: Data::Present, owner }),
+            });
+        };
+        mount(&mut w, owner("other/0"));
+        w.leadership = Leadership::Leader;
+        let told = done(next(&w)).message;
+        assert!(
+            told.contains("holds data of other/0, from an earlier or another application: it is not touched"),
+            "{told}"
+        );
+        assert_eq!(publication(&w, "t"), Publication::default());
+        // This unit's own storage was never mounted.
+        w.host.volume.unit = Some("[Mount]".into());
+        w.event = Event::Detaching("data-storage-detaching".into());
+        assert_eq!(why_hook_fails(&w, &reason_of(next(&w))), None);
+        mount(&mut w, owner("etcd/0"));
+        assert_eq!(foreign(&w), None);
+        w.host.runs_in = None;
+        mount(&mut w, owner("other/0"));
+        assert_eq!(foreign(&w), None, "storage that was given to this unit and is not claimed yet");
+    }
+
+    /// The earlier unit was restoring or recovering when its machine was taken away.
+    #[test]
+    fn unfinished_work_of_an_earlier_unit_is_not_continued() {
+        let mut w = redeployed();
+        let restore =
+            r#"{"phase": "swapping", "kept": "member.before-restore-1", "old_cluster": null, "token": "t"}"#;
+        w.host.restore = serde_json::from_str(restore).unwrap();
+        w.host.recovery = Some(crate::state::recovery::Recovery::of(
+            std::path::Path::new("member.before-recovery-1"),
+            "1 etcd/0".parse().unwrap(),
+        ));
+        assert!(done(next(&w)).message.contains("holds data of etcd/0 of cluster f0"));
+        (w.host.data, w.host.identity) = (Data::Empty, None);
+        assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(_))), "its marks are then set aside");
+        w.event = Event::Leaving("stop".into());
+        assert_eq!(done(next(&w)).message, "Left the cluster", "before it could claim the machine");
+    }
+
+    #[test]
+    fn the_machine_is_claimed_before_it_has_data() {
+        let mut w = ready(0);
+        w.host.owner = None;
+        assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(Owner { cluster: None, .. }))));
+        let mut w = settled(0, &three());
+        w.host.owner = Some(Owner { cluster: None, ..w.host.owner.clone().unwrap() });
+        assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(Owner { cluster: Some(CLUSTER), .. }))));
+        w.host.place = Place::whole(paths::STORAGE_DATA);
+        w.host.data = Data::Empty;
+        assert_eq!(foreign(&w), None);
+    }
+}

@@ -1,0 +1,203 @@
+//! A member whose data is damaged, while others work: its data is set aside and it joins again, getting its
+//! data like any new member. Invariants: a member is given up only if the others have a confirmed quorum;
+//! nothing is deleted; a unit does this at most once a day, since a disk that damages one copy will damage
+//! the next.
+
+use time::OffsetDateTime;
+
+use crate::decide::Next;
+use crate::etcd::Member;
+use crate::reason::{DataReason, Warning};
+use crate::state::healed::Healed;
+use crate::step::{Step, StepKind};
+use crate::tls::seconds;
+use crate::world::{Data, Service, World, quorum};
+
+/// Why this unit's data cannot be used to start a member, if so.
+pub(crate) fn damage(w: &World) -> Option<String> {
+    match (&w.host.data, &w.host.service) {
+        (Data::Partial(missing), _) => Some(format!("{missing} is missing")),
+        (Data::Present, Service::Failing(_)) => w.host.damage.map(str::to_owned),
+        _ => None,
+    }
+}
+
+/// Replaces the damaged member, or leaves it and gives the reason in the status.
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let damage = damage(w).filter(|_| w.own_status().is_none())?;
+    let Some(own) = started_member(w) else {
+        return Some(blocked(&damage, &without_quorum(w)));
+    };
+    let error = w.attempts.failed(StepKind::ReplaceDamaged).map(str::to_owned);
+    Some(match error.or_else(|| why_not_give_up(w, own)) {
+        Some(why) => blocked(&damage, &why),
+        None => Next::Do(Step::ReplaceDamaged { member: own.id, damage, place: w.host.place.clone() }),
+    })
+}
+
+fn blocked(damage: &str, why: &str) -> Next {
+    Next::done(DataReason::Damaged { damage: damage.to_owned(), why: why.to_owned() })
+}
+
+/// What to do if no quorum can give this member its data again.
+fn without_quorum(w: &World) -> String {
+    if w.peers.all().any(|peer| peer.unread.is_some() || peer.record.address.is_some()) {
+        let remedy = "bring them back, or run the action recover-quorum on the best survivor";
+        return format!("the other members have no quorum: {remedy}");
+    }
+    let data = &w.host.place.data;
+    format!("no other unit reports a member: move {data}/member elsewhere, then run the action restore")
+}
+
+/// This unit's member, as listed by a quorum.
+pub(crate) fn started_member(w: &World) -> Option<&Member> {
+    w.own_entry(w.members()?).filter(|own| own.is_started())
+}
+
+/// Why this unit's member may not be removed and replaced.
+pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<String> {
+    if let Some(healed) = w.host.healed.filter(|healed| healed.forbids(own.id, w.now_s)) {
+        let at = utc(&healed);
+        return Some(format!(
+            "its member was already replaced at {at}, so the disk may be failing: remove this unit and add another"
+        ));
+    }
+    quorum::why_not_remove(own.id, w.members()?, &w.etcd.health)
+}
+
+/// Shown to operators for a day: the member works, but its disk may be failing.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let healed = w.host.healed.filter(|healed| healed.is_recent(w.now_s))?;
+    w.own_status().filter(|own| own.member != healed.member)?;
+    let at = utc(&healed);
+    Some(Warning::Healed { at })
+}
+
+/// When the note expires.
+pub fn note_ends_s(w: &World) -> Option<u64> {
+    note(w).and(w.host.healed).map(|healed| healed.forgotten_s())
+}
+
+fn utc(healed: &Healed) -> String {
+    let time = OffsetDateTime::from_unix_timestamp(seconds(healed.at_s)).ok();
+    time.map_or_else(String::new, |at| format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::next;
+    use crate::decide::rig::worlds::*;
+    use crate::etcd::MemberId;
+    use crate::juju::StatusKind;
+    use crate::step::Removal;
+    use crate::world::{Health, Membership, OwnServer, Place};
+
+    const LOG: Data = Data::Partial("the log (member/wal)");
+
+    /// A settled member that is down; `data` and `damage` say what is wrong with it.
+    fn damaged(data: Data, damage: Option<&'static str>) -> World {
+        let mut w = settled(0, &three());
+        w.peers.own = crate::relations::cluster::UnitRecord {
+            member: Some(MemberId(100)),
+            cluster: Some(CLUSTER),
+            ..Default::default()
+        }
+        .write(&Default::default())
+        .into_iter()
+        .filter_map(|(key, value)| Some((key, value?)))
+        .collect();
+        w.etcd.own_server = OwnServer::Down;
+        w.host.service = if damage.is_some() { Service::Failing("panic".into()) } else { Service::Stopped };
+        w.host.data = data;
+        w.host.damage = damage;
+        w.etcd.health.insert(MemberId(100), Health::Unhealthy("unreachable".into()));
+        w
+    }
+
+    fn replaces(w: &World) -> bool {
+        let place = Place::whole(crate::paths::DATA);
+        let is_it = |step: &Step| matches!(step, Step::ReplaceDamaged { member: MemberId(100), place: at, .. } if *at == place);
+        matches!(next(w), Next::Do(step) if is_it(&step))
+    }
+
+    fn told(w: &World) -> String {
+        let status = done(next(w));
+        assert_eq!(status.kind, StatusKind::Blocked);
+        status.message
+    }
+
+    #[test]
+    fn the_only_member_is_told_how_to_restore_a_snapshot() {
+        let mut w = damaged(LOG, None);
+        w.peers.units.clear();
+        w.etcd.membership = Membership::NobodyToAsk;
+        let told = told(&w);
+        let remedy = "move /var/snap/etcd/current/member elsewhere, then run the action restore";
+        assert!(told.contains(remedy), "{told}");
+    }
+
+    #[test]
+    fn a_damaged_member_joins_again_while_the_others_work() {
+        assert!(replaces(&damaged(LOG, None)));
+        assert!(replaces(&damaged(Data::Present, Some("the database is invalid"))));
+        // If the run is killed after the data was set aside, the unit continues as one with an empty disk.
+        let mut w = damaged(Data::Empty, None);
+        let removes = Next::Do(Step::RemoveMember { member: MemberId(100), reason: Removal::DataLost });
+        assert_eq!(next(&w), removes);
+        w.host.healed = Some(Healed { at_s: w.now_s - 5, member: MemberId(100) });
+        assert_eq!(next(&w), removes);
+    }
+
+    #[test]
+    fn a_damaged_member_is_kept_if_the_others_have_no_quorum() {
+        for mut w in [damaged(LOG, None), damaged(Data::Present, Some("the database is invalid"))] {
+            w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+            assert!(
+                told(&w).contains("only 1 of the other 2 voters passed the health check"),
+                "{}",
+                told(&w)
+            );
+            w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
+            assert!(told(&w).contains("the other members have no quorum"), "{}", told(&w));
+            assert!(told(&w).contains("run the action recover-quorum"), "one of two never has a quorum");
+            w.etcd.membership = Membership::NobodyToAsk;
+            assert!(told(&w).ends_with("keep the disk"), "{}", told(&w));
+        }
+    }
+
+    #[test]
+    fn a_server_that_fails_for_another_reason_is_not_replaced() {
+        let mut w = damaged(Data::Present, None);
+        w.host.service = Service::Failing("no space left on device".into());
+        assert!(!replaces(&w));
+        let mut w = damaged(Data::Unreadable("I/O error".into()), None);
+        w.host.service = Service::Failing("panic".into());
+        assert!(!replaces(&w) && told(&w).contains("I/O error"));
+    }
+
+    #[test]
+    fn a_disk_that_damages_the_next_copy_is_left_to_the_operator() {
+        for mut w in [damaged(LOG, None), damaged(Data::Empty, None)] {
+            w.host.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+            assert!(told(&w).contains("remove this unit and add another"), "{}", told(&w));
+            w.host.healed = Some(Healed { at_s: w.now_s - 90_000, member: MemberId(5) });
+            assert!(matches!(next(&w), Next::Do(_)));
+        }
+    }
+
+    #[test]
+    fn the_status_mentions_the_replacement_for_a_day() {
+        let mut w = settled(0, &three());
+        w.host.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+        let told = done(next(&w)).to_string();
+        let wanted = "active Healthy with 3 known peers (this unit's data was damaged and its member replaced at 2033-05-18 02:33 UTC: check the disk)";
+        assert_eq!(told, wanted);
+        assert_eq!(note_ends_s(&w), Some(w.now_s - 3600 + 86_400));
+        w.now_s += 86_400;
+        assert_eq!(
+            (done(next(&w)).to_string(), note_ends_s(&w)),
+            ("active Healthy with 3 known peers".into(), None)
+        );
+    }
+}

@@ -1,0 +1,271 @@
+//! A unit that is being removed removes its member from the cluster and stops. It deletes no data. Invariant:
+//! as long as other units remain, and until they have a confirmed quorum without this member, it keeps
+//! serving and the hook that would end it fails, so that Juju keeps the machine and retries. What cannot be
+//! done here, because the machine may vanish, the leader does later.
+
+use std::collections::BTreeSet;
+
+use super::membership;
+use crate::decide::data::{ownership, storage};
+use crate::decide::disasters::{recovering, recovery_marks};
+use crate::decide::server::starting;
+use crate::decide::versions::upgrade;
+use crate::decide::{Next, Waiting};
+use crate::etcd::{Member, MemberId};
+use crate::event::{Event, LeavingHook};
+use crate::juju::UnitName;
+use crate::reason::MembershipReason;
+use crate::state::recovery::Recovery;
+use crate::step::{Removal, Step, StepKind};
+use crate::world::{Data, Membership, OwnServer, Service, World, history, quorum};
+
+/// Members that are removed together still remove each other, one at a time, within this many seconds.
+const LAST_S: u64 = 20;
+
+pub(crate) fn next(w: &World) -> Next {
+    note(w)
+        .or_else(|| leave_cluster(w))
+        .or_else(|| storage::record_owner(w))
+        .or_else(|| starting::stop(w))
+        .or_else(|| storage::leave(w))
+        .or_else(|| distrust(w))
+        .unwrap_or_else(|| Next::done(MembershipReason::Left))
+}
+
+/// The hook must fail: otherwise Juju would release the machine, and its data with it.
+pub(crate) fn must_stay(w: &World) -> bool {
+    ends_membership(w) && is_needed(w)
+}
+
+/// Units may remain that cannot do without this unit's member yet.
+pub(crate) fn is_needed(w: &World) -> bool {
+    !nobody_stays(w) && why_needed(w).is_some()
+}
+
+/// Other hooks of a departing unit take nothing away that the cluster needs.
+fn ends_membership(w: &World) -> bool {
+    matches!(w.event, Event::Leaving(LeavingHook::PeerDeparted | LeavingHook::Stop))
+}
+
+/// A member that others still need neither leaves nor stops: it waits until it may.
+fn leave_cluster(w: &World) -> Option<Next> {
+    if let Some(why) = why_needed(w) {
+        // The others may need data that is not in its place.
+        let reach_data = || storage::mount_awaited(w).or_else(|| recovering::before_leaving(w));
+        // While this hook keeps failing, no other hook can do the leader's work, nor this unit's own.
+        return membership::retire_members_without_unit(w)
+            .or_else(|| if stayers(w).is_empty() { None } else { reach_data() })
+            // What members from before a recovery acknowledge now would be discarded with them.
+            .or_else(|| if recovery_marks::predates_recovery(w) { starting::stop(w) } else { None })
+            .or_else(|| serve_again(w))
+            .or_else(|| stay(w, &why));
+    }
+    let members = w.members()?;
+    let own = own_member(w, members)?;
+    if is_last_voter(own, members) {
+        return None;
+    }
+    if let Some(refusal) = w.attempts.failed(StepKind::RemoveMember) {
+        return Some(Next::Done(Waiting::Leave(refusal.to_owned()).reason()));
+    }
+    let remove = Next::Do(Step::RemoveMember { member: own, reason: Removal::Leaving });
+    Some(hand_off_leadership(w, own, members).unwrap_or(remove))
+}
+
+/// An earlier hook may have stopped a member that is needed now: if the only unit is removed, its first hook
+/// does so, and a unit that is added afterwards needs the data. Or a run was killed while it replaced etcd.
+fn serve_again(w: &World) -> Option<Next> {
+    let is_stopped = matches!(
+        (&w.host.data, &w.host.service, &w.etcd.own_server),
+        (Data::Present, Service::Stopped, OwnServer::Down)
+    );
+    if !is_stopped || stayers(w).is_empty() || w.attempts.failed(StepKind::StartService).is_some() {
+        return None;
+    }
+    upgrade::unfinished(w).or_else(|| may_start(w).then_some(Next::Do(Step::StartService)))
+}
+
+/// The data is this unit's, complete, and belongs to the current cluster, and nothing else is under way here.
+fn may_start(w: &World) -> bool {
+    let host = &w.host;
+    let is_installed = !host.package && host.config.is_some() && host.installed_version().is_some();
+    let agreed = w.peers.cluster.cluster;
+    let is_current = host.identity.is_none_or(|own| agreed.is_none_or(|agreed| agreed == own.cluster));
+    !is_data_changing(w)
+        && is_installed
+        && is_current
+        && !recovery_marks::predates_recovery(w)
+        && history::why_set_back(w, host).is_none()
+        && (ownership::is_recorded(w) || storage::is_recorded(w))
+        && host.lost_setting().is_none()
+        && storage::why_not_start(w).is_none()
+}
+
+/// A restore or recovery is replacing it.
+fn is_data_changing(w: &World) -> bool {
+    w.host.restore.is_some() || w.host.recovery.as_ref().is_some_and(Recovery::is_half_done)
+}
+
+/// Once the relation is gone, it may no longer be possible to find out whether this member is needed. What a
+/// quorum said about a voter before its removal may not hold any more: another member may have died since.
+fn note(w: &World) -> Option<Next> {
+    let member = w.host.identity.map(|it| it.member).or(w.own_record().member)?;
+    // It was removed, perhaps by the leader, or is a learner, which only its own unit promotes.
+    let counts_no_more = match w.members() {
+        Some(members) => !members.iter().any(|one| one.id == member && !one.learner),
+        None => w.host.is_removed,
+    };
+    let is_due = counts_no_more && !nobody_stays(w) && !is_dispensable(w);
+    if is_due { Next::unless_failed(w, Step::NoteDispensable(member)) } else { None }
+}
+
+/// The record is about this very member, as far as its log can be read.
+pub(crate) fn is_dispensable(w: &World) -> bool {
+    let is_it = |noted: MemberId| w.host.identity.is_none_or(|it| it.member == noted);
+    w.host.dispensable.is_some_and(is_it)
+}
+
+/// Why the cluster, or the remaining units, still need this unit's member.
+fn why_needed(w: &World) -> Option<String> {
+    if ownership::foreign(w).is_some() || has_none(w) {
+        return None;
+    }
+    let members = match &w.etcd.membership {
+        Membership::Confirmed(members) => members,
+        Membership::Unconfirmed { cause, .. } => return may_be_needed(w).then(|| cause.clone()),
+        Membership::NobodyToAsk => {
+            let why = "its data may be the only copy: no other unit reports a member";
+            return may_be_needed(w).then(|| why.to_owned());
+        }
+    };
+    let own = own_member(w, members)?;
+    if members.iter().any(|member| member.id == own && member.learner) {
+        return None;
+    }
+    let staying = stayers(w);
+    if staying.is_empty() && is_last_voter(own, members) {
+        let why = "it is the last voter, and Juju does not say whether other units remain";
+        return (!nobody_stays(w)).then(|| why.to_owned());
+    }
+    // A member that etcd refused to remove, and whose loss would cost the others their quorum.
+    let still_counts = || {
+        let refusal = w.attempts.failed(StepKind::RemoveMember)?;
+        // The holder of the restart lock counts on this member, however healthy all look now.
+        if w.attempts.refused(StepKind::RemoveMember) && !nobody_stays(w) {
+            return Some(refusal.to_owned());
+        }
+        // Other departing members will be gone too.
+        let mut health = w.etcd.health.clone();
+        for leaver in members.iter().filter(|one| w.is_leaving(one) && !nobody_stays(w)) {
+            health.remove(&leaver.id);
+        }
+        quorum::why_not_stop(own, members, &health).map(|_| refusal.to_owned())
+    };
+    quorum::why_not_remove(own, members, &w.etcd.health)
+        .or_else(|| why_too_few_stay(w, &staying, members))
+        .or_else(still_counts)
+}
+
+/// There is no member here.
+fn has_none(w: &World) -> bool {
+    w.host.data == Data::Empty && w.own_status().is_none() && !is_out_of_sight(w)
+}
+
+/// The data may be in another place while it or its etcd is being replaced, or on a disk that is not mounted:
+/// the storage, or one that an operator has chosen.
+fn is_out_of_sight(w: &World) -> bool {
+    let is_under_way = w.host.pending_upgrade.is_some() || is_data_changing(w);
+    (is_under_way && !w.had_another_owner()) || storage::is_awaited(w) || w.host.place.is_elsewhere()
+}
+
+/// Without a quorum a member counts as needed, unless a quorum has said before that it is not. If the whole
+/// application is removed, only a server that may come back matters, and storage.
+fn may_be_needed(w: &World) -> bool {
+    if is_dispensable(w) && w.own_status().is_none() {
+        return false;
+    }
+    if !nobody_stays(w) {
+        return true;
+    }
+    match w.etcd.own_server {
+        OwnServer::Answering(_) => true,
+        OwnServer::Silent(_) => storage::keeps(w),
+        OwnServer::Down => false,
+    }
+}
+
+/// Most of the remaining units must be healthy voters before a voter leaves: data that only the departing
+/// members have would be lost.
+fn why_too_few_stay(w: &World, staying: &BTreeSet<&UnitName>, members: &[Member]) -> Option<String> {
+    let works = |unit: &UnitName| {
+        let mut voters = members.iter().filter(|one| !one.learner && w.is_healthy(one.id));
+        voters.any(|one| one.name == unit.member_name())
+    };
+    let not_yet: Vec<String> = staying.iter().filter(|unit| !works(unit)).map(ToString::to_string).collect();
+    let (all, needed) = (staying.len(), quorum::quorum(staying.len()));
+    let (ready, others) = (all - not_yet.len(), not_yet.join(", "));
+    (all > 0 && ready < needed).then(|| {
+        format!(
+            "the remaining units have too few healthy members ({ready} of {all}, needed: {needed}): see the status of {others}"
+        )
+    })
+}
+
+/// The units that are not being removed. If Juju does not list them, those that are visible.
+fn stayers(w: &World) -> BTreeSet<&UnitName> {
+    let all: BTreeSet<&UnitName> = match &w.peers.expected {
+        Some(expected) => expected.iter().collect(),
+        None => w.peers.units.keys().collect(),
+    };
+    all.into_iter().filter(|unit| **unit != w.unit && !w.peers.leaving.contains(*unit)).collect()
+}
+
+/// No other unit remains. Only Juju's goal state proves that: a departing unit no longer sees the others in
+/// its last hooks.
+pub fn nobody_stays(w: &World) -> bool {
+    w.peers.expected.is_some() && stayers(w).is_empty()
+}
+
+fn is_last_voter(own: MemberId, members: &[Member]) -> bool {
+    !members.iter().any(|member| member.id != own && !member.learner)
+}
+
+/// When the whole application is removed, no member needs another one, so storage is eventually detached
+/// without waiting for them.
+fn stay(w: &World, why: &str) -> Option<Next> {
+    if nobody_stays(w) && storage::keeps(w) && w.attempts.run_age_s >= LAST_S {
+        return None;
+    }
+    let waiting = Waiting::Leave(why.to_owned());
+    let is_worth_it = nobody_stays(w) || ends_membership(w) || storage::keeps(w);
+    Some(if is_worth_it { Next::Wait(waiting) } else { Next::Done(waiting.reason()) })
+}
+
+/// The machine may stay, and then its other programs must not go on trusting an authority because of a unit
+/// that is gone. After a crash halfway the trust store looks as if there were nothing to remove, so this is
+/// always tried.
+fn distrust(w: &World) -> Option<Next> {
+    let is_last = w.event == Event::Leaving(LeavingHook::Stop);
+    let is_own = w.host.credentials.is_some() && !w.had_another_owner();
+    let is_due = is_last && is_own && !w.attempts.done(StepKind::DistrustAuthority);
+    if is_due { Next::unless_failed(w, Step::DistrustAuthority) } else { None }
+}
+
+/// Identified by the running server; if it is down, by the recorded id or by name.
+fn own_member(w: &World, members: &[Member]) -> Option<MemberId> {
+    let recorded = w.own_status().map(|status| status.member).or(w.own_record().member);
+    let is_own = |one: &&Member| Some(one.id) == recorded || one.name == w.member_name();
+    members.iter().find(is_own).filter(|_| !has_none(w)).map(|one| one.id)
+}
+
+/// A raft leader that vanishes costs writers an election; one that transfers leadership first costs them
+/// nothing.
+fn hand_off_leadership(w: &World, own: MemberId, members: &[Member]) -> Option<Next> {
+    w.own_status().filter(|status| status.raft_leader == Some(own))?;
+    let stays = |member: &&Member| member.id != own && !w.is_leaving(member);
+    let next = members.iter().filter(stays).find(|member| !member.learner && w.is_healthy(member.id))?;
+    Next::unless_failed(w, Step::MoveLeadership { to: next.id })
+}
+
+#[cfg(test)]
+mod tests;

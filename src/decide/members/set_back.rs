@@ -1,0 +1,50 @@
+//! A unit whose data was set back to an earlier state. Invariants: its server stops as soon as the databags
+//! show that, whether or not the others can be reached; its data is set aside only if they have a quorum
+//! without it. The unit then joins again like one whose data is lost.
+
+use super::healing;
+use crate::decide::Next;
+use crate::decide::server::starting;
+use crate::reason::DataReason;
+use crate::step::Step;
+use crate::world::history::why_set_back;
+use crate::world::{Data, SetAside, World};
+
+/// Whatever it acknowledged from now on would be set aside with it.
+pub(crate) fn stop(w: &World) -> Option<Next> {
+    why_set_back(w, &w.host).and_then(|_| starting::stop(w))
+}
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let sign = why_set_back(w, &w.host).or_else(|| is_of_earlier_member(w).then(|| EARLIER.to_owned()))?;
+    if !w.host.service.is_stopped() {
+        return Some(Next::Do(Step::StopService));
+    }
+    Some(match why_kept(w) {
+        Some(why) => Next::done(DataReason::SetBack { sign, why }),
+        None => Next::Do(Step::MoveDataAside { why: SetAside::SetBack, place: w.host.place.clone() }),
+    })
+}
+
+const EARLIER: &str = "it belongs to an earlier member of this unit";
+
+/// A quorum lists the member that this unit has published instead of the one whose data is here.
+fn is_of_earlier_member(w: &World) -> bool {
+    let lists = |id| w.members().is_some_and(|members| members.iter().any(|member| member.id == id));
+    let both = w.host.identity.map(|found| found.member).zip(w.own_record().member);
+    let is_idle = w.host.data == Data::Present && w.host.restore.is_none() && w.own_status().is_none();
+    is_idle && both.is_some_and(|(found, published)| lists(published) && !lists(found))
+}
+
+fn why_kept(w: &World) -> Option<String> {
+    if w.members().is_some() {
+        return healing::why_not_give_up(w, healing::started_member(w)?);
+    }
+    if !w.peers.all().any(|peer| peer.may_be_member() && !peer.record.is_data_lost) {
+        return Some("no other unit has the data: run the action restore on the leader".to_owned());
+    }
+    Some("it joins again once the other members have a quorum: see the status of their units".to_owned())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,81 @@
+//! Requests to the monitoring charms. Only the leader makes them, since otherwise every member would request
+//! the same job. The next leader uses the same id, and a unit that is no longer leader withdraws its request.
+
+use crate::juju::one_line;
+use crate::reason::Warning;
+use crate::relations::certificates::Pair;
+use crate::relations::db::ClientData;
+use crate::relations::prometheus::Origin;
+use crate::relations::requests::{self, RequestId};
+use crate::relations::{Changes, Endpoint, changes, grafana, prometheus};
+use crate::world::{Consumer, World};
+
+/// How much of another charm's message fits in a status.
+const REASON_BYTES: usize = 120;
+
+/// For this unit's databag, with what a client of etcd needs; `None` leaves the current content, since
+/// nothing better is known.
+pub(crate) fn wanted(w: &World, one: &Consumer, data: Option<&ClientData>) -> Option<Changes> {
+    let withdrawn = requests::withdraw(&one.published);
+    if !w.leads() {
+        return Some(withdrawn);
+    }
+    let request = match one.endpoint {
+        Endpoint::Prometheus => prometheus::request(data?, origin(w)),
+        Endpoint::Grafana => match watcher(w) {
+            Some(watcher) if watcher.application.is_empty() => return None,
+            Some(watcher) => grafana::request(origin(w), &watcher.application)?,
+            None if w.why_unread(Endpoint::Prometheus.name()).is_some() => return None,
+            None => return Some(withdrawn),
+        },
+        Endpoint::Db | Endpoint::Proxy | Endpoint::Nrpe => return None,
+    };
+    Some(requests::ask(&one.published, id(w, one), request))
+}
+
+/// For the application's databag, if that can be read. It belongs to whoever is leader, so it is never
+/// withdrawn.
+pub(crate) fn shared(w: &World, one: &Consumer, data: Option<&ClientData>) -> Option<Changes> {
+    let published = one.shared.as_ref().filter(|_| w.leads())?;
+    Some(changes(published, &prometheus::job(prometheus::request(data?, origin(w)))))
+}
+
+/// Whether this unit has made requests for the application, which it must withdraw when it is no longer
+/// leader.
+pub fn has_open_requests(w: &World) -> bool {
+    w.leads() && askable(w).next().is_some()
+}
+
+/// Which charm rejected a request, and why, for the operator.
+pub(crate) fn refused(w: &World) -> Option<Warning> {
+    askable(w).filter(|_| w.leads()).find_map(|one| {
+        let reason = one_line(&requests::refusal(&one.said, id(w, one))?, REASON_BYTES);
+        Some(Warning::RequestRejected { who: one.application.clone(), endpoint: one.endpoint.name(), reason })
+    })
+}
+
+/// The client pair that this unit has given to Prometheus.
+pub(crate) fn handed(w: &World, one: &Consumer) -> Option<Pair> {
+    prometheus::pair(&requests::asked(&one.published, id(w, one))?)
+}
+
+fn askable(w: &World) -> impl Iterator<Item = &Consumer> {
+    w.consumers.iter().filter(|one| matches!(one.endpoint, Endpoint::Prometheus | Endpoint::Grafana))
+}
+
+fn id(w: &World, one: &Consumer) -> RequestId {
+    requests::id(&w.model, w.unit.application(), &one.relation)
+}
+
+/// The Prometheus that the dashboard shows: if there are several, the one related first.
+fn watcher(w: &World) -> Option<&Consumer> {
+    let all = w.consumers.iter().filter(|one| one.endpoint == Endpoint::Prometheus);
+    all.min_by_key(|one| one.relation.number())
+}
+
+fn origin(w: &World) -> Origin<'_> {
+    Origin { model: &w.model, application: w.unit.application() }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,373 @@
+//! What this unit publishes: its databags, ports and version, as a pure function of the [`World`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::monitoring;
+use crate::decide::certificates::{ca_rotation, client_certificates, related_authority};
+use crate::decide::data::ownership;
+use crate::decide::disasters::{loss, recovery_marks, restoring};
+use crate::decide::members::leaving;
+use crate::decide::server::{ports, service};
+use crate::decide::versions::{upgrade_window, v2_cleanup};
+use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
+use crate::juju::{RelationId, UnitName};
+use crate::relations::authority::REQUEST;
+use crate::relations::certificates::{Pair, ask_for_clients};
+use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
+use crate::relations::csr::{self, CsrReplies};
+use crate::relations::db::{self, ClientData};
+use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
+use crate::state::snapd_options;
+use crate::step::StepKind;
+use crate::tls;
+use crate::world::{Consumer, Data, Reading, V2Store, World, generations, history, quota_restart, versions};
+
+/// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
+/// patience, since their hooks may have begun earlier.
+const SLOW_S: u64 = 25;
+
+/// What to write, already reduced to differences. All of it takes effect when the hook succeeds, except the
+/// leader settings and the version, which do so at once.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Publication {
+    /// This unit's databags: peer relation, certificate request, consumers.
+    pub unit: Vec<(RelationId, Changes)>,
+    /// The application's databag on the peer relation (leader only).
+    pub application: Option<(RelationId, Changes)>,
+    /// The application's databags on other relations (leader only).
+    pub shared: Vec<(RelationId, Changes)>,
+    /// Leader settings for units of the earlier charm (leader, Juju before 4).
+    pub settings: Changes,
+    /// The client ports to open; others that were opened before are closed. Empty leaves them as they are.
+    pub ports: BTreeSet<u16>,
+    /// Workload version: the lowest one that serves. Juju shows one for the whole application, the last that
+    /// any unit has set.
+    pub version: Option<String>,
+}
+
+/// `token`: a new unique string, in case this run names the unit that starts the cluster.
+pub fn publication(w: &World, token: &str) -> Publication {
+    if ownership::foreign(w).is_some() {
+        return Publication::default();
+    }
+    if w.event.is_leaving() {
+        return Publication { unit: while_leaving(w).into_iter().collect(), ..Publication::default() };
+    }
+    // For the application's own authority.
+    let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
+    let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
+    let member = own_record(w).write(&w.own_record()).into_iter();
+    let own = member.chain([request]).chain(slow_restart(w)).chain(ca_rotation::own(w).write()).collect();
+    let cluster = w.peers.relation.clone().map(|id| (id, changes(&w.peers.own, &own)));
+    let request = certificate_request(w);
+    let unit =
+        cluster.into_iter().chain(request).chain(consumers(w)).filter(|(_, changes)| !changes.is_empty());
+    Publication {
+        unit: unit.collect(),
+        application: application(w, token),
+        shared: shared(w),
+        settings: settings(w).unwrap_or_default(),
+        ports: open_ports(w),
+        version: oldest_version(w).or_else(|| w.installed_version()).map(|version| version.to_string()),
+    }
+}
+
+/// Without this, a rolling restart of large databases would pause after each member until the next
+/// `update-status`, and the others would report a restore until then although its fence is lifted.
+fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
+    let starts = [StepKind::RestartService, StepKind::MoveData];
+    let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
+    let wakes = was_slow || w.attempts.done(StepKind::LiftFence);
+    wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
+}
+
+/// All that a departing unit publishes: its member, if nobody could join it otherwise, and its recovery,
+/// without which the members that it has replaced would serve again.
+fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
+    let wanted = if owes_its_member(w) {
+        own_record(w).write(&w.own_record())
+    } else {
+        let recovered = generations::recovered(&w.host).filter(|_| !w.had_another_owner())?;
+        [(RECOVERY.to_owned(), Some(recovered.to_string()))].into()
+    };
+    Some((w.peers.relation.clone()?, changes(&w.peers.own, &wanted))).filter(|(_, news)| !news.is_empty())
+}
+
+/// The remaining units need this departing unit's member, and no databag leads them to the cluster.
+pub(crate) fn owes_its_member(w: &World) -> bool {
+    let is_news = w.own_voter().is_some_and(|own| w.own_record().member != Some(own.member));
+    let is_unknown = !w.peers.all().any(|peer| peer.record.client_url.is_some());
+    is_news && is_unknown && w.peers.relation.is_some() && w.host.restore.is_none() && leaving::is_needed(w)
+}
+
+/// In both protocols, until the authority has shown that it understands the newer one.
+fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
+    let (relation, _) = w.authority.relation.clone().filter(|_| !w.authority.is_internal())?;
+    let request = w.authority.request.as_ref()?;
+    let (older, clients): (Changes, _) = match &w.authority.signed {
+        CsrReplies::Silent => (request.write(), client_certificates::asks_for(w)),
+        // An authority that understands requests must not create keys.
+        CsrReplies::Said(_) => {
+            (request.write().into_keys().map(|key| (key, None)).collect(), BTreeSet::new())
+        }
+        // What it understands is unknown at the moment, so the requests stay as they are.
+        CsrReplies::Unreadable(_) => return None,
+    };
+    let newer = csr::write(related_authority::requests(w));
+    let wanted = older.into_iter().chain([ask_for_clients(&clients), newer]).collect();
+    Some((relation, changes(&w.authority.published, &wanted)))
+}
+
+/// Every unit gives a consumer the same data. While the data is uncertain, consumers keep what they have,
+/// since an older set is better than none.
+fn consumers(w: &World) -> Vec<(RelationId, Changes)> {
+    let wanted = |one: &Consumer| match one.endpoint {
+        Endpoint::Db => client_data(w, one).as_ref().map(db::publish),
+        Endpoint::Proxy => client_data(w, one).as_ref().map(proxy::publish),
+        Endpoint::Nrpe => Some(nrpe::publish(&one.published)),
+        Endpoint::Prometheus | Endpoint::Grafana => monitoring::wanted(w, one, client_data(w, one).as_ref()),
+    };
+    let told = |one: &Consumer| Some((one.relation.clone(), changes(&one.published, &wanted(one)?)));
+    w.consumers.iter().filter_map(told).collect()
+}
+
+/// What the leader publishes for the whole application on the consumers' relations.
+fn shared(w: &World) -> Vec<(RelationId, Changes)> {
+    let read = w.consumers.iter().filter(|one| one.shared.is_some());
+    let told = read.filter_map(|one| {
+        Some((one.relation.clone(), monitoring::shared(w, one, client_data(w, one).as_ref())?))
+    });
+    told.filter(|(_, changes)| !changes.is_empty()).collect()
+}
+
+/// A unit publishes its member once it votes; a member that is briefly down is still a member.
+fn own_record(w: &World) -> UnitRecord {
+    let Some(status) = w.own_voter() else {
+        let record = last_record(w);
+        return UnitRecord {
+            generation: generations::recovered(&w.host).or(record.generation.clone()),
+            log: log_end(w, &record),
+            inquiry: inquiry(w, &record),
+            sees_quorum: false,
+            is_data_lost: loss::is_own(w) || is_set_back(w),
+            ..record
+        };
+    };
+    UnitRecord {
+        address: w.addresses.client.clone(),
+        peer_url: ports::peer_url(w),
+        client_url: client_url(w),
+        member: Some(status.member),
+        cluster: Some(status.cluster),
+        version: Some(status.version.clone()),
+        quota: quota_restart::quota(w),
+        serves_v2: w.etcd.v2_store != V2Store::Off,
+        prepared_for: v2_cleanup::ready_for(w),
+        generation: recovery_marks::of_voter(w),
+        log: log_end(w, &w.own_record()),
+        inquiry: inquiry(w, &w.own_record()),
+        sees_quorum: sees_quorum(w),
+        is_data_lost: false,
+        removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
+        reached_at: reached_at(w),
+    }
+}
+
+/// What this unit has published, and its member even if Juju has discarded the hook in which it began to
+/// vote: without a quorum it may have the last copy of the data.
+fn last_record(w: &World) -> UnitRecord {
+    let (record, voter) = (w.own_record(), ownership::voter(w));
+    UnitRecord {
+        member: record.member.or(voter.map(|own| own.member)),
+        cluster: record.cluster.or(voter.map(|own| own.cluster)),
+        ..record
+    }
+}
+
+/// Such data must not be taken for the best survivor's, however long its log has grown since.
+fn is_set_back(w: &World) -> bool {
+    history::why_set_back(w, &w.host).is_some()
+}
+
+/// Where a member's log ends, for whoever has to choose among survivors. If it cannot be read now, the
+/// published value stays.
+fn log_end(w: &World, before: &UnitRecord) -> Option<LogEnd> {
+    let has_voted = w.own_status().is_some() || before.was_member();
+    if w.members().is_some() || w.host.data != Data::Present || !has_voted || is_set_back(w) {
+        return None;
+    }
+    match &w.host.log_end {
+        Reading::Known(end) => Some(*end),
+        Reading::Unknown(_) => before.log,
+    }
+}
+
+/// A unit without a quorum may just be cut off from the others, and must then not become a cluster of its
+/// own.
+fn sees_quorum(w: &World) -> bool {
+    w.members().is_some() && w.peers.all().any(|peer| peer.record.log.is_some())
+}
+
+/// The last inquiry that this unit has seen, while it publishes anything that answers it. A log that was
+/// reported before that may have grown since, if there was a quorum for a while.
+fn inquiry(w: &World, before: &UnitRecord) -> Option<u64> {
+    let answers = sees_quorum(w) || log_end(w, before).is_some();
+    last_inquiry(w).max(before.inquiry).filter(|_| answers)
+}
+
+fn last_inquiry(w: &World) -> Option<u64> {
+    w.peers.all().filter_map(|peer| peer.record.inquiry).max()
+}
+
+/// The number of this unit's inquiry: the open one, or one that nobody has answered yet.
+pub fn own_inquiry(w: &World) -> u64 {
+    w.own_record().inquiry.unwrap_or_else(|| last_inquiry(w).unwrap_or(0).saturating_add(1))
+}
+
+/// Where consumers in another model reach this unit's server, by their relations' tags, once the certificate
+/// covers it.
+fn reached_at(w: &World) -> BTreeMap<String, String> {
+    let before = w.own_record().reached_at;
+    let is_other = |address: &String| w.addresses.client.as_ref() != Some(address) && is_named(w, address);
+    let address = |one: &Consumer| match &one.ingress {
+        Reading::Known(address) => address.clone().filter(is_other),
+        Reading::Unknown(_) => before.get(&one.relation.tag()).cloned(),
+    };
+    let read = w.consumers.iter().filter_map(|one| Some((one.relation.tag(), address(one)?)));
+    let unread = w.unread.iter().filter_map(|one| before.get_key_value(&one.relation.tag()));
+    read.chain(unread.map(|(tag, address)| (tag.clone(), address.clone()))).collect()
+}
+
+fn is_named(w: &World, address: &str) -> bool {
+    let Some(own) = &w.host.credentials else { return false };
+    let wanted = [address.to_owned()];
+    tls::why_not_usable(&own.server_certificate, &own.server_key, &own.ca, &wanted, w.now_s).is_none()
+}
+
+/// Where clients reach this unit's server as it runs now. An option that it has not followed yet changes
+/// nothing.
+fn client_url(w: &World) -> Option<String> {
+    let own = w.own_status()?.member;
+    let member = w.members().and_then(|members| members.iter().find(|member| member.id == own));
+    member
+        .and_then(|member| member.client_urls.first().cloned())
+        .or_else(|| w.own_record().client_url)
+        .or_else(|| service::client_url(w))
+}
+
+/// During a port change clients use both the old and the new one.
+fn open_ports(w: &World) -> BTreeSet<u16> {
+    let told = client_url(w).and_then(|url| port_of(&url));
+    let listened = told.filter(|_| w.host.restart_due.is_none()).map(|_| ports::client_ports(&w.host));
+    told.into_iter().chain(listened.unwrap_or_default()).collect()
+}
+
+/// What the leader writes for all units.
+fn application(w: &World, token: &str) -> Option<(RelationId, Changes)> {
+    let relation = w.peers.relation.clone().filter(|_| w.leads())?;
+    let changes = changes(&w.peers.application, &cluster_record(w, token)?.write());
+    (!changes.is_empty()).then_some((relation, changes))
+}
+
+/// The leader names the unit that starts the cluster, before anything is started, and records that it was
+/// started.
+fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
+    let agreed = &w.peers.cluster;
+    if let Some(cluster) = started_cluster(w) {
+        let restored = w.host.restore.as_ref().map(|journal| journal.token.clone());
+        return Some(ClusterRecord {
+            cluster: Some(cluster),
+            replaced: restoring::replaced(w, cluster),
+            generation: recovery_marks::agreed(w),
+            rollout: upgrade_window::rollout(w).or_else(|| agreed.rollout.clone()),
+            token: restored.or_else(|| agreed.token.clone()),
+            ..agreed.clone()
+        });
+    }
+    // No unit was named yet, or the named unit is gone.
+    let is_open = agreed.bootstrap_unit.as_ref().is_none_or(|unit| !w.peers.may_exist(unit));
+    (is_open && !w.was_started() && w.host.restore.is_none()).then(|| ClusterRecord {
+        token: Some(token.to_owned()),
+        bootstrap_unit: Some(w.unit.clone()),
+        ..ClusterRecord::default()
+    })
+}
+
+/// Once written it stays, whoever is leader, until a restore replaces the cluster.
+fn started_cluster(w: &World) -> Option<ClusterId> {
+    let agreed = restoring::cluster(w);
+    if agreed.is_some() || w.host.restore.is_some() {
+        return agreed;
+    }
+    let own = w.own_voter().map(|own| own.cluster);
+    own.or_else(|| w.peers.all().find_map(|peer| peer.record.cluster))
+}
+
+fn settings(w: &World) -> Option<Changes> {
+    w.own_voter().filter(|_| w.juju.version.has_leader_settings() && w.leads())?;
+    let urls = peer_urls(w.members()?.iter().filter(|member| member.is_started() && !member.learner));
+    let (token, timer) = (w.peers.cluster.token.as_ref()?, w.host.snapd.options.get(snapd_options::TIMER));
+    Some(changes(&w.peers.settings, &leader_settings(token, &client_url(w)?, &urls, timer)))
+}
+
+/// By the members' names.
+fn peer_urls<'a>(members: impl Iterator<Item = &'a Member>) -> BTreeMap<String, String> {
+    members.filter_map(|member| Some((member.name.clone(), member.peer_urls.first()?.clone()))).collect()
+}
+
+/// What this consumer needs, with a client certificate of its own, if a quorum has confirmed the members.
+fn client_data(w: &World, one: &Consumer) -> Option<ClientData> {
+    let serving: Vec<&Member> = w.members()?.iter().filter(|member| serves(w, member)).collect();
+    let endpoints = endpoints(w, one, &serving);
+    if endpoints.is_empty() {
+        return None;
+    }
+    let Pair { certificate, key } = client_certificates::pair(w, one)?;
+    Some(ClientData {
+        ca: w.host.credentials.as_ref()?.ca.clone(),
+        certificate,
+        key,
+        endpoints,
+        peers: peer_urls(serving.into_iter()),
+        version: oldest_version(w)?,
+    })
+}
+
+/// Where this consumer reaches each member: as published by the member's unit for this relation, otherwise as
+/// listed by the cluster.
+fn endpoints(w: &World, one: &Consumer, members: &[&Member]) -> Vec<String> {
+    let tag = one.relation.tag();
+    let own = reached_at(w);
+    let address = |member: &Member| {
+        if member.name == w.member_name() {
+            return own.get(&tag);
+        }
+        let (_, peer) = w.peers.visible().find(|(unit, _)| unit.member_name() == member.name)?;
+        peer.record.reached_at.get(&tag)
+    };
+    let reached = |member: &Member| {
+        let told = member.client_urls.first()?;
+        let there = address(member).and_then(|address| Some(url(address, port_of(told)?)));
+        Some(there.unwrap_or_else(|| told.clone()))
+    };
+    members.iter().copied().filter_map(reached).collect()
+}
+
+/// A voter that has published itself. One that is briefly down stays in the list: every unit must publish the
+/// same string, and they may disagree about a member's health.
+fn serves(w: &World, member: &Member) -> bool {
+    let has_unit = |all: &BTreeSet<UnitName>| all.iter().any(|unit| unit.member_name() == member.name);
+    let is_orphan = w.peers.expected.as_ref().is_some_and(|all| !has_unit(all));
+    !member.learner && member.is_started() && !(is_orphan && w.why_unhealthy(member.id).is_some())
+}
+
+/// A cluster offers what its oldest member offers, and units in the middle of an upgrade agree on that.
+fn oldest_version(w: &World) -> Option<Version> {
+    let staying = w.peers.units.values();
+    let departing = w.peers.departing.values().filter(|peer| versions::member_of(w, peer).is_some());
+    let others = staying.chain(departing).filter_map(|peer| peer.record.version.clone());
+    others.chain(w.own_status().map(|status| status.version.clone())).min()
+}
+
+#[cfg(test)]
+mod tests;

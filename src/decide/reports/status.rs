@@ -1,0 +1,323 @@
+//! The one line that operators see: the cause, who is affected, and the next command if there is one.
+
+use super::monitoring;
+use crate::decide::certificates::client_certificates;
+use crate::decide::data::{inherited, kept, ownership, storage};
+use crate::decide::disasters::{recovery_marks, restoring};
+use crate::decide::members::{healing, leaving};
+use crate::decide::server::{addresses, service};
+use crate::decide::versions::{attached_snap, release, snapd, upgrade};
+use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
+use crate::decide::{Next, Waiting, certificates};
+use crate::etcd::{AlarmKind, Member, quota_bytes};
+use crate::juju::StatusKind;
+use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
+use crate::world::naming::name_and_address;
+use crate::world::{Etcd, Host, Membership, OwnServer, Reading, TrackedChannel, World};
+
+/// Operators are warned this many days before the first certificate expires.
+const WARNING_DAYS: i64 = 30;
+
+/// From this percentage on the status says so.
+const REPORTED_ABOVE_PERCENT: u64 = 80;
+
+/// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
+/// So do members of departing units: the hook that announces a departure is the last one, and may come before
+/// the member is gone.
+pub(crate) fn next(w: &World) -> Next {
+    let reason = of(w);
+    if let Some(leaver) = w.members().unwrap_or_default().iter().find(|member| w.is_leaving(member)) {
+        let is_well = reason.kind() == StatusKind::Active;
+        return Next::Wait(Waiting::Departure(if is_well { departure(w, leaver) } else { reason }));
+    }
+    if reason.is_unhealthy() {
+        return Next::Wait(Waiting::Members(reason));
+    }
+    // Everything that does not need snapd is done.
+    if matches!(w.host.tracked_channel, TrackedChannel::Busy(_)) {
+        return Next::Wait(Waiting::Snapd(reason));
+    }
+    Next::Done(reason)
+}
+
+/// If its machine is lost, it will never remove itself.
+fn departure(w: &World, leaver: &Member) -> Reason {
+    let unit = w.peers.leaving.iter().find(|unit| unit.member_name() == leaver.name);
+    match (w.why_unhealthy(leaver.id), unit) {
+        (Some(why), Some(unit)) => MembershipReason::OtherCannotLeave {
+            who: name_and_address(leaver),
+            why: why.to_owned(),
+            unit: unit.clone(),
+        }
+        .into(),
+        _ => MembershipReason::OtherLeaves { name: leaver.name.clone() }.into(),
+    }
+}
+
+fn of(w: &World) -> Reason {
+    // The request for a certificate for the new address must be published, so nothing waits for a quorum or
+    // another member then.
+    let moving = addresses::awaited_certificate(w);
+    let lost = without_quorum(w).filter(|_| w.own_status().is_some() && moving.is_none());
+    if let Some(reason) = lost.or_else(|| recovery_marks::rivals(w)) {
+        return reason;
+    }
+    let mistake = match &w.options {
+        Err(errors) => Some(wrong_options(errors)),
+        Ok(_) => certificates::trouble(w),
+    };
+    if let Some(mistake) = mistake {
+        // etcd keeps serving in spite of the mistake, but perhaps not if it loses another member.
+        return mistake.after(sick_members(w).filter(|_| moving.is_none()));
+    }
+    moving
+        .or_else(|| without_quorum(w))
+        .or_else(|| sick_members(w))
+        .or_else(|| alarms(w))
+        .or_else(|| why_option_waits(w))
+        .unwrap_or_else(|| healthy(w))
+}
+
+/// An alarm always comes first, whatever the result of the run, and then a lost quorum: they concern
+/// everybody's data. A departing unit reports them as long as its member is needed, since it may be the only
+/// one that sees them.
+pub fn alarm_first(w: &World, reason: Reason) -> Reason {
+    if (w.event.is_leaving() && !leaving::is_needed(w)) || ownership::foreign(w).is_some() {
+        return reason;
+    }
+    // Members are missing because of it, so advice about them would mislead.
+    if let Some(restore) = restoring::under_way(w) {
+        let says_more = reason.kind() == StatusKind::Blocked && !reason.is_unhealthy();
+        return if says_more { reason.after(Some(restore)) } else { restore };
+    }
+    let grave = [lost_quorum(w), raised_alarm(w)].into_iter().flatten();
+    grave.fold(reason, |reason, grave| {
+        if reason.kind() == StatusKind::Active || *reason.first() == grave {
+            return grave;
+        }
+        reason.after(Some(grave))
+    })
+}
+
+/// This unit serves, but its cluster has no quorum. If that may be due to what is under way here, or to its
+/// new address, the run's own status says what helps.
+fn lost_quorum(w: &World) -> Option<Reason> {
+    // No rule for a departing unit says this, and its member may be the only survivor.
+    if let (true, OwnServer::Silent(says)) = (w.event.is_leaving(), &w.etcd.own_server) {
+        return mute_without_quorum(w, says).filter(|_| w.host.half_done().is_none());
+    }
+    let own = w.own_status().filter(|own| !own.learner)?;
+    let is_same_cluster = w.peers.cluster.cluster.is_none_or(|agreed| agreed == own.cluster);
+    let is_busy = w.host.half_done().is_some() || addresses::awaited_certificate(w).is_some();
+    without_quorum(w).filter(|lost| lost.kind() == StatusKind::Blocked && is_same_cluster && !is_busy)
+}
+
+fn without_quorum(w: &World) -> Option<Reason> {
+    match &w.etcd.membership {
+        Membership::Confirmed(_) => None,
+        Membership::NobodyToAsk => Some(StartReason::NotStarted.into()),
+        Membership::Unconfirmed { cause, last_known } => {
+            let known = KnownPeers(voters(last_known).count());
+            let sick = list_of_sick(w, last_known);
+            let why = if sick.is_empty() { cause.clone() } else { sick };
+            Some(HealthReason::NoQuorum { known, why }.into())
+        }
+    }
+}
+
+/// The alarms were listed, and there are none.
+pub fn has_no_alarms(etcd: &Etcd) -> bool {
+    matches!(&etcd.alarms, Reading::Known(raised) if raised.is_empty())
+}
+
+fn alarms(w: &World) -> Option<Reason> {
+    if let Reading::Unknown(cause) = &w.etcd.alarms {
+        let known = KnownPeers(voters(w.members()?).count());
+        return Some(HealthReason::AlarmsUnknown { known, cause: cause.clone() }.into());
+    }
+    raised_alarm(w)
+}
+
+fn raised_alarm(w: &World) -> Option<Reason> {
+    let all = w.etcd.alarms.known()?;
+    let raised = |kind| all.iter().any(|alarm| alarm.kind == kind && alarm.fenced_by().is_none());
+    if raised(AlarmKind::Corrupt) {
+        return Some(HealthReason::Corrupt.into());
+    }
+    raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
+}
+
+fn healthy(w: &World) -> Reason {
+    let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
+    let notes = [
+        plain_http.then_some(Warning::PlainHttp),
+        healing::note(w),
+        kept::note(w),
+        storage::stays_note(w),
+        inherited::note(w),
+        ending(&w.host, w.now_s),
+        filling(&w.host, &w.etcd).map(|percent| Warning::Filling { percent }),
+        monitoring::refused(w),
+        client_certificates::refused(w),
+    ];
+    let unread = w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() });
+    let warnings = notes.into_iter().flatten().chain(unread).collect();
+    Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings }
+}
+
+/// What the operator has set but a running member cannot follow.
+pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
+    let options = w.options.as_ref().ok()?;
+    release::release_blocker(w, options)
+        .or_else(|| service::why_too_old_for_tls(w, options))
+        .or_else(|| service::why_not_v2(w, options))
+        .or_else(|| service::why_quota_stays(w, options))
+        .or_else(|| attached_snap::snap_blocker(w))
+        .or_else(|| upgrade::upgrade_blocker(w))
+        .or_else(|| snapd::snapd_blocker(w))
+        .or_else(|| storage::storage_blocker(w).map(Reason::from))
+        .or_else(|| storage::move_home_blocker(w))
+}
+
+/// How full this unit's database is, in percent of the running server's quota, if that is worth reporting.
+pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
+    let OwnServer::Answering(status) = &etcd.own_server else { return None };
+    let config = host.valid_config()?;
+    let quota = quota_bytes(config.quota_backend_bytes);
+    let percent = u64::try_from(status.db_size_bytes).ok()?.saturating_mul(100) / quota;
+    (percent >= REPORTED_ABOVE_PERCENT).then_some(percent)
+}
+
+/// An early warning: certificates that are being renewed never get this close.
+fn ending(host: &Host, now_s: u64) -> Option<Warning> {
+    let own = host.certificates.as_ref()?;
+    let days = if own.is_overdue(now_s) { own.days_left(now_s) } else { own.days_left_of_authorities(now_s) };
+    (days < WARNING_DAYS).then_some(Warning::Expiring { days })
+}
+
+/// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit
+/// requests them itself.
+pub fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
+    let (Some(certificates), Some(files)) = (&host.certificates, &host.credentials) else { return false };
+    // The server's certificate answers a request of this unit, or a renewal is in progress: a run that was
+    // killed may have created the request without publishing it.
+    let answers = host.request.as_ref().is_some_and(|own| own.key.trim() == files.server_key.trim());
+    let is_renewed = host.request.as_ref().is_some_and(|own| own.made_s >= certificates.due_s);
+    ending(host, now_s).is_some() || (certificates.due_s <= now_s && (answers || is_renewed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{done, reason_of, settled, three};
+    use crate::etcd::{Alarm, MemberId};
+    use crate::reason::OptionReason;
+    use crate::step::StepKind;
+    use crate::world::Health;
+
+    #[test]
+    fn without_a_goal_state_an_unlisted_units_member_is_left_to_the_operator() {
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        let told = |w: &World| sick_members(w).unwrap().to_string();
+        assert!(told(&w).ends_with("juju remove-unit --force for its unit"));
+        w.peers.expected = None;
+        assert!(told(&w).ends_with("juju remove-unit --force for its unit"), "its unit is listed");
+        w.peers.units.remove(&"etcd/2".parse().unwrap());
+        assert!(
+            told(&w).contains("Juju lists no unit for etcd2 and does not answer goal-state"),
+            "{}",
+            told(&w)
+        );
+        assert!(
+            told(&w).contains("run etcdctl member remove 66 in a root shell on this unit"),
+            "{}",
+            told(&w)
+        );
+    }
+
+    #[test]
+    fn a_dead_member_is_reported_before_a_mistake() {
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        w.authority.relation = None;
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
+        let sick = "blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable; ";
+        assert!(told(&w).starts_with(sick) && told(&w).contains("; Missing relation to "), "{}", told(&w));
+        let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
+        w.options = crate::options::Options::parse(&values);
+        assert!(told(&w).starts_with(sick) && told(&w).contains("; port: 0 is not a port"), "{}", told(&w));
+        w.etcd.rivals.insert("etcd/1".parse().unwrap());
+        assert!(told(&w).starts_with("blocked etcd/0 and etcd/1 each serve as a separate cluster"));
+    }
+
+    /// The disk is full.
+    #[test]
+    fn what_only_serves_the_operators_shell_hides_no_status() {
+        let mut w = settled(0, &three());
+        w.host.shell_profile = None;
+        w.attempts.failed.insert(StepKind::WriteShellProfile, "no space left on device".into());
+        assert_eq!(done(crate::decide::next(&w)).to_string(), "active Healthy with 3 known peers");
+    }
+
+    #[test]
+    fn an_alarm_is_reported_before_anything_else() {
+        let mut w = settled(0, &three());
+        let wrong = Reason::from(OptionReason::Invalid {
+            errors: "port: 0 is not a port; accepted: 1 to 65535".into(),
+        });
+        assert_eq!(alarm_first(&w, wrong.clone()), wrong);
+        w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
+        let told = alarm_first(&w, wrong).status().to_string();
+        let full = "blocked NOSPACE alarm: the database is full and rejects writes; run the action maintain";
+        assert_eq!(told, format!("{full}; port: 0 is not a port; accepted: 1 to 65535"));
+        assert!(!alarm_first(&w, healthy(&w)).to_string().contains("Healthy"));
+    }
+
+    #[test]
+    fn corrupt_data_is_reported_before_a_full_database() {
+        let mut w = settled(0, &three());
+        let raised = [AlarmKind::NoSpace, AlarmKind::Corrupt].map(|kind| Alarm { member: None, kind });
+        w.etcd.alarms = Reading::Known(raised.into());
+        let told = "blocked CORRUPT alarm: members disagree about the data; run the action alarm-list";
+        assert_eq!(done(crate::decide::next(&w)).to_string(), told);
+    }
+
+    /// The disk is full, too.
+    #[test]
+    fn a_lost_quorum_is_reported_before_other_trouble() {
+        let mut w = settled(0, &three());
+        w.options.as_mut().unwrap().heartbeat_interval_ms = 150;
+        w.attempts.failed.insert(StepKind::WriteConfig, "no space left on device".into());
+        w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
+        let told = alarm_first(&w, reason_of(crate::decide::next(&w))).status().to_string();
+        assert!(told.starts_with("blocked UnHealthy with 3 known peers: no quorum; timed out; "), "{told}");
+        assert!(told.ends_with("; no space left on device; the next hook will retry"), "{told}");
+        w.etcd.own_server = OwnServer::Down;
+        let down = Reason::from(StartReason::VersionUnknown);
+        assert_eq!(alarm_first(&w, down.clone()), down, "that comes first on this unit");
+    }
+
+    /// Its machine is lost, and the leader has not removed its member yet.
+    #[test]
+    fn a_departing_unit_hides_no_other_trouble() {
+        let mut w = settled(0, &three());
+        w.peers.leaving.insert("etcd/2".parse().unwrap());
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
+        assert!(
+            told(&w).starts_with("blocked etcd2 (10.0.0.3) unreachable and being removed; "),
+            "{}",
+            told(&w)
+        );
+        w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+        assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd1 "), "{}", told(&w));
+        w.etcd.health.insert(MemberId(101), Health::Healthy);
+        w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
+        assert!(told(&w).starts_with("blocked NOSPACE alarm: "), "{}", told(&w));
+        w.etcd.alarms = Reading::Known(vec![]);
+        let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
+        w.options = crate::options::Options::parse(&values);
+        assert!(told(&w).starts_with("blocked port: 0 is not a port"), "{}", told(&w));
+    }
+}

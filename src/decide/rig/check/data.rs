@@ -1,0 +1,295 @@
+//! Starts, configuration, and where the data is. Nothing is ever deleted: data is renamed or copied, and no
+//! step removes any.
+
+use std::path::Path;
+
+use super::members::{is_needed, is_own};
+use super::owner::{check_owner, is_named, is_on_storage};
+use super::verdict::{Verdict, confirmed, demand};
+use crate::etcd::{ClusterState, Member, MemberId, Minor, OldRecords, OnDisk, Settings, Version};
+use crate::event::Event;
+use crate::host::volume::Content;
+use crate::paths;
+use crate::relations::nrpe::is_own_file;
+use crate::state::healed::Healed;
+use crate::state::recovery::{self, Recovery};
+use crate::state::restore::Phase;
+use crate::step::StepKind;
+use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, SetAside, World};
+
+pub(super) fn check_start(w: &World) -> Verdict {
+    demand(!w.event.is_leaving() || is_needed(w), "no remaining unit needs this member")?;
+    let is_recorded = w.host.owner.is_some() || is_on_storage(w);
+    // Juju may hide the relation from a departing unit.
+    let is_known = w.peers.relation.is_some() || (w.event.is_leaving() && is_recorded);
+    demand(is_known, "it is unknown whose data this is")?;
+    let cannot_record = w.host.restore.is_some() || w.attempts.failed(StepKind::ClaimMachine).is_some();
+    demand(is_recorded || cannot_record, "it is not recorded whose data this is")?;
+    check_whole(w)?;
+    check_owner(w)?;
+    demand(!super::actions::is_replaced(w), "a restore has replaced this member's cluster")?;
+    let file = on_disk(w);
+    demand(!file.force_new_cluster, "force-new-cluster would remove the other members")?;
+    let is_first = w.host.config_text().is_some_and(|file| file.contains("initial-cluster-state: new"));
+    match w.host.data {
+        Data::Present => {
+            let removed = confirmed(w).is_ok_and(|members| members.iter().all(|one| !is_own(w, one)));
+            demand(!removed, "the cluster has removed this member")
+        }
+        Data::Unreadable(_) => Err("the data cannot be read".into()),
+        Data::Empty | Data::Partial(_) if is_first => check_bootstrap(w),
+        Data::Empty | Data::Partial(_) => check_joiner(w),
+    }
+}
+
+/// Only the named unit starts a cluster, and only where none was ever started.
+fn check_bootstrap(w: &World) -> Verdict {
+    let cluster = &w.peers.cluster;
+    demand(
+        cluster.bootstrap_unit.as_ref() == Some(&w.unit) && cluster.token.is_some(),
+        "this unit was not named to start the cluster",
+    )?;
+    demand(cluster.cluster.is_none() && !cluster.inherited, "a cluster was started before")?;
+    let others = w.peers.units.values().chain(w.peers.departing.values());
+    let mut records = others.map(|peer| peer.record.clone()).chain([w.own_record()]);
+    let claimed = records.any(|record| record.member.is_some() || record.address.is_some());
+    demand(!claimed, "some unit has published a member")?;
+    demand(all_are_readable(w), "a unit that cannot be read may have published a member")
+}
+
+fn all_are_readable(w: &World) -> bool {
+    w.peers.units.values().all(|peer| peer.unread.is_none())
+}
+
+/// Without data, etcd starts only as a member that the cluster has added and that has never run.
+fn check_joiner(w: &World) -> Verdict {
+    let members = confirmed(w)?;
+    let own = members.iter().find(|member| is_own(w, member));
+    demand(own.is_some_and(|own| !own.is_started()), "the cluster has not added this unit")
+}
+
+/// No upgrade and no restore is in progress.
+fn check_whole(w: &World) -> Verdict {
+    demand(w.host.pending_upgrade.is_none(), "an upgrade is under way")?;
+    let swapping = w.host.restore.as_ref().is_some_and(|journal| journal.phase == Phase::Swapping);
+    demand(!swapping, "a restore is half done: the old or the new data may be in place")?;
+    let is_recovering = w.host.recovery.as_ref().is_some_and(Recovery::is_half_done);
+    demand(!is_recovering, "a recovery is half done: the log may contain more than the members agreed on")
+}
+
+/// Never beside a quorum of the others.
+pub(super) fn check_finished_recovery(w: &World, recovery: &Recovery) -> Verdict {
+    demand(w.host.recovery.as_ref() == Some(recovery), "no recovery is under way")?;
+    demand(
+        matches!(recovery.phase, recovery::Phase::Alone | recovery::Phase::Recovered),
+        "the previous data is not kept yet, or is being put back",
+    )?;
+    demand(!recovery.is_half_done() || confirmed(w).is_err(), "a quorum of the others answers")
+}
+
+pub(super) fn check_opened_recovery(w: &World, recovery: &Recovery) -> Verdict {
+    let is_proved = !recovery.is_half_done() || w.attempts.done(StepKind::ServeAlone);
+    demand(is_proved, "the member has not served alone")?;
+    check_finished_recovery(w, recovery)
+}
+
+/// Clients can reach the recovered member once it has its usual configuration.
+pub(super) fn check_undone_recovery(w: &World, recovery: &Recovery) -> Verdict {
+    let mark = w.host.recovery.as_ref().filter(|mark| mark.kept == recovery.kept);
+    let mark = mark.ok_or("no recovery is under way")?;
+    demand(mark.is_half_done() || on_disk(w).force_new_cluster, "the recovered member already serves")
+}
+
+fn on_disk(w: &World) -> OnDisk {
+    w.host.valid_config().cloned().unwrap_or_default()
+}
+
+pub(super) fn check_restart(w: &World) -> Verdict {
+    demand(!w.event.is_leaving(), "a leaving unit must not restart etcd")?;
+    check_whole(w)
+}
+
+/// etcd stops for this, and must not need the snap any more.
+pub(super) fn check_snap_removal(w: &World) -> Verdict {
+    demand(w.host.releases.current.is_some(), "etcd still runs from the snap")?;
+    confirmed(w)?;
+    check_restart(w)
+}
+
+/// Neither 3.6 nor 3.7 starts on records of the old store, nor beside members that could still send them.
+pub(super) fn check_version(w: &World, to: Minor) -> Verdict {
+    check_restart(w)?;
+    let is_downgrade = w.installed_version().is_some_and(|own| (own.major, own.minor) > (to.major, to.minor));
+    let is_prepared = w.own_status().is_some_and(|own| own.downgrade_to == Some(to));
+    let is_still_run = w.etcd.versions.values().any(|one| (one.major, one.minor) == (to.major, to.minor));
+    demand(
+        !is_downgrade || is_prepared || is_still_run,
+        "an older etcd does not start on data that was not prepared for it",
+    )?;
+    let is_below = |one: &Version| (one.major, one.minor) < (to.major, to.minor);
+    if !w.installed_version().is_some_and(|own| is_below(&own)) || !["3.6", "3.7"].contains(&&*to.to_string())
+    {
+        return Ok(());
+    }
+    let is_clear = match &w.host.old_records {
+        Reading::Known(OldRecords::None) => true,
+        Reading::Known(OldRecords::Own) => to.minor == 6,
+        Reading::Known(OldRecords::Request(_) | OldRecords::Keys(_) | OldRecords::Removed(_))
+        | Reading::Unknown(_) => false,
+    };
+    demand(is_clear, "the old store has left something here")?;
+    let is_ready = |member: &Member| {
+        let records = || w.peers.all().map(|peer| &peer.record);
+        let told = || records().find(|record| record.member == Some(member.id));
+        let version = w.etcd.versions.get(&member.id).or(told().and_then(|record| record.version.as_ref()));
+        let has_moved = version.is_some_and(|one| !is_below(one));
+        is_own(w, member) || has_moved || told().is_some_and(|it| it.prepared_for == Some(to))
+    };
+    demand(confirmed(w)?.iter().all(is_ready), "another member may still have something of the old store")
+}
+
+pub(super) fn check_config(w: &World, settings: &Settings) -> Verdict {
+    demand(!w.event.is_leaving(), "a leaving unit must not change its configuration")?;
+    demand(!settings.force_new_cluster, "only an action may set force-new-cluster")?;
+    demand(settings.name == w.member_name(), "this is another member's name")?;
+    let place = Place { data: settings.data_dir.clone(), log: settings.wal_dir.clone() };
+    demand(place == w.host.place, "the file points away from the data")?;
+    let has_voted = w.host.owner.as_ref().is_some_and(|owner| owner.cluster.is_some());
+    let is_lost = w.host.config_text().is_some_and(|file| !file.contains("data-dir"));
+    demand(!has_voted || !is_lost || w.host.runs_in.is_some(), "nothing says where the data is")?;
+    demand(!(1..1 << 20).contains(&settings.quota_backend_bytes), "no database fits into this quota")?;
+    match settings.initial_cluster_state {
+        ClusterState::New => {
+            demand(w.host.data != Data::Present, "a member with data must not start a new cluster")?;
+            check_bootstrap(w)
+        }
+        ClusterState::Existing => Ok(()),
+    }
+}
+
+pub(super) fn check_move(w: &World, (from, to): (&Place, &str), settings: &Settings) -> Verdict {
+    confirmed(w)?;
+    check_whole(w)?;
+    let votes = w.own_status().is_some_and(|own| !own.learner);
+    demand(votes, "only a serving voter may move its data")?;
+    let is_there = *from == w.host.place && to == settings.data_dir && *from != Place::whole(to);
+    demand(is_there, "the data is not moved from where it is")?;
+    let inside = match (to == paths::STORAGE_DATA, &w.host.volume.mounted) {
+        (false, _) => &w.host.root_data,
+        (true, Some(Mounted { inside: Reading::Known(inside), .. })) => &inside.data,
+        (true, _) => return Err("the storage cannot be read".into()),
+    };
+    // A separate log is moved to the database, which stays where it is.
+    demand(*inside == Data::Empty || from.data == to, "there is data at the destination")
+}
+
+/// The data that etcd runs on stays, unless a quorum confirms that its member is no longer needed.
+pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdict {
+    demand(w.host.pending_upgrade.is_none(), "an upgrade is under way")?;
+    if place.data != w.host.place.data {
+        let lives_elsewhere =
+            w.host.data == Data::Present || matches!(w.etcd.own_server, OwnServer::Answering(_));
+        return demand(lives_elsewhere, "this may be the only copy");
+    }
+    let is_down = matches!(w.host.service, Service::Stopped | Service::Missing);
+    demand(is_down, "etcd is running on it")?;
+    demand(w.host.restore.is_none(), "a restore is under way")?;
+    let members = confirmed(w)?;
+    match why {
+        SetAside::MemberRemoved => {
+            let listed = members.iter().any(|member| is_own(w, member));
+            demand(!listed, "the cluster still has this member")
+        }
+        SetAside::ClusterRestored => {
+            let (own, wanted) = (w.own_record().cluster, w.peers.cluster.cluster);
+            let differs = own.is_some() && wanted.is_some() && own != wanted;
+            demand(differs || super::actions::is_replaced(w), "it belongs to the current cluster")
+        }
+        SetAside::SetBack => super::members::check_set_back(w),
+        SetAside::OfAnother => demand(check_owner(w).is_err(), "it is this unit's own data"),
+        SetAside::Unfinished | SetAside::ElsewhereNow | SetAside::Damaged => {
+            Err("it is the data that etcd runs on".into())
+        }
+    }
+}
+
+pub(super) fn check_format(w: &World, id: &str, device: &Path) -> Verdict {
+    let attached =
+        w.storage.as_ref().filter(|attached| attached.id == id).ok_or("the storage is not attached")?;
+    let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
+    demand(found.path == device, "this is another device")?;
+    demand(!is_on_storage(w), "etcd's data is on storage")?;
+    demand(w.host.volume.mounted.is_none(), "a file system is mounted")?;
+    let mark = w.host.volume.formatting.as_deref().and_then(|mark| mark.split_once(' '));
+    let begun = mark == Some((id, w.model.as_str()));
+    let is_free = found.content == Content::Blank || (begun && found.content == Content::Unrecognized);
+    demand(is_free, "the device may hold data")
+}
+
+pub(super) fn check_unmount(w: &World) -> Verdict {
+    let runs_there = is_on_storage(w) && w.host.service == Service::Running;
+    let is_asked_for = w.event.is_leaving() || matches!(w.event, Event::Detaching(_));
+    demand(
+        !runs_there || (is_asked_for && w.attempts.failed(StepKind::StopService).is_some()),
+        "etcd is running on it",
+    )
+}
+
+/// A unit claims storage for itself, and another unit's data only if it certainly is the last copy.
+pub(super) fn check_claim(w: &World, owner: &Owner) -> Verdict {
+    demand(owner.is(&w.unit, &w.model), "the claim names another unit")?;
+    let Some(Mounted { inside: Reading::Known(inside), .. }) = &w.host.volume.mounted else {
+        return Err("the storage cannot be read".into());
+    };
+    let Some(before) = inside.owner.as_ref().filter(|_| inside.data != Data::Empty) else { return Ok(()) };
+    if is_named(w, before) {
+        return Ok(());
+    }
+    let same = before.cluster.is_some() && before.cluster == w.peers.cluster.cluster;
+    let begun = w.peers.cluster.cluster.is_some()
+        || w.peers.units.values().any(|peer| peer.record.member.is_some())
+        || !all_are_readable(w);
+    demand(before.voters == Some(1) && (same || !begun), "this may not be the last copy")
+}
+
+/// Only data that etcd cannot use is given up.
+pub(super) fn check_damaged(w: &World, member: MemberId, place: &Place) -> Verdict {
+    demand(*place == w.host.place, "this is not where etcd has its data")?;
+    let is_broken = match w.host.data {
+        Data::Partial(_) => true,
+        Data::Present => w.host.damage.is_some() && matches!(w.host.service, Service::Failing(_)),
+        Data::Empty | Data::Unreadable(_) => false,
+    };
+    demand(is_broken, "the data is not damaged")?;
+    let today = |healed: &Healed| healed.member != member && w.now_s.abs_diff(healed.at_s) < 86_400;
+    demand(!w.host.healed.as_ref().is_some_and(today), "a member was already replaced today")
+}
+
+/// A file system that somebody mounted at the charm's mount point becomes the charm's.
+pub(super) fn check_adopt(w: &World, device: &Path, uuid: &str) -> Verdict {
+    let attached = w.storage.as_ref().ok_or("the storage is not attached")?;
+    let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
+    let is_it = matches!(&found.content, Content::FileSystem { uuid: found, .. } if found == uuid);
+    demand(found.path == device && is_it && w.host.volume.mounted.is_some(), "this is another device")
+}
+
+/// The machine's record names this unit.
+pub(super) fn check_machine(w: &World, owner: &Owner) -> Verdict {
+    demand(owner.is(&w.unit, &w.model), "the record names another unit")
+}
+
+/// Only copies are moved, never the data that etcd runs on.
+pub(super) fn check_put_away(w: &World, paths: &[String]) -> Verdict {
+    let is_used = |path: &String| Path::new(&w.host.place.data).starts_with(path);
+    demand(!paths.iter().any(is_used), "etcd is running on it")
+}
+
+pub(super) fn check_removed_files(paths: &[String]) -> Verdict {
+    let is_own = |path: &String| {
+        let path = Path::new(path);
+        let name = |part: Option<&std::ffi::OsStr>| part.and_then(std::ffi::OsStr::to_str).map(str::to_owned);
+        let directory = path.parent().and_then(Path::to_str);
+        directory.zip(name(path.file_name())).is_some_and(|(directory, file)| is_own_file(directory, &file))
+    };
+    demand(paths.iter().all(is_own), "this is not one of the charm's files")
+}

@@ -1,0 +1,69 @@
+//! What an operator reads: one line that says what to do, or what the unit is waiting for.
+
+use super::verdict::{Verdict, demand};
+use crate::juju::{Status, StatusKind};
+
+/// Longer messages are useless in `juju status`.
+const CHARACTERS_MAX: usize = 1000;
+
+/// Ways in which a message says what to do: a command, an action, an option, or where to look.
+const REMEDIES: [&str; 27] = [
+    "correct ",
+    "fix the cause",
+    "check ",
+    "juju ",
+    "run ",
+    "set ",
+    "accepted: ",
+    "attach",
+    "detach",
+    "keep the disk",
+    "reset ",
+    "relate ",
+    "reinstall",
+    "compact",
+    "see the ",
+    "see snap ",
+    "the next hook will retry",
+    "upgrade all units",
+    "bring ",
+    "e2label",
+    "blkdiscard",
+    "replace ",
+    "unmount",
+    "fuser ",
+    "remove this unit",
+    "Missing relation",
+    "give it ",
+];
+
+/// Ways in which a message says what the unit is waiting for.
+const AWAITED: [&str; 7] = [
+    "aiting ",
+    "Requesting ",
+    "Joining: ",
+    "Leaving: ",
+    " is leaving",
+    "Preparing to ",
+    "giving clients time",
+];
+
+pub(super) fn check(status: &Status) -> Verdict {
+    let words = &status.message;
+    let is_one_line = !words.trim().is_empty() && !words.contains(['\n', '\r']) && words.trim() == words;
+    demand(is_one_line, "the message is not one line")?;
+    demand(words.chars().count() <= CHARACTERS_MAX, "the message is too long")?;
+    let is_raw = ["Some(", "None", "Err(", "Ok("].iter().any(|raw| words.contains(raw));
+    demand(!is_raw, "the message shows debug output")?;
+    match status.kind {
+        StatusKind::Blocked => {
+            let helps = REMEDIES.iter().any(|remedy| words.contains(remedy));
+            demand(helps, &format!("blocked without saying what to do: {words}"))
+        }
+        StatusKind::Waiting => {
+            let tells = AWAITED.iter().any(|form| words.contains(form)) || words.contains(": ");
+            demand(tells, &format!("waiting without saying for what: {words}"))
+        }
+        StatusKind::Maintenance | StatusKind::Active => Ok(()),
+    }
+}

@@ -1,0 +1,336 @@
+//! What a world has beyond the choices of its scene. Each twist changes one thing, whatever else is the case,
+//! or nothing where the result would be impossible.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use crate::decide::rig::worlds::{CLUSTER, consumer, credentials};
+use crate::decide::server::service;
+use crate::etcd::{
+    Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
+};
+use crate::event::Event;
+use crate::host::{Installed, Offer};
+use crate::options::CertificateAuthority;
+use crate::paths::{DATA, NRPE_PLUGINS};
+use crate::relations::authority::{Draft, OwnRequest};
+use crate::relations::certificates::{Pair, Request};
+use crate::relations::csr::CsrReplies;
+use crate::state::healed::Healed;
+use crate::state::snapd_options::HTTP;
+use crate::state::store_check::StoreCheck;
+use crate::step::StepKind;
+use crate::world::{
+    AuthorityReply, ConfigFile, Data, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place, Reading,
+    Service, Source, TrackedChannel, Unread, Unready, World,
+};
+
+#[derive(Clone, Copy)]
+pub(super) struct Twist {
+    name: &'static str,
+    pub change: fn(&mut World),
+}
+
+impl fmt::Debug for Twist {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+const fn twist(name: &'static str, change: fn(&mut World)) -> Twist {
+    Twist { name, change }
+}
+
+fn own_member(w: &World) -> MemberId {
+    MemberId(u64::from(w.unit.number()) + 100)
+}
+
+fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
+    match &mut w.etcd.own_server {
+        OwnServer::Answering(status) => Some(status),
+        OwnServer::Silent(_) | OwnServer::Down => None,
+    }
+}
+
+/// What Juju says, and what others have published.
+pub(super) const TOLD: [Twist; 27] = [
+    twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
+    twist("the model has a proxy", |w| {
+        w.proxies.http = Some("http://10.0.0.99:3128".into());
+        w.host.snapd.options.insert(HTTP.into(), "http://10.0.0.99:3128".into());
+    }),
+    twist("the bindings have addresses of their own", |w| {
+        w.addresses.peer_bind = w.addresses.peer.clone();
+        w.addresses.client_bind = w.addresses.client.clone();
+        w.addresses.hostname = "juju-1".into();
+    }),
+    twist("Juju no longer lists departing units", |w| {
+        let all = std::mem::take(&mut w.peers.units).into_iter();
+        (w.peers.departing, w.peers.units) = all.partition(|(unit, _)| w.peers.leaving.contains(unit));
+    }),
+    twist("a unit cannot be read", |w| {
+        if let Some(peer) = w.peers.units.values_mut().next() {
+            *peer = Peer { unread: Some("permission denied".into()), ..Peer::default() };
+        }
+    }),
+    twist("the others say that they have lost their data", |w| {
+        w.peers.units.values_mut().for_each(|peer| peer.record.is_data_lost = true);
+    }),
+    twist("the others serve the old store, and do not report their quota", |w| {
+        let others = w.peers.units.values_mut();
+        others.for_each(|peer| (peer.record.serves_v2, peer.record.quota) = (true, None));
+    }),
+    twist("the quota was meant as MiB", |w| {
+        w.options.iter_mut().for_each(|options| options.quota_backend_bytes = 8192);
+    }),
+    twist("the peer relation is not visible", without_relation),
+    twist("the databags contain something else too", |w| {
+        w.peers.application.insert("token".into(), "t".into());
+        w.peers.settings.insert("token".into(), "t".into());
+    }),
+    twist("a quorum was recovered on a unit that is gone", |w| {
+        w.peers.cluster.generation = "2 etcd/9 64,65,66,67,68".parse().ok();
+    }),
+    twist("a patch is to be installed", |w| {
+        w.peers.cluster.rollout = "3.4/stable 231 3.4.30 1".parse().ok();
+    }),
+    twist("another snap was attached", |w| w.peers.cluster.attached = "attached 3.4.30 1".parse().ok()),
+    twist("no authority is related", |w| {
+        (w.authority.relation, w.authority.answer) = (None, AuthorityReply::Nothing);
+    }),
+    twist("the authority has not created everything yet", |w| {
+        w.authority.answer = AuthorityReply::Incomplete("the client certificate");
+    }),
+    twist("the authority's answer cannot be used", |w| {
+        w.authority.answer = AuthorityReply::Refused("it is for another key".into());
+    }),
+    twist("the authority cannot be read", |w| {
+        w.authority.answer = AuthorityReply::Refused("permission denied".into());
+        w.authority.signed = CsrReplies::Unreadable("permission denied".into());
+        w.unread = vec![unread("certificates:1")];
+    }),
+    twist("the authority signs no certificates with addresses", |w| {
+        w.authority.refusals.no_addresses = true;
+    }),
+    twist("the authority was asked for a client's certificate", |w| {
+        w.authority.published.insert("cert_requests".into(), "{}".into());
+        let pair = Pair { certificate: String::new(), key: String::new() };
+        w.authority.clients.insert("client".into(), pair);
+    }),
+    twist("no certificate can be requested", |w| {
+        w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
+        w.attempts.failed.insert(StepKind::MakeRequest, "it failed: see the log".into());
+    }),
+    twist("the application signs its own certificates", |w| {
+        (w.authority.kind, w.authority.relation) = (CertificateAuthority::Internal, None);
+        w.peers.authority.certificate = Some(credentials().ca);
+    }),
+    twist("a client's relation cannot be read", |w| w.unread = vec![unread("db:7")]),
+    twist("all kinds of clients", |w| {
+        let all = ["db:7", "proxy:8", "nrpe-external-master:9", "prometheus:10", "grafana:11"];
+        w.consumers = all.map(consumer).into();
+    }),
+    twist("the clock is an hour ahead", |w| w.now_s += 3600),
+    twist("the clock is an hour behind", |w| w.now_s -= 3600),
+    twist("the machine has just booted", |w| w.machine_up_s = 5),
+    twist("etcd was started before in this run", |w| {
+        w.attempts.done.insert(StepKind::StartService);
+    }),
+];
+
+/// What is on this machine, and what etcd says.
+pub(super) const FOUND: [Twist; 41] = [
+    twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
+    twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
+    twist("nothing to install from", |w| w.host.source = None),
+    twist("a snap is attached", |w| {
+        w.host.source = Some(Source::Files { etcd: PathBuf::from("/etcd.snap"), core: None });
+    }),
+    twist("the server keeps exiting", |w| {
+        let words = Some("panic".into());
+        w.host.lifetime = Lifetime { restarts: 9, up_s: 1, reading_s: 0, words, is_retried: true };
+    }),
+    twist("the server should have answered long ago", |w| w.host.lifetime.up_s = 900),
+    twist("no restart rules", |w| w.host.drop_in = None),
+    twist("the machine does not trust the authority", |w| w.host.trusted = None),
+    twist("an earlier shell profile", |w| w.host.shell_profile = Some("export ETCDCTL_API=2\n".into())),
+    twist("an authority was created here", |w| {
+        let client = Pair { certificate: String::new(), key: String::new() };
+        w.host.draft = Some(Draft { certificate: String::new(), key: String::new(), client });
+    }),
+    twist("a certificate was requested", |w| {
+        w.host.request = Some(OwnRequest {
+            key: String::new(),
+            request: String::new(),
+            certificate: None,
+            made_s: 0,
+            client: None,
+            consumers: [].into(),
+        });
+    }),
+    twist("an operator has moved the data", |w| keep_data_in(w, Place::whole("/srv/etcd"))),
+    twist("an operator has moved the log", |w| {
+        keep_data_in(w, Place { data: DATA.into(), log: Some("/srv/log".into()) });
+    }),
+    twist("an operator has moved the data back by hand", |w| {
+        keep_data_in(w, Place::whole("/srv/etcd"));
+        w.host.usual_is_newer = w.host.place.is_elsewhere();
+    }),
+    twist("the disks are nearly full", |w| {
+        let room = &mut w.host.room;
+        (room.free, room.usual_free) = (Reading::Known(200 << 20), Reading::Known(200 << 20));
+        room.is_apart = !w.host.place.is_in_snap();
+    }),
+    twist("the file of a stopped server was emptied", |w| {
+        if w.host.config.is_some() && w.host.service == Service::Stopped {
+            w.host.config = Some(ConfigFile::new(""));
+        }
+    }),
+    twist("copies of earlier data", |w| {
+        let path = format!("{DATA}/member.removed-1");
+        (w.host.kept.copies, w.host.kept.percent) =
+            (vec![KeptCopy { path, bytes: 64 << 20, is_near: true }], 30);
+    }),
+    twist("nobody has recorded whose machine it is", |w| {
+        if w.own_record().member.is_some() {
+            w.host.owner = None;
+        }
+    }),
+    twist("the log names its member", |w| {
+        if knows_its_member(w) {
+            w.host.identity = Some(Identity { member: own_member(w), cluster: CLUSTER });
+        }
+    }),
+    twist("the end of the log is known", |w| {
+        w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+    }),
+    twist("the member was removed while its unit was leaving", |w| {
+        w.host.dispensable = Some(own_member(w));
+    }),
+    twist("the server says that it was removed", |w| {
+        let is_down = matches!(w.host.service, Service::Stopped | Service::Failing(_));
+        if is_down && w.host.data == Data::Present {
+            (w.host.service, w.host.is_removed) = (Service::Failing("it was removed".into()), true);
+        }
+    }),
+    twist("the data is damaged", |w| w.host.damage = Some("its database is corrupt")),
+    twist("a member was replaced today", |w| {
+        w.host.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
+    }),
+    twist("the data cannot be read", |w| {
+        let is_still = w.host.service != Service::Running && own_status(w).is_none();
+        if is_still && w.host.place == Place::whole(DATA) {
+            w.host.data = Data::Unreadable("input/output error".into());
+            w.host.root_data = w.host.data.clone();
+        }
+    }),
+    twist("a file system was mounted before", |w| {
+        w.host.volume.adopted.insert("7e6d-1".into());
+    }),
+    twist("a check that is no longer wanted", |w| {
+        w.host.checks.files.insert(format!("{NRPE_PLUGINS}/check_etcd_alarms"), "old".into());
+    }),
+    twist("snapd does not hold the snap any more", |w| {
+        w.host.snapd_says.held = Reading::Known(false);
+    }),
+    twist("the snap follows the channel", |w| w.host.tracked_channel = TrackedChannel::Wanted),
+    twist("snapd is busy", |w| w.host.tracked_channel = TrackedChannel::Busy("snapd is starting".into())),
+    twist("the channel has a patch", |w| {
+        let offer = Offer { version: "3.4.30".into(), revision: "231".into() };
+        w.host.tracked_channel = TrackedChannel::Another { offer: Some(Reading::Known(offer)) };
+        let offer = Some(Installed { revision: "231".into(), version: "3.4.30".into() });
+        w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: Some("3.4/stable".into()), offer });
+    }),
+    twist("etcd 3.5", |w| run(w, "3.5.30")),
+    twist("etcd 3.6, prepared for 3.5", |w| {
+        run(w, "3.6.1");
+        own_status(w).into_iter().for_each(|own| own.downgrade_to = "3.5".parse().ok());
+    }),
+    twist("the charm is locked out", |w| {
+        if w.members().is_some() {
+            w.etcd.permission = Permission::Denied;
+        }
+    }),
+    twist("its database has heard of no other member", |w| {
+        if let Some(member) = w.own_record().member.filter(|_| own_status(w).is_none() && knows_its_member(w))
+        {
+            w.host.identity = Some(Identity { member, cluster: CLUSTER });
+            w.host.roster = Reading::Known(Roster { voters: [member].into(), known: [member].into() });
+        }
+    }),
+    twist("another unit serves without this one", |w| {
+        if own_status(w).is_some() && w.members().is_some() {
+            w.etcd.rivals = w.peers.units.keys().take(1).cloned().collect();
+        }
+    }),
+    twist("the members disagree about the data", |w| {
+        w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::Corrupt }]);
+    }),
+    twist("this unit's restore has fenced the cluster", |w| {
+        w.etcd.alarms = Reading::Known(vec![Alarm::fence(w.unit.number())]);
+    }),
+    twist("another unit's restore has fenced the cluster", |w| {
+        w.etcd.alarms = Reading::Known(vec![Alarm::fence(w.unit.number() ^ 1)]);
+    }),
+    twist("the leader says which cluster a restore has replaced", |w| {
+        let old = w.own_cluster().filter(|own| w.peers.cluster.cluster.is_some_and(|agreed| agreed != *own));
+        w.peers.cluster.replaced.extend(old);
+    }),
+    twist("the database is nearly full", |w| {
+        own_status(w).into_iter().for_each(|own| own.db_size_bytes = 2_000_000_000);
+        w.etcd.largest_database_bytes = Some(2_000_000_000);
+    }),
+];
+
+fn unread(relation: &str) -> Unread {
+    Unread { relation: relation.parse().expect("a relation's id"), why: "permission denied".into() }
+}
+
+/// As in `install`, and after a reboot in the last hook of a unit.
+fn without_relation(w: &mut World) {
+    let hook =
+        if w.event.is_leaving() { Event::Leaving("stop".into()) } else { Event::Look("install".into()) };
+    let (expected, leaving) = (w.peers.expected.take(), std::mem::take(&mut w.peers.leaving));
+    (w.event, w.peers) = (hook, Peers { expected, leaving, ..Peers::default() });
+    w.consumers.clear();
+    (w.authority.relation, w.authority.answer) = (None, AuthorityReply::Nothing);
+    if own_status(w).is_none() {
+        w.etcd.membership = Membership::NobodyToAsk;
+        w.etcd.health.clear();
+        w.etcd.versions.clear();
+    }
+}
+
+fn not_usable(w: &mut World, why: Unready) {
+    if w.host.releases.current.is_none() {
+        w.host.snap = Reading::Unknown("no revision can be used".into());
+        w.host.unready = Some(why);
+    }
+}
+
+/// Its configuration names this place.
+fn keep_data_in(w: &mut World, place: Place) {
+    let is_current = w.host.config.is_some() && w.host.config_text() == service::own_file(w).as_deref();
+    if is_current && w.host.place == Place::whole(DATA) {
+        w.host.runs_in = (w.host.service == Service::Running).then(|| place.clone());
+        w.host.place = place;
+        w.host.config = service::own_file(w).map(ConfigFile::new);
+    }
+}
+
+/// There is data, and nothing says that it belongs to another cluster or predates a recovery of the quorum.
+fn knows_its_member(w: &mut World) -> bool {
+    let is_ours = |cluster: Option<ClusterId>| cluster.is_none_or(|cluster| cluster == CLUSTER);
+    let predates_recovery = w.peers.units.values().any(|peer| peer.record.generation.is_some())
+        || w.peers.cluster.generation.is_some();
+    let has_data = w.host.data != Data::Empty && w.host.identity.is_none();
+    let serving = own_status(w).map(|own| own.cluster);
+    has_data && !predates_recovery && is_ours(w.own_record().cluster) && is_ours(serving)
+}
+
+fn run(w: &mut World, version: &str) {
+    if let Reading::Known(Some(snap)) = &mut w.host.snap {
+        snap.version = version.into();
+    }
+    own_status(w).into_iter().for_each(|own| own.version = version.parse().expect("a version"));
+}

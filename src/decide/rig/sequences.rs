@@ -1,0 +1,315 @@
+//! Long sequences of decisions, played on a small model of Juju and etcd. Units come and go, hooks are
+//! killed, machines vanish, disks fill up, leadership moves, and operators restore snapshots, recover a lost
+//! quorum and roll out patches, all interleaved one decision at a time. At the end of each sequence the charm
+//! must have kept its promises:
+//!
+//! - every acknowledged write still exists, in one cluster, except for what an operator has replaced or given
+//!   up;
+//! - at no moment did two histories accept writes, nor did a revision get other data (`clients`);
+//! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
+//! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
+//!   statuses say.
+
+mod acting;
+mod clients;
+mod deed;
+mod disasters;
+mod disk;
+mod hooks;
+mod model;
+mod observing;
+mod operator;
+mod raft;
+mod recovery;
+mod restore;
+mod scripts;
+mod set_back;
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use self::model::{Life, Model};
+use self::raft::{Line, Machine};
+use self::set_back::Extent;
+use crate::reason::Reason;
+use crate::relations::cluster::ClusterRecord;
+use crate::world::Reading;
+
+/// How many hooks each unit gets after the last fault.
+const HOOKS_MAX: usize = 12;
+/// After this many hooks on each unit, the operator starts to do what the statuses say.
+const PATIENCE: usize = 4;
+
+/// One event of a sequence. A unit is given by its position among those that exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Op {
+    /// One decision on one unit, so that the hooks of several units interleave.
+    Advance(usize),
+    /// A whole hook of one unit.
+    Hook(usize),
+    Write,
+    AddUnit,
+    RemoveUnit(usize),
+    Lead(usize),
+    KillHook(usize),
+    Reboot(usize),
+    SwitchOff(usize),
+    SwitchOn(usize),
+    /// From its next start on, the server does not get past reading its database.
+    SlowDown(usize),
+    Hurry(usize),
+    /// etcd's users and roles lock the charm out, or let it in.
+    LockOut(bool),
+    FillDisk(usize),
+    FreeDisk(usize),
+    LoseMachine(usize),
+    /// All machines except this one.
+    LoseTheOthers(usize),
+    CopyMachine(usize),
+    /// Once all units have settled, a machine returns to its copy.
+    SetBack(usize, Extent),
+    ChangeOption,
+    SaveSnapshot,
+    Restore(usize),
+    RecoverQuorum(usize),
+    RollOut,
+    /// Nothing happens for this many seconds.
+    Pass(u64),
+}
+
+pub(crate) fn ops() -> impl Strategy<Value = Op> {
+    let place = || 0..6usize;
+    prop_oneof![
+        24 => place().prop_map(Op::Advance),
+        8 => place().prop_map(Op::Hook),
+        4 => Just(Op::Write),
+        3 => Just(Op::AddUnit),
+        3 => place().prop_map(Op::RemoveUnit),
+        2 => place().prop_map(Op::Lead),
+        2 => place().prop_map(Op::KillHook),
+        1 => place().prop_map(Op::Reboot),
+        2 => place().prop_map(Op::SwitchOff),
+        2 => place().prop_map(Op::SwitchOn),
+        1 => place().prop_map(Op::SlowDown),
+        1 => place().prop_map(Op::Hurry),
+        1 => any::<bool>().prop_map(Op::LockOut),
+        1 => place().prop_map(Op::FillDisk),
+        1 => place().prop_map(Op::FreeDisk),
+        1 => Just(Op::SaveSnapshot),
+        2 => place().prop_map(Op::Restore),
+        2 => place().prop_map(Op::RecoverQuorum),
+        1 => Just(Op::RollOut),
+        1 => place().prop_map(Op::LoseTheOthers),
+        1 => place().prop_map(Op::LoseMachine),
+        1 => place().prop_map(Op::CopyMachine),
+        1 => (0..2usize, prop::sample::select(&[Extent::Data, Extent::Machine][..]))
+            .prop_map(|(place, extent)| Op::SetBack(place, extent)),
+        1 => Just(Op::ChangeOption),
+        1 => (1..90u64).prop_map(Op::Pass),
+    ]
+}
+
+/// A settled application of this many units, with a snapshot that has the first of two writes.
+fn deployed(units: usize) -> Model {
+    let mut model = Model::new();
+    for _ in 0..units {
+        model.add_unit();
+    }
+    // The founder is named, starts the cluster, and is copied while it is alone.
+    (0..2).for_each(|_| model.hook(0));
+    model.copy_machine(0);
+    settle(&mut model);
+    model.write();
+    model.save_snapshot();
+    model.write();
+    model
+}
+
+fn happen(model: &mut Model, op: Op) {
+    let all: Vec<Machine> = model.units.keys().copied().collect();
+    let pick = |place: usize| all.get(place % all.len().max(1)).copied();
+    match op {
+        Op::Write => model.write(),
+        Op::AddUnit if all.len() < 6 => model.add_unit(),
+        Op::AddUnit => {}
+        Op::ChangeOption => model.heartbeat_ms += 10,
+        Op::SaveSnapshot => model.save_snapshot(),
+        Op::RollOut => model.roll_out(),
+        Op::Pass(seconds) => model.now_s += seconds,
+        Op::Advance(place) => pick(place).into_iter().for_each(|unit| {
+            model.advance(unit);
+        }),
+        Op::Hook(place) => pick(place).into_iter().for_each(|unit| model.hook(unit)),
+        // The whole application must not be removed.
+        Op::RemoveUnit(_) if staying(model) < 2 => {}
+        // Machines are lost only while all is well: otherwise one might have the only copy of a write.
+        Op::LoseMachine(_) | Op::LoseTheOthers(_) if all.len() < 2 || !has_no_alarms(model) => {}
+        Op::RemoveUnit(place) => pick(place).into_iter().for_each(|unit| model.remove_unit(unit)),
+        Op::Lead(place) => pick(place).into_iter().for_each(|unit| model.lead(unit)),
+        Op::KillHook(place) => pick(place).into_iter().for_each(|unit| model.kill(unit)),
+        Op::Reboot(place) => pick(place).into_iter().for_each(|unit| {
+            model.switch_off(unit);
+            model.switch_on(unit);
+        }),
+        Op::SwitchOff(place) => pick(place).into_iter().for_each(|unit| model.switch_off(unit)),
+        Op::SwitchOn(place) => pick(place).into_iter().for_each(|unit| model.switch_on(unit)),
+        Op::FillDisk(place) => pick(place).into_iter().for_each(|unit| model.fill_disk(unit)),
+        Op::FreeDisk(place) => pick(place).into_iter().for_each(|unit| model.free_disk(unit)),
+        Op::SlowDown(place) => pick(place).into_iter().for_each(|unit| model.slow_down(unit)),
+        Op::Hurry(place) => pick(place).into_iter().for_each(|unit| model.hurry(unit)),
+        Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
+        Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),
+        Op::RecoverQuorum(place) => pick(place).into_iter().for_each(|unit| model.ask_to_recover(unit)),
+        Op::CopyMachine(place) => pick(place).into_iter().for_each(|unit| model.copy_machine(unit)),
+        Op::SetBack(place, extent) => {
+            settle(model);
+            // As with a lost machine, the others must have every write.
+            let unit = pick(place).filter(|_| model.units.len() > 1 && has_no_alarms(model));
+            unit.into_iter().for_each(|unit| model.set_back(unit, extent));
+        }
+        Op::LoseMachine(place) => {
+            let unit = pick(place).filter(|unit| model.can_bear_the_loss_of(*unit));
+            unit.into_iter().for_each(|unit| model.lose(unit));
+        }
+        Op::LoseTheOthers(place) => {
+            let survivor = pick(place);
+            all.iter().filter(|unit| Some(**unit) != survivor).for_each(|unit| model.lose(*unit));
+        }
+    }
+    model.clients.watch(&model.servers);
+}
+
+/// Ends all faults, removes the units of lost machines as an operator would, and then runs hooks until every
+/// unit has settled or its hooks are used up.
+fn settle(model: &mut Model) {
+    let lost: Vec<Machine> =
+        model.units.values().filter(|unit| unit.is_lost).map(|unit| unit.number).collect();
+    lost.into_iter().for_each(|unit| model.forget(unit));
+    let all: Vec<Machine> = model.units.keys().copied().collect();
+    for unit in all {
+        model.hurry(unit);
+        model.free_disk(unit);
+        if !model.units[&unit].is_up() {
+            model.switch_on(unit);
+        }
+    }
+    for round in 0..HOOKS_MAX {
+        if round >= PATIENCE && model.follow_advice() {
+            continue;
+        }
+        let all: Vec<Machine> = model.units.keys().copied().collect();
+        // A refused action leaves a status from before the latest events.
+        let has_actions = model.units.values().any(|unit| unit.deed.is_some());
+        for unit in all {
+            model.hook(unit);
+            model.now_s += 5;
+        }
+        if !has_actions && is_settled(model) {
+            return;
+        }
+    }
+}
+
+fn staying(model: &Model) -> usize {
+    model.units.values().filter(|unit| unit.life == Life::Stays && unit.is_up()).count()
+}
+
+fn is_settled(model: &Model) -> bool {
+    let healthy = healthy(model);
+    model.units.values().all(|unit| unit.life == Life::Stays && unit.told.as_ref() == Some(&healthy))
+}
+
+/// Every unit has settled, with its machine up, space on its disk and no action in progress.
+fn has_no_alarms(model: &Model) -> bool {
+    is_settled(model) && model.units.values().all(|unit| unit.is_up() && !unit.is_full && unit.deed.is_none())
+}
+
+fn healthy(model: &Model) -> Reason {
+    super::worlds::healthy(model.units.len())
+}
+
+/// The first promise that was broken, if any.
+fn verdict(model: &Model) -> Result<(), String> {
+    if let Some(fault) = &model.clients.fault {
+        return Err(fault.clone());
+    }
+    if model.units.is_empty() {
+        // The whole application was removed intentionally.
+        return Ok(());
+    }
+    let told: Vec<String> = model.units.values().map(told).collect();
+    let told = told.join("; ");
+    let running = model.servers.all.values().filter(|server| server.runs);
+    let clusters: BTreeSet<Line> = running.filter_map(|server| Some(server.disk.as_ref()?.line)).collect();
+    let [line] = clusters.iter().copied().collect::<Vec<_>>()[..] else {
+        return Err(format!("{} clusters run: {told}", clusters.len()));
+    };
+    let Some((_, disk)) = model.servers.quorum(line) else { return Err(format!("no quorum: {told}")) };
+    let owed = model.servers.owed.get(&line).cloned().unwrap_or_default();
+    let lost: Vec<u32> = owed.difference(&disk.writes()).copied().collect();
+    if !lost.is_empty() {
+        return Err(format!("acknowledged writes are lost: {lost:?}: {told}"));
+    }
+    if ClusterRecord::read(&model.application, &model.settings).cluster != Some(line.cluster) {
+        return Err(format!("this is not the cluster in the application's databag: {told}"));
+    }
+    let goes_on_from = |earlier: &Line| model.servers.goes_on_from(line, *earlier);
+    if !model.servers.owed.keys().next().is_some_and(goes_on_from) || !model.word.iter().all(goes_on_from) {
+        return Err(format!(
+            "this cluster does not continue the one that the operator was told about: {told}"
+        ));
+    }
+    let voters: Vec<String> =
+        disk.members().into_iter().filter(|member| !member.learner).map(|member| member.name).collect();
+    let units: Vec<String> = model.units.keys().map(|number| format!("etcd{number}")).collect();
+    let is_complete = voters.len() == units.len() && units.iter().all(|unit| voters.contains(unit));
+    if !is_complete || !is_settled(model) {
+        return Err(format!("not settled: voters {voters:?}: {told}"));
+    }
+    let is_patched = |unit: &model::Unit| match &unit.host.snap {
+        Reading::Known(Some(snap)) => snap.revision == model.store.revision,
+        _ => false,
+    };
+    match model.units.values().find(|unit| !is_patched(unit)) {
+        Some(unit) => Err(format!("etcd/{} does not have the patch: {told}", unit.number)),
+        None => Ok(()),
+    }
+}
+
+fn told(unit: &model::Unit) -> String {
+    let status = unit.told.as_ref().map_or("no status".to_owned(), |told| told.status().to_string());
+    format!("etcd/{} {:?}: {status}", unit.number, unit.life)
+}
+
+pub(crate) fn play(units: usize, ops: &[Op]) -> Result<(), String> {
+    let mut model = deployed(units);
+    for op in ops {
+        happen(&mut model, *op);
+    }
+    settle(&mut model);
+    verdict(&model)
+}
+
+/// The same cases every time, unless `PROPTEST_RNG_SEED` selects others; `PROPTEST_CASES` sets their number.
+pub(crate) fn config(cases: u32) -> ProptestConfig {
+    let asked = ProptestConfig::default();
+    let plain = ProptestConfig { failure_persistence: None, max_shrink_iters: 4000, ..asked.clone() };
+    match asked.rng_seed {
+        RngSeed::Random => ProptestConfig { rng_seed: RngSeed::Fixed(1), cases, ..plain },
+        RngSeed::Fixed(_) => plain,
+    }
+}
+
+proptest! {
+    #![proptest_config(config(60))]
+
+    #[test]
+    fn nothing_is_lost_and_every_unit_settles(
+        units in 1..4usize,
+        ops in prop::collection::vec(ops(), 0..60),
+    ) {
+        prop_assert_eq!(play(units, &ops), Ok(()));
+    }
+}

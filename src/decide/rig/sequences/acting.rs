@@ -1,0 +1,196 @@
+//! What a step does to a machine and to the cluster.
+
+use super::model::Model;
+use super::observing::{another_voter, peers};
+use super::raft::{Entry, Machine};
+use crate::decide::rig::worlds::written;
+use crate::etcd::{MemberId, read_config};
+use crate::state::installation::Installation;
+use crate::state::restore::{Journal, Phase};
+use crate::state::upgrade::PendingUpgrade;
+use crate::step::{Removal, Step};
+use crate::world::orphans::may_retire;
+use crate::world::restart_safety::{Dependents, RestartKind, dependents, why_not_restart};
+use crate::world::{ConfigFile, Host, OwnServer, Reading, RestartDue, World};
+
+/// Why a step was not done.
+#[derive(Debug)]
+pub(super) enum StepError {
+    /// It may work in a moment.
+    Retry(String),
+    Failed(String),
+}
+
+type Outcome = Result<(), StepError>;
+
+pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World) -> Outcome {
+    match step {
+        Step::WriteConfig { settings, version, restart } => {
+            let unit = model.units.get_mut(&number).ok_or_else(gone)?;
+            if *restart {
+                unit.host.restart_due = Some(RestartDue::default());
+            }
+            unit.host.config = Some(ConfigFile::new(settings.render(version)));
+            Ok(())
+        }
+        Step::StartService => start(model, number),
+        Step::StopService => {
+            model.servers.disable(number);
+            Ok(())
+        }
+        Step::RestartService => {
+            check_others(w, RestartKind::Plain)?;
+            assert_eq!(model.servers.down_beside(number), 0, "two members restart at once");
+            model.servers.stop(number);
+            start(model, number)
+        }
+        Step::MoveDataAside { .. } => {
+            let server = model.servers.all.entry(number).or_default();
+            (server.disk, server.was_removed) = (None, false);
+            Ok(())
+        }
+        Step::UpgradeSnap { target, .. } => {
+            check_others(w, RestartKind::Change)?;
+            assert_eq!(model.servers.down_beside(number), 0, "two members are replaced at once");
+            move_snap(model, number, target)
+        }
+        Step::ResumeUpgrade(_) => {
+            model.units.get_mut(&number).ok_or_else(gone)?.host.pending_upgrade = None;
+            start(model, number)
+        }
+        Step::AddLearner { peer_url } => {
+            let through = cluster(model, number, w)?;
+            model.servers.add_learner(through, peer_url).map_err(StepError::Retry)
+        }
+        Step::LiftFence(unit) => {
+            let through = cluster(model, number, w)?;
+            model.servers.append(through, Entry::Fence(*unit, false)).map_err(StepError::Retry)
+        }
+        Step::Promote(member) => promote(model, *member, w),
+        Step::MovePeerUrl { member, peer_url } => {
+            let through = cluster(model, number, w)?;
+            let moved = Entry::Moved { member: *member, peer_url: peer_url.clone() };
+            model.servers.append(through, moved).map_err(StepError::Retry)
+        }
+        Step::MoveLeadership { to } => model.servers.lead(number, *to).map_err(StepError::Failed),
+        Step::NoteDispensable(member) => {
+            model.units.get_mut(&number).ok_or_else(gone)?.host.dispensable = Some(*member);
+            Ok(())
+        }
+        Step::RemoveMember { reason: Removal::UnitGone, member }
+            if !may_retire(&asked_again(model, number, w)?, *member) =>
+        {
+            Err(StepError::Failed("Juju now lists its unit".into()))
+        }
+        Step::RemoveMember { member, reason } => {
+            let through = cluster(model, number, w)?;
+            model.servers.remove(through, *member).map_err(StepError::Failed)?;
+            if *reason == Removal::Leaving {
+                model.units.get_mut(&number).ok_or_else(gone)?.host.dispensable = Some(*member);
+            }
+            Ok(())
+        }
+        _ => on_machine(model, number, step, w),
+    }
+}
+
+/// Steps that concern nothing but files, and those that finish or undo an interrupted restore or recovery of
+/// the quorum.
+fn on_machine(model: &mut Model, number: Machine, step: &Step, w: &World) -> Outcome {
+    match step {
+        Step::UndoRestore(_) => model.go_back(number),
+        Step::AcceptRestore { journal, cluster } => {
+            let served =
+                Journal { phase: Phase::Restored, restored: Some(cluster.to_string()), ..journal.clone() };
+            model.set_journal(number, Some(served));
+        }
+        Step::EndRestore => model.set_journal(number, None),
+        Step::ServeAlone { revision, .. } => {
+            model.serve_alone(number, *revision).map_err(StepError::Failed)?
+        }
+        Step::FinishRecovery(recovery) => model.finish_recovery(number, recovery, w),
+        Step::UndoRecovery(_) => model.undo_recovery(number),
+        Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.recovery = None,
+        step => write(&mut model.units.get_mut(&number).ok_or_else(gone)?.host, step),
+    }
+    Ok(())
+}
+
+fn write(host: &mut Host, step: &Step) {
+    match step {
+        Step::ClaimMachine(owner) => host.owner = Some(owner.clone()),
+        _ => assert!(written(host, step), "this model does not cover the step: {step}"),
+    }
+}
+
+/// Leaves the unit as it is right after snapd has replaced the snap: with the new revision, and its server
+/// down.
+fn move_snap(model: &mut Model, number: Machine, target: &Installation) -> Outcome {
+    model.servers.stop(number);
+    let store = model.store.clone();
+    let unit = model.units.get_mut(&number).ok_or_else(gone)?;
+    let old = std::mem::replace(&mut unit.host.snap, Reading::Known(Some(store)));
+    if let Reading::Known(Some(old)) = old {
+        unit.host.pending_upgrade = Some(PendingUpgrade::new(target, old, None));
+    }
+    Ok(())
+}
+
+fn asked_again(model: &Model, number: Machine, w: &World) -> Result<World, StepError> {
+    let unit = model.units.get(&number).ok_or_else(gone)?;
+    let (mut now, peers) = (w.clone(), peers(model, unit));
+    now.leadership = model.leadership(number);
+    (now.peers.expected, now.peers.leaving) = (peers.expected, peers.leaving);
+    Ok(now)
+}
+
+fn gone() -> StepError {
+    StepError::Failed("the unit is gone".into())
+}
+
+/// A server through which the cluster is changed: this unit's own if it votes, otherwise another's.
+pub(super) fn cluster(model: &Model, number: Machine, w: &World) -> Result<Machine, StepError> {
+    let votes = matches!(&w.etcd.own_server, OwnServer::Answering(own) if !own.learner);
+    let own = Some(number).filter(|_| votes && model.servers.quorum_of(number).is_some());
+    let found = own.or_else(|| another_voter(model, w));
+    let found = found.ok_or_else(|| StepError::Retry("no member proves a quorum".into()))?;
+    let is_denied = model.servers.quorum_of(found).is_some_and(|(_, disk)| disk.is_locked_out());
+    if is_denied { Err(StepError::Failed("permission denied".into())) } else { Ok(found) }
+}
+
+/// Starts the server on its data or, if there is none, as its configuration says.
+fn start(model: &mut Model, number: Machine) -> Outcome {
+    let unit = model.units.get_mut(&number).ok_or_else(gone)?;
+    unit.host.restart_due = None;
+    let (is_full, text) = (unit.is_full, unit.host.config_text().unwrap_or_default().to_owned());
+    if model.bring_up(number) {
+        return Ok(());
+    }
+    if is_full {
+        return Err(StepError::Failed("no space left on device".into()));
+    }
+    let file = read_config(&text).map_err(|error| StepError::Failed(error.to_string()))?;
+    let first = |urls: Vec<String>| urls.into_iter().next().unwrap_or_default();
+    let name = file.name.unwrap_or_default();
+    let (peer, client) = (first(file.initial_advertise_peer_urls), first(file.advertise_client_urls));
+    if text.contains("initial-cluster-state: new") {
+        model.servers.begin(number, (&name, &peer, &client));
+        return Ok(());
+    }
+    model.servers.join(number, &text, (&name, &peer, &client)).map_err(StepError::Failed)
+}
+
+/// One restart at a time: none begins while another member is unhealthy.
+fn check_others(w: &World, errand: RestartKind) -> Outcome {
+    match dependents(w, errand) {
+        Dependents::Alone => Ok(()),
+        Dependents::Unknown(why) => Err(StepError::Retry(why)),
+        Dependents::Others => why_not_restart(w).map_or(Ok(()), |why| Err(StepError::Retry(why))),
+    }
+}
+
+/// etcd promotes a learner once it has caught up; here that is as soon as it runs.
+fn promote(model: &mut Model, member: MemberId, w: &World) -> Outcome {
+    let through = another_voter(model, w).ok_or_else(|| StepError::Retry("no voter can be asked".into()))?;
+    model.servers.append(through, Entry::Promoted(member)).map_err(StepError::Retry)
+}

@@ -1,0 +1,56 @@
+//! An action that replaces a unit's data, and how far it has got.
+
+use std::collections::BTreeSet;
+
+use crate::decide::disasters::recovery_plan;
+use crate::decide::disasters::restore_plan::{Fence, Plan};
+use crate::juju::UnitName;
+use crate::world::Heard;
+
+/// Its next stage. They are those of `src/actions` and `src/act`, so that it can be interrupted between any two.
+#[derive(Debug, Clone)]
+pub(super) enum Deed {
+    /// Finish or undo an interrupted action, as a hook does; then this.
+    Mend(Box<Deed>),
+    Restore(Restore),
+    Recover(Recover),
+    /// Publish the change, as a hook does.
+    Tell,
+    /// Juju applies what was written. If the action has succeeded, the operator relies on it.
+    End {
+        has_succeeded: bool,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Restore {
+    /// The first look.
+    Plan,
+    /// The data is built: the second look, and the journal.
+    Swap(Plan),
+    Fence(Plan, Fence),
+    Stop(Plan),
+    Keep(Plan),
+    Change(Plan),
+    Start,
+    Accept,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Recover {
+    /// The first look, giving up these units.
+    Plan(BTreeSet<UnitName>),
+    Stop(Agreed),
+    Keep(Agreed),
+    ServeAlone(Agreed),
+    /// The second look, and the point of no return.
+    Open(Agreed),
+}
+
+/// What a recovery knows from its first look.
+#[derive(Debug, Clone)]
+pub(super) struct Agreed {
+    pub plan: recovery_plan::Plan,
+    pub heard: Heard,
+    pub without: BTreeSet<UnitName>,
+}

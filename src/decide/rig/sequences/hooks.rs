@@ -1,0 +1,179 @@
+//! Hooks as the charm runs them: one decision after the other, each in the world as it is at that moment.
+//! What Juju says is read once, when the hook begins.
+
+use super::acting::{StepError, perform};
+use super::model::{Life, Model, Run};
+use super::observing::{peers, world};
+use super::raft::Machine;
+use crate::decide::reports::publication::publication;
+use crate::decide::reports::status::alarm_first;
+use crate::decide::{Next, next, why_hook_fails};
+use crate::event::Event;
+use crate::reason::{Reason, StepReason};
+use crate::step::{Step, StepKind};
+use crate::world::{Attempts, World};
+
+/// More steps than this in one hook mean that they undo each other.
+const STEPS_MAX: usize = 40;
+/// The limit for all waits of one hook together, in seconds.
+const WAITING_MAX_S: u64 = 75;
+
+/// What a hook does after one decision: it continues, waits or is over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    Goes,
+    Waits,
+    Over,
+}
+
+impl Model {
+    pub fn begin(&self, number: Machine, is_of_action: bool) -> Option<Run> {
+        let unit = self.units.get(&number).filter(|unit| unit.is_up())?;
+        Some(Run {
+            event: match unit.life {
+                Life::Stays => Event::Look("config-changed".into()),
+                _ if is_of_action => Event::Leaving("action".into()),
+                Life::Departs => Event::Leaving("cluster-relation-departed".into()),
+                Life::Stops => Event::Leaving("stop".into()),
+            },
+            leadership: self.leadership(number),
+            peers: peers(self, unit),
+            attempts: Attempts::default(),
+            begun_s: self.now_s,
+            is_of_action,
+            steps: 0,
+            waited_s: 0,
+            waiting: None,
+        })
+    }
+
+    /// Makes one decision and performs its step: in the hook or action in progress on this unit, or else in a
+    /// new hook.
+    pub fn advance(&mut self, number: Machine) -> Pace {
+        let pace = self.decide(number);
+        self.clients.watch(&self.servers);
+        pace
+    }
+
+    fn decide(&mut self, number: Machine) -> Pace {
+        let under_way = self.units.get(&number).and_then(|unit| unit.run.clone());
+        if under_way.is_none()
+            && let Some(pace) = self.go_on(number)
+        {
+            return pace;
+        }
+        let Some(mut run) = under_way.or_else(|| self.begin(number, false)) else { return Pace::Over };
+        self.now_s += 1;
+        run.attempts.run_age_s = self.now_s - run.begun_s;
+        let w = world(self, number, &run);
+        if let Some(members) = w.members() {
+            run.attempts.listen(members);
+        }
+        let pace = match next(&w) {
+            Next::Done(status) => self.end(&w, &run, status),
+            Next::Wait(waiting)
+                if run.has_waited(self.now_s, &waiting.to_string(), waiting.patience_ms() / 1000) =>
+            {
+                self.end(&w, &run, waiting.reason())
+            }
+            Next::Wait(_) => Pace::Waits,
+            Next::Do(step) => match run.attempts.failed(step.kind()) {
+                Some(error) => self.end(
+                    &w,
+                    &run,
+                    StepReason::GivenUp { step: step.to_string(), why: error.to_owned() }.into(),
+                ),
+                None => self.carry_out(number, &mut run, &step, &w),
+            },
+        };
+        if let Some(unit) = self.units.get_mut(&number) {
+            unit.run = (pace != Pace::Over).then_some(run);
+        }
+        pace
+    }
+
+    fn carry_out(&mut self, number: Machine, run: &mut Run, step: &Step, w: &World) -> Pace {
+        run.steps += 1;
+        assert!(
+            run.steps < STEPS_MAX,
+            "the hook of {} takes more and more steps, the last one: {step}",
+            w.unit
+        );
+        match perform(self, number, step, w) {
+            Ok(()) => {
+                run.attempts.done.insert(step.kind());
+                run.waiting = None;
+                Pace::Goes
+            }
+            Err(StepError::Retry(why)) => {
+                run.attempts.refused.insert(step.kind());
+                if run.has_waited(self.now_s, &why, 45) {
+                    run.give_up(step.kind(), why);
+                }
+                Pace::Waits
+            }
+            Err(StepError::Failed(why)) => {
+                run.attempts.refused.remove(&step.kind());
+                run.give_up(step.kind(), why);
+                Pace::Goes
+            }
+        }
+    }
+
+    /// Runs a whole hook, or the rest of the action in progress, while no other unit does anything.
+    pub fn hook(&mut self, number: Machine) {
+        loop {
+            match self.advance(number) {
+                Pace::Over if self.units.get(&number).is_none_or(|unit| unit.deed.is_none()) => return,
+                Pace::Over => {}
+                Pace::Waits => self.now_s += 5,
+                Pace::Goes => {}
+            }
+        }
+    }
+
+    fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
+        let status = alarm_first(w, status);
+        let fails = why_hook_fails(w, &status).is_some();
+        let number = w.unit.number();
+        if let Some(disk) = self.servers.disk(number) {
+            self.clients.unnoticed.remove(&disk.line);
+        }
+        let told = publication(w, &format!("token-{}", self.now_s));
+        let Some(unit) = self.units.get_mut(&number) else { return Pace::Over };
+        unit.told = Some(status);
+        if run.is_of_action {
+            unit.untold.push(told);
+            return Pace::Over;
+        }
+        if fails || !self.take(number, vec![told]) {
+            return Pace::Over;
+        }
+        let Some(unit) = self.units.get_mut(&number) else { return Pace::Over };
+        // Only a hook that began after its unit was removed counts towards that removal.
+        match unit.life {
+            Life::Departs if w.event.is_leaving() => unit.life = Life::Stops,
+            Life::Stops if w.event.is_leaving() => self.forget(number),
+            Life::Stays | Life::Departs | Life::Stops => {}
+        }
+        Pace::Over
+    }
+}
+
+impl Run {
+    /// Whether the hook has waited for this long enough.
+    fn has_waited(&mut self, now_s: u64, why: &str, patience_s: u64) -> bool {
+        let since = match &self.waiting {
+            Some((since, same)) if same == why => *since,
+            _ => now_s,
+        };
+        self.waited_s += 1;
+        self.waiting = Some((since, why.to_owned()));
+        now_s - since >= patience_s || now_s - self.begun_s > WAITING_MAX_S || self.waited_s > WAITING_MAX_S
+    }
+
+    fn give_up(&mut self, step: StepKind, why: String) {
+        self.attempts.failed.insert(step, why);
+        self.waiting = None;
+    }
+}

@@ -1,0 +1,326 @@
+//! Juju as a charm sees it: units and their machines, leadership, and databags.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::clients::Clients;
+use super::deed::Deed;
+use super::disk::Disk;
+use super::raft::{Line, Machine, Servers};
+use crate::decide::reports::publication::Publication;
+use crate::decide::rig::worlds::{HEARTBEAT_MS, ready};
+use crate::event::Event;
+use crate::host::Installed;
+use crate::juju::{Databag, UnitName};
+use crate::reason::Reason;
+use crate::relations::Changes;
+use crate::world::{Attempts, Peers};
+use crate::world::{Host, Leadership, Reading};
+
+/// How far the removal of a unit has progressed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Life {
+    Stays,
+    /// It runs `cluster-relation-departed`.
+    Departs,
+    /// It runs `stop`: its relations are gone, and its machine goes once this hook succeeds.
+    Stops,
+}
+
+/// A unit and its machine.
+#[derive(Debug, Clone)]
+pub(super) struct Unit {
+    pub number: Machine,
+    pub address: String,
+    pub life: Life,
+    /// The machine is lost: no hook of this unit will ever run again.
+    pub is_lost: bool,
+    /// The machine is switched off, and may come back.
+    pub is_off: bool,
+    /// Its disk is full, so its server cannot run.
+    pub is_full: bool,
+    /// Its server does not get past reading its database.
+    pub is_slow: bool,
+    /// It has completed a hook, so the others can see it.
+    pub has_entered: bool,
+    pub host: Host,
+    /// The version that its server was started with.
+    pub version: String,
+    pub bag: Databag,
+    pub run: Option<Run>,
+    /// The action in progress.
+    pub deed: Option<Deed>,
+    /// What that action has written so far. Juju applies it when the action ends.
+    pub untold: Vec<Publication>,
+    pub told: Option<Reason>,
+}
+
+impl Unit {
+    pub fn is_up(&self) -> bool {
+        !self.is_lost && !self.is_off
+    }
+
+    /// Kills the hook or action in progress.
+    fn cut_off(&mut self) {
+        (self.run, self.deed) = (None, None);
+        self.untold.clear();
+    }
+}
+
+/// The whole model.
+#[derive(Debug, Clone)]
+pub(super) struct Model {
+    pub units: BTreeMap<Machine, Unit>,
+    pub servers: Servers,
+    pub leader: Option<Machine>,
+    pub application: Databag,
+    pub settings: Databag,
+    pub heartbeat_ms: u64,
+    pub now_s: u64,
+    /// The revision of the snap that the store offers.
+    pub store: Installed,
+    /// The writes in the snapshot that the operator has attached, and its revision.
+    pub snapshot: (BTreeSet<u32>, i64),
+    pub clients: Clients,
+    /// The cluster's history, according to what the last successful action told the operator.
+    pub word: Option<Line>,
+    /// The copies that a hypervisor has taken.
+    pub images: BTreeMap<Machine, Image>,
+    /// The histories that began because the only voter of a copy was set back to it.
+    pub branches: BTreeSet<Line>,
+    added: Machine,
+}
+
+impl Model {
+    pub fn new() -> Model {
+        Model {
+            units: BTreeMap::new(),
+            servers: Servers::default(),
+            leader: None,
+            application: Databag::new(),
+            settings: Databag::new(),
+            heartbeat_ms: HEARTBEAT_MS,
+            now_s: 2_000_000_000,
+            store: Installed { revision: "230".into(), version: "3.4.23".into() },
+            snapshot: (BTreeSet::new(), 1),
+            clients: Clients::default(),
+            word: None,
+            images: BTreeMap::new(),
+            branches: BTreeSet::new(),
+            added: 0,
+        }
+    }
+
+    /// `juju add-unit`.
+    pub fn add_unit(&mut self) {
+        let number = self.added;
+        self.added += 1;
+        let unit = Unit {
+            number,
+            address: format!("10.0.0.{}", number + 1),
+            life: Life::Stays,
+            is_lost: false,
+            is_off: false,
+            is_full: false,
+            is_slow: false,
+            has_entered: false,
+            host: Host { snap: Reading::Known(Some(self.store.clone())), ..ready(number).host },
+            version: self.store.version.clone(),
+            bag: Databag::new(),
+            run: None,
+            deed: None,
+            untold: vec![],
+            told: None,
+        };
+        self.units.insert(number, unit);
+        self.leader = self.leader.or(Some(number));
+    }
+
+    /// `juju remove-unit`. A unit that has not joined its first relation is removed at once; a leader leads
+    /// until it is gone.
+    pub fn remove_unit(&mut self, number: Machine) {
+        let is_seen = |unit: &Unit| unit.has_entered && unit.life == Life::Stays && unit.number != number;
+        let is_alone = !self.units.values().any(is_seen);
+        let Some(unit) = self.units.get_mut(&number).filter(|unit| unit.life == Life::Stays) else { return };
+        // A unit without peers has nobody to depart from.
+        unit.life = if is_alone { Life::Stops } else { Life::Departs };
+        if !unit.has_entered && unit.run.is_none() && !self.servers.all.contains_key(&number) {
+            self.forget(number);
+        }
+    }
+
+    /// `juju remove-unit --force` for a lost machine.
+    pub fn forget(&mut self, number: Machine) {
+        self.units.remove(&number);
+        self.servers.all.remove(&number);
+        if self.leader == Some(number) {
+            self.leader = self.units.values().find(|unit| unit.is_up()).map(|unit| unit.number);
+        }
+    }
+
+    /// Loses a machine for good.
+    pub fn lose(&mut self, number: Machine) {
+        let Some(unit) = self.units.get_mut(&number) else { return };
+        unit.is_lost = true;
+        unit.cut_off();
+        self.servers.all.remove(&number);
+    }
+
+    /// Whether the other machines have a quorum without this one.
+    pub fn can_bear_the_loss_of(&self, number: Machine) -> bool {
+        let mut without = self.servers.clone();
+        without.stop(number);
+        let lines: BTreeSet<Line> =
+            self.servers.all.values().filter_map(|server| Some(server.disk.as_ref()?.line)).collect();
+        lines.into_iter().all(|line| without.quorum(line).is_some())
+    }
+
+    pub fn switch_off(&mut self, number: Machine) {
+        let Some(unit) = self.units.get_mut(&number) else { return };
+        unit.is_off = true;
+        unit.cut_off();
+        self.servers.stop(number);
+    }
+
+    /// A server that is enabled starts with its machine.
+    pub fn switch_on(&mut self, number: Machine) {
+        let Some(unit) = self.units.get_mut(&number).filter(|unit| !unit.is_lost) else { return };
+        unit.is_off = false;
+        if self.servers.all.get(&number).is_some_and(|server| server.is_enabled) {
+            self.bring_up(number);
+        }
+    }
+
+    /// Once nothing can be written any more, the server exits.
+    pub fn fill_disk(&mut self, number: Machine) {
+        let Some(unit) = self.units.get_mut(&number) else { return };
+        unit.is_full = true;
+        self.servers.stop(number);
+    }
+
+    /// systemd keeps restarting the server, so it starts as soon as there is space.
+    pub fn free_disk(&mut self, number: Machine) {
+        let Some(unit) = self.units.get_mut(&number) else { return };
+        if std::mem::take(&mut unit.is_full) && unit.is_up() {
+            self.switch_on(number);
+        }
+    }
+
+    /// Starts the server on its data, as its configuration says. Returns false if there is no data or the
+    /// disk is full.
+    pub fn bring_up(&mut self, number: Machine) -> bool {
+        let Some(unit) = self.units.get_mut(&number) else { return false };
+        if let Reading::Known(Some(snap)) = &unit.host.snap {
+            unit.version.clone_from(&snap.version);
+        }
+        let config = unit.host.config_text().unwrap_or_default();
+        let server = self.servers.all.entry(number).or_default();
+        server.is_alone = config.contains("force-new-cluster: true");
+        server.is_enabled = true;
+        if unit.is_slow && !unit.is_full && !server.runs && server.disk.is_some() {
+            (server.is_starting, server.was_removed) = (true, false);
+            return true;
+        }
+        !unit.is_full && self.servers.start(number).is_some()
+    }
+
+    pub fn write(&mut self) {
+        self.clients.write(&mut self.servers);
+    }
+
+    /// From its next start on, the server takes until [`hurry`](Model::hurry) to read its database.
+    pub fn slow_down(&mut self, number: Machine) {
+        self.units.entry(number).and_modify(|unit| unit.is_slow = true);
+    }
+
+    pub fn hurry(&mut self, number: Machine) {
+        self.units.entry(number).and_modify(|unit| unit.is_slow = false);
+        if self.servers.all.get(&number).is_some_and(|server| server.is_starting) {
+            self.servers.start(number);
+        }
+    }
+
+    /// An operator saves a snapshot and attaches it.
+    pub fn save_snapshot(&mut self) {
+        let mut all = self.servers.all.keys();
+        if let Some((_, disk)) = all.find_map(|machine| self.servers.quorum_of(*machine)) {
+            self.snapshot = (disk.writes(), disk.revision());
+        }
+    }
+
+    /// Juju makes another unit leader, even one that is being removed.
+    pub fn lead(&mut self, number: Machine) {
+        if self.units.get(&number).is_some_and(Unit::is_up) {
+            self.leader = Some(number);
+        }
+    }
+
+    /// Kills `dispatch`. Juju retries a hook, but not an action.
+    pub fn kill(&mut self, number: Machine) {
+        if let Some(unit) = self.units.get_mut(&number) {
+            unit.cut_off();
+        }
+    }
+
+    pub fn leadership(&self, number: Machine) -> Leadership {
+        if self.leader == Some(number) { Leadership::Leader } else { Leadership::Follower }
+    }
+
+    /// Applies what a successful hook or action has written. If it wrote for the application but its unit no
+    /// longer leads, Juju refuses everything.
+    pub fn take(&mut self, number: Machine, all: Vec<Publication>) -> bool {
+        let leads = self.leader == Some(number);
+        if !leads && all.iter().any(|told| told.application.is_some()) {
+            return false;
+        }
+        for told in all {
+            if let Some((_, changes)) = told.application {
+                apply(&mut self.application, changes);
+            }
+            if leads {
+                apply(&mut self.settings, told.settings);
+            }
+            let Some(unit) = self.units.get_mut(&number) else { return false };
+            for (_, changes) in told.unit.into_iter().filter(|(relation, _)| relation.endpoint() == "cluster")
+            {
+                apply(&mut unit.bag, changes);
+            }
+            unit.has_entered = true;
+        }
+        true
+    }
+}
+
+fn apply(bag: &mut Databag, changes: Changes) {
+    for (key, value) in changes {
+        match value {
+            Some(value) => bag.insert(key, value),
+            None => bag.remove(&key),
+        };
+    }
+}
+
+pub(super) fn name(number: Machine) -> UnitName {
+    format!("etcd/{number}").parse().expect("a unit's name")
+}
+
+/// A running hook.
+#[derive(Debug, Clone)]
+pub(super) struct Run {
+    pub event: Event,
+    pub leadership: Leadership,
+    pub peers: Peers,
+    pub attempts: Attempts,
+    pub begun_s: u64,
+    /// Whether an action observes the world here, in the same way as a hook.
+    pub is_of_action: bool,
+    pub steps: usize,
+    pub waited_s: u64,
+    pub waiting: Option<(u64, String)>,
+}
+
+/// A copy of a machine.
+#[derive(Debug, Clone)]
+pub(super) struct Image {
+    pub host: Host,
+    pub disk: Disk,
+}

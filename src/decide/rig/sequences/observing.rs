@@ -1,0 +1,343 @@
+//! What a hook observes, assembled in the same way as in `src/observe`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::model::{Life, Model, Run, Unit, name};
+use super::raft::{Disk, Machine, Server};
+use crate::decide::rig::worlds::{self, first_hook, peer_of};
+use crate::etcd::{Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission};
+use crate::host::Offer;
+use crate::juju::{Databag, UnitName};
+use crate::options::WantedChannel;
+use crate::relations::cluster::{ClusterRecord, UnitRecord};
+use crate::world::generations::{Followed, followed, may_predate_recovery};
+use crate::world::history::{why_doubted, why_set_back};
+use crate::world::{
+    Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, JujuFacts, Leadership, Membership, OwnServer,
+    Peer, Peers, Reading, Service, TrackedChannel, World,
+};
+
+const CHANNEL: &str = "3.4/stable";
+
+/// What Juju tells this unit when a hook starts. In its last hook a unit no longer sees any other.
+pub(super) fn peers(model: &Model, unit: &Unit) -> Peers {
+    let units = || model.units.values();
+    let expected = Some(units().map(|one| name(one.number)).collect());
+    let leaving = units().filter(|one| one.life != Life::Stays).map(|one| name(one.number)).collect();
+    // Juju no longer lists a unit that is being removed, but its databag can still be read by name.
+    let is_other = |one: &&Unit| one.number != unit.number && one.has_entered;
+    let is_seen = |one: &&Unit| one.life == Life::Stays && unit.life != Life::Stops;
+    let departing = units().filter(is_other).filter(|one| one.life != Life::Stays);
+    let leads = model.leadership(unit.number) == Leadership::Leader;
+    let settings =
+        if leads || model.application.is_empty() { model.settings.clone() } else { Databag::new() };
+    Peers {
+        relation: "cluster:0".parse().ok(),
+        own: unit.bag.clone(),
+        cluster: ClusterRecord::read(&model.application, &settings),
+        application: model.application.clone(),
+        settings,
+        units: units().filter(is_other).filter(is_seen).map(|one| (name(one.number), peer(one))).collect(),
+        departing: departing.map(|one| (name(one.number), peer(one))).collect(),
+        expected,
+        leaving,
+        ..Peers::default()
+    }
+}
+
+fn peer(unit: &Unit) -> Peer {
+    let record = UnitRecord::read(&unit.bag);
+    Peer { record, ingress: Some(unit.address.clone()), ..peer_of(&name(unit.number)) }
+}
+
+/// The world in which the next decision is made.
+pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
+    let unit = &model.units[&number];
+    let mut w = first_hook(number);
+    w.event = run.event.clone();
+    w.leadership = run.leadership;
+    w.peers = run.peers.clone();
+    w.attempts = run.attempts.clone();
+    w.now_s = model.now_s;
+    if let Ok(options) = &mut w.options {
+        options.heartbeat_interval_ms = model.heartbeat_ms;
+        options.channel = WantedChannel::Named(CHANNEL.parse().expect("a channel"));
+    }
+    w.addresses = Addresses {
+        peer: Some(unit.address.clone()),
+        client: Some(unit.address.clone()),
+        all: [unit.address.clone()].into(),
+        ..Addresses::default()
+    };
+    w.host = host(model, unit);
+    w.authority.answer = w.host.credentials.clone().map_or(AuthorityReply::Nothing, AuthorityReply::Usable);
+    w.etcd = etcd(model, unit, &w.juju, &w.host, w.etcd);
+    if w.members().is_none()
+        && let Some(disk) = model.servers.disk(number)
+    {
+        w.host.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
+    }
+    w.host.tracked_channel = tracked_channel(model, &w);
+    w
+}
+
+fn host(model: &Model, unit: &Unit) -> Host {
+    let server = model.servers.all.get(&unit.number);
+    let data = if server.is_some_and(|one| one.disk.is_some()) { Data::Present } else { Data::Empty };
+    let service = match server {
+        Some(one) if one.runs || one.is_starting => Service::Running,
+        Some(one) if one.was_removed => Service::Failing("the member has been permanently removed".into()),
+        Some(one) if one.is_enabled && unit.is_full => Service::Failing("no space left on device".into()),
+        _ => Service::Stopped,
+    };
+    let disk = server.and_then(|one| one.disk.as_ref());
+    let identity = disk.map(|disk| Identity { member: disk.member, cluster: disk.line.cluster });
+    let is_removed = server.is_some_and(|one| one.was_removed);
+    let roster = disk.map_or(unit.host.roster.clone(), |disk| Reading::Known(disk.roster()));
+    Host { roster, service, is_removed, root_data: data.clone(), data, identity, ..unit.host.clone() }
+}
+
+/// Only a voter follows the channel. During a rollout, the channel offers it the patch.
+fn tracked_channel(model: &Model, w: &World) -> TrackedChannel {
+    let channel = CHANNEL.parse().expect("a channel");
+    if w.own_status().is_none_or(|status| status.learner) {
+        return TrackedChannel::NotAsked;
+    }
+    let offer = Offer { version: model.store.version.clone(), revision: model.store.revision.clone() };
+    match w.peers.rollout(&w.host, &channel) {
+        Some(_) => TrackedChannel::Another { offer: Some(Reading::Known(offer)) },
+        None => TrackedChannel::Wanted,
+    }
+}
+
+/// Which servers are asked about the cluster.
+struct Asked {
+    cluster: Option<ClusterId>,
+    followed: Followed,
+    /// False if this unit's data may turn out not to count: its server then proves nothing.
+    is_own_asked: bool,
+}
+
+/// `quiet` has the values for everything that this model does not cover.
+fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) -> Etcd {
+    let peers = &juju.peers;
+    let is_half_done = host.recovery.as_ref().is_some_and(crate::state::recovery::Recovery::is_half_done);
+    let is_void = is_half_done || why_set_back(juju, host).is_some();
+    let is_doubtful = is_void || may_predate_recovery(peers, host);
+    let mut asked = Asked {
+        cluster: peers.agreed_cluster(host),
+        followed: followed(peers, host),
+        is_own_asked: !is_doubtful,
+    };
+    let mut found = look(model, unit, (juju, host), &asked);
+    let own = host.identity.map(|identity| identity.member);
+    let is_listed = |members: &[Member]| members.iter().any(|member| Some(member.id) == own);
+    if is_doubtful && !is_void && matches!(&found.1, Membership::Confirmed(all) if is_listed(all)) {
+        asked.is_own_asked = true;
+        found = look(model, unit, (juju, host), &asked);
+    }
+    let (own_server, membership) = found;
+    let members = match &membership {
+        Membership::Confirmed(members) => members.as_slice(),
+        Membership::Unconfirmed { last_known, .. } => last_known.as_slice(),
+        Membership::NobodyToAsk => &[],
+    };
+    let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
+    let cluster = asked.cluster.or(own_cluster);
+    let judged = |member: &Member| match health(model, member, cluster) {
+        Health::Healthy if model.stands_apart(member.id, members) => {
+            Health::Unhealthy("follows another raft leader".into())
+        }
+        health => health,
+    };
+    let health: BTreeMap<MemberId, Health> =
+        members.iter().map(|member| (member.id, judged(member))).collect();
+    let rivals = rivals(model, &own_server, &membership, peers);
+    let is_it = |disk: &&Disk| disk.members() == members && cluster.is_none_or(|it| it == disk.line.cluster);
+    let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
+    let agreed = quorums.find(is_it).filter(|_| matches!(membership, Membership::Confirmed(_)));
+    let alarms = match agreed {
+        Some(disk) => Reading::Known(disk.fences().into_iter().map(Alarm::fence).collect()),
+        None => Reading::Unknown("no quorum".into()),
+    };
+    let permission =
+        if agreed.is_some_and(Disk::is_locked_out) { Permission::Denied } else { Permission::Granted };
+    Etcd { own_server, membership, health, rivals, alarms, permission, ..quiet }
+}
+
+/// What an action hears when it asks each unit directly.
+pub(super) fn heard(model: &Model, w: &World) -> Heard {
+    let up =
+        w.peers.visible().filter_map(|(unit, _)| model.units.get(&unit.number()).filter(|it| it.is_up()));
+    let up: Vec<&Unit> = up.collect();
+    let answer = |unit: &&Unit| {
+        let (server, disk) = serving(model, unit.number)?;
+        let is_it = server.answers && w.cluster().is_none_or(|cluster| cluster == disk.line.cluster);
+        is_it.then(|| (name(unit.number).member_name(), Ok(status(model, disk, &unit.version))))
+    };
+    let own = model.servers.disk(w.unit.number());
+    Heard {
+        answers: up.iter().filter_map(answer).collect(),
+        there: up.iter().map(|unit| name(unit.number)).collect(),
+        revision: own.map_or(0, Disk::revision),
+    }
+}
+
+fn look(
+    model: &Model,
+    unit: &Unit,
+    (juju, host): (&JujuFacts, &Host),
+    asked: &Asked,
+) -> (OwnServer, Membership) {
+    let own_server = own_server(model, unit, asked.is_own_asked);
+    let own = match &own_server {
+        OwnServer::Answering(own) if asked.cluster.is_none_or(|cluster| cluster == own.cluster) => Some(own),
+        _ => None,
+    };
+    if own.is_some_and(|own| !own.learner)
+        && let Some((_, disk)) = model.servers.quorum_of(unit.number)
+    {
+        let members = disk.members();
+        return (own_server, Membership::Confirmed(members));
+    }
+    let others: Vec<Machine> = endpoints(model, &juju.peers, asked).collect();
+    if others.is_empty() && own.is_none() {
+        return (own_server, Membership::NobodyToAsk);
+    }
+    let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
+    let cluster = asked.cluster.or(own_cluster);
+    let mut lists = others.into_iter().filter_map(|other| confirmed_by(model, other, cluster));
+    let membership = match lists.find(|members| why_doubted(juju, host, members).is_none()) {
+        Some(members) => Membership::Confirmed(members),
+        None => Membership::Unconfirmed {
+            cause: "no server proves a quorum".into(),
+            last_known: own_cluster
+                .and_then(|_| Some(model.servers.disk(unit.number)?.members()))
+                .unwrap_or_default(),
+        },
+    };
+    (own_server, membership)
+}
+
+fn own_server(model: &Model, unit: &Unit, is_asked: bool) -> OwnServer {
+    let Some(server) = model.servers.all.get(&unit.number).filter(|server| server.runs || server.is_starting)
+    else {
+        return OwnServer::Down;
+    };
+    match &server.disk {
+        Some(disk) if server.answers && is_asked => {
+            OwnServer::Answering(Box::new(status(model, disk, &unit.version)))
+        }
+        _ => OwnServer::Silent("it waits for its quorum".into()),
+    }
+}
+
+fn length(disk: &Disk) -> u64 {
+    u64::try_from(disk.log.len()).unwrap_or(u64::MAX)
+}
+
+fn status(model: &Model, disk: &Disk, version: &str) -> MemberStatus {
+    let own = disk.members().into_iter().find(|member| member.id == disk.member);
+    let fences = disk.fences().into_iter().filter_map(|unit| Alarm::fence(unit).member);
+    MemberStatus {
+        member: disk.member,
+        cluster: disk.line.cluster,
+        version: version.parse().expect("a version"),
+        raft_leader: model.servers.raft_leader(disk.line),
+        raft_index: length(disk),
+        raft_applied_index: length(disk),
+        learner: own.is_some_and(|own| own.learner),
+        revision: disk.revision(),
+        errors: fences.map(|id| format!("memberID:{} alarm:CORRUPT ", id.0)).collect(),
+        ..worlds::status(&worlds::member(0, false))
+    }
+}
+
+/// The machines at the client URLs that other units publish for this cluster. `Machine::MAX` stands for one
+/// that is out of reach: it is asked too, and does not answer.
+fn endpoints<'a>(model: &'a Model, peers: &'a Peers, asked: &'a Asked) -> impl Iterator<Item = Machine> + 'a {
+    let counts = move |record: &&UnitRecord| match (record.cluster, asked.cluster) {
+        (Some(theirs), Some(wanted)) => theirs == wanted,
+        _ => true,
+    };
+    let records = peers.all().map(|peer| &peer.record).filter(counts);
+    let records = records.filter(|record| asked.followed.counts(record));
+    records
+        .filter_map(|record| record.client_url.as_ref())
+        .map(|url| machine_at(model, url).unwrap_or(Machine::MAX))
+}
+
+/// The machine whose server answers at a URL.
+fn machine_at(model: &Model, url: &str) -> Option<Machine> {
+    let is_there = |unit: &&Unit| unit.is_up() && url.starts_with(&format!("https://{}:", unit.address));
+    model.units.values().find(is_there).map(|unit| unit.number)
+}
+
+/// Another voter that proves a quorum of this unit's cluster.
+pub(super) fn another_voter(model: &Model, w: &World) -> Option<Machine> {
+    let followed = followed(&w.peers, &w.host);
+    let told = w
+        .peers
+        .all()
+        .filter(|peer| followed.counts(&peer.record))
+        .filter_map(|peer| peer.record.client_url.as_ref());
+    let listed = || w.members().unwrap_or_default().iter().filter(|member| !member.learner);
+    let is_well = |member: &&Member| member.name != w.member_name() && w.is_healthy(member.id);
+    let mut urls: Vec<&String> = listed().filter(is_well).flat_map(|member| &member.client_urls).collect();
+    if urls.is_empty() {
+        urls.extend(told.chain(listed().flat_map(|member| &member.client_urls)));
+    }
+    let mut machines = urls.into_iter().filter_map(|url| machine_at(model, url));
+    let own = w.unit.number();
+    machines.find(|machine| *machine != own && confirmed_by(model, *machine, w.cluster()).is_some())
+}
+
+/// A server that others can reach.
+fn serving(model: &Model, machine: Machine) -> Option<(&Server, &Disk)> {
+    let server = model.servers.all.get(&machine).filter(|server| server.runs && !server.is_alone)?;
+    Some((server, server.disk.as_ref()?))
+}
+
+/// The member list, if the server there proves a quorum. A learner cannot, and a server of another cluster
+/// does not count.
+fn confirmed_by(model: &Model, machine: Machine, cluster: Option<ClusterId>) -> Option<Vec<Member>> {
+    let (_, own) = serving(model, machine)?;
+    let (_, disk) = model.servers.quorum_of(machine)?;
+    let members = disk.members();
+    let votes = members.iter().any(|member| member.id == own.member && !member.learner);
+    let is_it = cluster.is_none_or(|cluster| cluster == own.line.cluster);
+    (votes && is_it).then_some(members)
+}
+
+fn health(model: &Model, member: &Member, cluster: Option<ClusterId>) -> Health {
+    let Some(url) = member.client_urls.first() else { return Health::Unhealthy("has not started".into()) };
+    let found = machine_at(model, url).and_then(|machine| serving(model, machine));
+    match found.filter(|(server, _)| server.answers) {
+        None => Health::Unhealthy("unreachable".into()),
+        Some((_, disk)) if disk.member != member.id || cluster.is_some_and(|it| it != disk.line.cluster) => {
+            Health::Unhealthy("unreachable, another member answers there".into())
+        }
+        Some((_, disk)) if model.servers.raft_leader(disk.line).is_some() => Health::Healthy,
+        Some(_) => Health::Unhealthy("sees no raft leader".into()),
+    }
+}
+
+/// Units that serve the same cluster with their members, while this unit serves it without them.
+fn rivals(
+    model: &Model,
+    own_server: &OwnServer,
+    membership: &Membership,
+    peers: &Peers,
+) -> BTreeSet<UnitName> {
+    let (OwnServer::Answering(own), Membership::Confirmed(members)) = (own_server, membership) else {
+        return BTreeSet::new();
+    };
+    let lists = |members: &[Member], id: MemberId| members.iter().any(|member| member.id == id);
+    let is_rival = |peer: &Peer| {
+        let is_stranger = peer.record.member.is_some_and(|id| !lists(members, id));
+        let url = peer.record.client_url.as_ref().filter(|_| is_stranger)?;
+        let theirs = confirmed_by(model, machine_at(model, url)?, Some(own.cluster))?;
+        (peer.record.cluster == Some(own.cluster) && lists(&theirs, peer.record.member?)).then_some(())
+    };
+    peers.units.iter().filter(|(_, peer)| is_rival(peer).is_some()).map(|(unit, _)| unit.clone()).collect()
+}

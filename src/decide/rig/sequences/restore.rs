@@ -1,0 +1,113 @@
+//! The action `restore`: [`restore_plan`] decides, and the stages do to the model what the action does.
+
+use std::path::PathBuf;
+
+use super::acting::cluster;
+use super::deed::{Deed, Restore};
+use super::model::Model;
+use super::observing::heard;
+use super::raft::{Entry, Machine};
+use crate::decide::disasters::restore_plan::{self, Fence, Snapshot, Swap};
+use crate::etcd::read_config;
+use crate::state::restore::{Journal, Phase};
+
+impl Model {
+    /// Returns the next stage, or `None` if the action fails here.
+    pub fn restore(&mut self, number: Machine, stage: Restore) -> Option<Deed> {
+        Some(Deed::Restore(match stage {
+            Restore::Plan => {
+                let (w, snapshot) =
+                    (self.look(number)?, Snapshot { bytes: 1 << 20, revision: self.snapshot.1 });
+                Restore::Swap(restore_plan::plan(&w, &heard(self, &w), snapshot).ok()?)
+            }
+            Restore::Swap(plan) => {
+                let w = self.look(number)?;
+                let kept =
+                    PathBuf::from(format!("{}/member.before-restore-{}", w.host.place.data, self.now_s));
+                let names = (kept, format!("restored-{}", self.now_s));
+                let Swap { journal, fence } = restore_plan::swap(&w, &heard(self, &w), &plan, names).ok()?;
+                self.set_journal(number, Some(journal));
+                Restore::Fence(plan, fence)
+            }
+            Restore::Fence(plan, fence) => {
+                self.set_fence(number, fence)?;
+                Restore::Stop(plan)
+            }
+            Restore::Stop(plan) => {
+                self.servers.stop(number);
+                Restore::Keep(plan)
+            }
+            Restore::Keep(plan) => {
+                self.set_config(number, |_| Some(plan.config.clone()));
+                self.servers.keep(number, &self.journal(number)?.kept, false);
+                Restore::Change(plan)
+            }
+            Restore::Change(plan) => {
+                let client_url = read_config(&plan.config).ok()?.advertise_client_urls.pop()?;
+                let (kept, writes) = (self.journal(number)?.kept, self.snapshot.0.clone());
+                let member = (plan.name.as_str(), plan.peer_url.as_str(), client_url.as_str());
+                self.servers.restore(number, &kept, (&writes, plan.revision), member);
+                // From here on a reboot starts it.
+                self.clients.opens(&self.servers, number);
+                Restore::Start
+            }
+            Restore::Start => {
+                self.hurry(number);
+                if !self.bring_up(number) {
+                    self.go_back(number);
+                    self.look_as_a_hook(number);
+                    return None;
+                }
+                Restore::Accept
+            }
+            Restore::Accept => {
+                let restored = Some(self.servers.disk(number)?.line.cluster.to_string());
+                self.set_journal(
+                    number,
+                    Some(Journal { phase: Phase::Restored, restored, ..self.journal(number)? }),
+                );
+                return Some(Deed::Tell);
+            }
+        }))
+    }
+
+    /// If the action warns that it cannot, the operator knows that the old cluster may go on for a while.
+    fn set_fence(&mut self, number: Machine, fence: Fence) -> Option<()> {
+        match fence {
+            Fence::Needless => {}
+            Fence::Impossible(_) => self.excuse_all(),
+            Fence::Alarm => {
+                // The action asks the servers of its last look, which was before the journal. If it fails, the
+                // journal is removed.
+                let journal = self.units.get_mut(&number)?.host.restore.take();
+                let through = cluster(self, number, &self.look(number)?).ok()?;
+                self.servers.append(through, Entry::Fence(number, true)).ok()?;
+                self.set_journal(number, journal);
+            }
+        }
+        Some(())
+    }
+
+    fn journal(&self, number: Machine) -> Option<Journal> {
+        self.units.get(&number)?.host.restore.clone()
+    }
+
+    pub fn set_journal(&mut self, number: Machine, journal: Option<Journal>) {
+        if let Some(unit) = self.units.get_mut(&number) {
+            unit.host.restore = journal;
+        }
+    }
+
+    /// Rolls back a restore: puts the previous data in its place and starts the server on it.
+    pub fn go_back(&mut self, number: Machine) {
+        let Some(journal) = self.journal(number) else { return };
+        self.servers.disable(number);
+        self.set_journal(number, None);
+        if journal.from_nothing {
+            self.servers.all.entry(number).or_default().disk = None;
+        } else {
+            self.servers.put_back(number, &journal.kept);
+            self.bring_up(number);
+        }
+    }
+}
