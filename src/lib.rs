@@ -27,8 +27,8 @@
 //! and [`tls`] (certificates). [`relations`] has the data of each relation as types. Only [`process`] starts
 //! programs, only [`clock`] reads the clock, and [`paths`] says where things are on a unit.
 //!
-//! ARCHITECTURE.md has the invariants, what is remembered where, and a line for each file; CONTRIBUTING.md
-//! says how to change something.
+//! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
+//! CONTRIBUTING.md says how to change something.
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "clippy checks the code without tests separately")

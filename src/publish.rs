@@ -19,8 +19,7 @@ use crate::world::{Reading, World};
 /// The outcome.
 #[derive(Debug)]
 pub enum Published {
-    /// The world including what the leader has shared, since its own writes trigger no hook, and the status
-    /// shown.
+    /// The world including what the leader has shared, so that this run can act on it, and the status shown.
     Told(Box<World>, Reason),
     /// What was remembered of this unit's databag on this relation is wrong, so everything has to be read
     /// again.

@@ -5,6 +5,10 @@
 //! Each kind of record that tells a later run how to continue has its own file here: an [`upgrade`], a
 //! [`restore`], a [`recovery`] of the quorum, and a member that was replaced because its data was damaged
 //! ([`healed`]).
+//!
+//! Records of earlier revisions are moved here once, before anything else, and only if they are plain files
+//! owned by root. A record that names data or a revision is checked each time it is read, and links are never
+//! followed.
 
 mod file;
 pub mod healed;

@@ -2,6 +2,8 @@
 //! anything fails the copy is put back, and the failed attempt is kept too. If the run is killed, the server
 //! is stopped or unreachable for others, and the mark beside it ([`Recovery`]) tells the next run where to
 //! continue.
+//!
+//! The mark is written before etcd is stopped and disabled. Once the member has served there is no way back.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

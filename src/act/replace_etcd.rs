@@ -1,6 +1,30 @@
 //! Replaces the running etcd with another one, whatever its source. Invariants: if the new server does not
 //! become healthy, the old one is put back wherever its data allows that, and the charm does not retry on its
 //! own; if the charm is killed at any point, the next run finishes the replacement or rolls it back.
+//!
+//! A channel, an attached snap and a release are each an `Installation`, and all take this way:
+//!
+//! ```text
+//! old etcd serves
+//!       │ restart lock taken, upgrade.json written
+//!       ▼
+//!   installing ──── fails ────────────────► old etcd serves; a later hook tries again
+//!       │
+//!       ▼
+//! new etcd starts ─ becomes healthy ──────► new etcd serves
+//!       │ does not: upgrade-refused written, and `back` in upgrade.json
+//!       ▼
+//!  rolling back ─── the data allows it ───► old etcd is started again; blocked
+//!       │
+//!       └────────── it does not ──────────► new etcd stays; blocked
+//! ```
+//!
+//! `upgrade.json` is removed in each of the four states on the right.
+//!
+//! Nothing starts etcd while snapd changes its snap, not even a boot after a power cut: snapd resumes copying
+//! the data then, and whatever the old server wrote meanwhile would be missing from the copy. So the charm
+//! disables the service first, and starts it again only once snapd reports that its change is over. If the
+//! change has failed and left no revision in use, the charm enables the snap again.
 
 use anyhow::{Context as _, Result, anyhow};
 

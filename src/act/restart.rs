@@ -1,4 +1,7 @@
 //! Restarts of this unit's server: one member at a time, under the cluster's restart lock.
+//!
+//! The other members must be healthy, and raft leadership is handed over first. The lock expires with its
+//! lease, and is held through another member's server, which stays up.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

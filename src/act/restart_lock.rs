@@ -1,5 +1,9 @@
 //! The cluster's restart lock, from this unit's side. Invariant: a change that snapd continues without the
 //! charm keeps the lock for as long as it may still stop a server that looks healthy.
+//!
+//! Meanwhile the lock lasts an hour, and hooks renew it. Whatever else takes a serving voter away holds it
+//! too: its removal, unless the cluster grants no lock, and its defragmentation. Slow work comes before the
+//! last check.
 
 use anyhow::Context as _;
 

@@ -2,6 +2,10 @@
 //! lost, so an older copy of its data is used only if nothing was written since; an older etcd gets data
 //! written by a newer one only while the cluster's version is still its own; an interrupted rollback can be
 //! continued from any point.
+//!
+//! That older copy is snapd's. Storage has none: there, files newer than the link `/snap/etcd/current`, which
+//! snapd recreates between the old server's end and the new one's start, were written by the newer version.
+//! Within a minor version the old server continues with the newer data.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,8 @@
 //! Replaces the snap with what a channel has now, or with an attached file, while the cluster runs.
+//!
+//! A member leaves a minor version only once the cluster has adopted it. Right before, it writes a key: up to
+//! 3.4 only that makes the databases record how much of the log they contain. Otherwise 3.5 may apply old
+//! membership changes again and list present members as removed, and 3.6 would eject those.
 
 use std::time::{Duration, Instant};
 

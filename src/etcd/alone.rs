@@ -2,6 +2,9 @@
 //!
 //! Each start with it removes all other members again. So its listeners are on loopback only: nobody can join
 //! while it is in place, and repeating it changes nothing, however often a crash makes etcd start with it.
+//!
+//! The first of them is written before the log is recorded as committed: an ordinary start on such a log
+//! would tell the other members what they never agreed on.
 
 use std::collections::BTreeMap;
 use std::path::Path;

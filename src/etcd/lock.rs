@@ -1,6 +1,9 @@
 //! A lock kept by the cluster itself: one key with a lease. If the holder dies, others are blocked only until
 //! the lease expires. Any client can write any key, so a key without a lease, or one that names nobody who
 //! could hold the lock, is not a lock.
+//!
+//! A snapshot and a defragmentation of one member take turns under a lease without a key, so that no snapshot
+//! contains the lock. A snapshot that cannot get it goes ahead.
 
 use std::fmt;
 use std::time::{Duration, Instant};

@@ -1,5 +1,10 @@
 //! Upstream releases of etcd on this machine, each in its own directory; a link selects the one that runs.
 //! Invariant: a directory with its final name is complete, and the link changes atomically.
+//!
+//! Only a release's programs and its service are separate; configuration, certificates and data are at the
+//! snap's paths, so nothing else needs to know. `/var/snap/etcd/current` is then a directory, over which
+//! snapd installs nothing, so a release is never replaced by the snap. A release that replaces the snap runs
+//! on the same data and can be rolled back; once it serves, the snap is removed.
 
 use std::fmt;
 use std::io::Result;

@@ -5,6 +5,11 @@
 //! ends. An answer is valid as long as Juju is bound to run a hook before or with any change to it;
 //! [`Hook::announces`] has the table. Leadership, the expected units and the application's own data are
 //! always asked for.
+//!
+//! Attached storage is always asked for too; `upgrade-charm`, `stop`, detaching storage and actions read
+//! everything. A databag is read before it is written, and if it is not as remembered, the run observes
+//! everything again. Only a successful hook leaves a note, which expires with a reboot, after a day, and with
+//! another charm, Juju or agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,9 @@
 //! What etcd reports, on this unit and elsewhere. Every question has a time limit: a server without quorum
 //! accepts connections but does not answer.
+//!
+//! A member list counts only if the same server has just answered a linearizable read. Any other list is
+//! `Unconfirmed`: good enough for a message, never for a change. Every confirmation compares the cluster's
+//! id, since an address may have been reassigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! A request is a pure function of this unit's own addresses, so adding or removing another unit never causes
 //! a new certificate here.
+//!
+//! Nothing new is requested while options or addresses are unreadable, so a mistake never removes a name from
+//! a certificate.
 
 use std::collections::{BTreeMap, BTreeSet};
 

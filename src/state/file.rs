@@ -46,7 +46,7 @@ pub fn scratch(name: &str) -> Result<PathBuf> {
     Ok(Path::new(HOME).join(name))
 }
 
-/// A remembered file. `ARCHITECTURE.md` says why each is needed.
+/// A remembered file. `docs/reference/stored-state.md` says why each is needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateFile {
     /// Whose etcd this machine runs.

@@ -2,6 +2,10 @@
 //! real members' data, and if it is from a time when its member was the only voter, it is a quorum by itself.
 //! Neither raft's term nor its index tells the two apart, since both go on counting. The databags do: they stay
 //! in Juju, and name members that such data has never heard of.
+//!
+//! So absence is not removal. Another server's list that lacks this unit's published member, or a lone
+//! voter's that lacks any, counts only once a unit has published the removal. A member that names another
+//! raft leader than the quorum is unhealthy, and changes go through healthy members.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
 //! The quota that this unit's server gets. Invariant: the option never stops the writes of a database that
 //! accepts them; the previous quota stays instead.
+//!
+//! New members get the quota in use.
 
 use super::World;
 use crate::etcd::quota_bytes;

@@ -1,6 +1,6 @@
 //! A larger quota for a full database. It needs a restart of every member, but a full database grants no
-//! restart lock. So the units take turns in the order of their numbers: what the others publish shows each of
-//! them whether it may restart.
+//! restart lock. So the units take turns in the order of their numbers: each publishes its server's quota,
+//! and restarts once all units before it have published the new one.
 
 use super::{World, quota};
 use crate::etcd::quota_bytes;

@@ -1,5 +1,8 @@
 //! A relation that Juju lists but does not let this unit read. Invariant: it counts neither as absent nor as
 //! empty, so nothing that depends on it is withdrawn.
+//!
+//! The status names it. Only the peer relation is needed by every hook; if that is unreadable the hook fails,
+//! and Juju retries it.
 
 use std::fmt;
 

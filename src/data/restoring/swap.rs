@@ -1,6 +1,8 @@
 //! The swap itself: two renames while the server is stopped, and the rollback.
 //!
 //! [`go_back`] works from any state that a killed run left, and can be repeated.
+//!
+//! The name for the earlier data is free before the journal is written, and no earlier data is deleted.
 
 use std::path::{Path, PathBuf};
 

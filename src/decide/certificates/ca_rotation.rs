@@ -7,6 +7,8 @@
 //! 3. Drop CAs that no unit needs any more: another rolling restart.
 //!
 //! Clients get the same bundle as the members, before the first certificate changes.
+//!
+//! What the units publish shows how far a change has got; nothing else remembers it.
 
 use crate::decide::{Next, Waiting};
 use crate::etcd::Member;

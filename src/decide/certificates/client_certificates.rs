@@ -2,6 +2,11 @@
 //! leader signs it, or requests it from the related authority, and shares it in the application's peer
 //! databag. Until there is one that every member trusts, the application gets the shared certificate: nobody
 //! has to wait for an authority that issues no others.
+//!
+//! It gets its own only from the authority that also signed this unit's certificates, and meanwhile keeps the
+//! one it had if that is still trusted. It waits for the leader only with the application's own authority,
+//! which depends on nobody else. The shared certificate follows the same rules: a good one stays, whoever is
+//! leader, and the unit that requested it keeps requesting it while it is in use.
 
 use std::collections::BTreeSet;
 

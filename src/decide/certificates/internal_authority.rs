@@ -1,6 +1,9 @@
 //! The application's own certificate authority. Every unit creates its key and a request; the leader creates
 //! the authority and signs. The leader signs its own request immediately, since no hook would notify it of
 //! its own answer. Other units do the same while a unit is leaving, since that may be the leader.
+//!
+//! A leaving leader no longer signs anything, but every unit can read the authority's key. The authority is
+//! forgotten, together with that key, once no unit trusts or needs it; certificates from another one stay.
 
 use std::collections::BTreeMap;
 

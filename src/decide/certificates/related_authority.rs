@@ -3,7 +3,9 @@
 //! understands requests, one for each related application. An authority of the older protocol creates keys
 //! itself: it ignores these requests, which does no harm.
 //!
-//! A request stays the same until its certificate is due or the unit's names change.
+//! A request stays the same until its certificate is due or the unit's names change. An unanswered request is
+//! never created again, and a certificate that turns out to be unusable is rejected, not requested again.
+//! Only one that is not valid because a clock was wrong is requested again, after a day at the latest.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,12 @@
 //! Replaces the earlier charm: its service that restarts etcd is removed before anything may stop etcd, its
 //! other leftovers once something has replaced them. Other systemd units that start etcd are reported and
 //! left alone.
+//!
+//! Otherwise taking over is an ordinary change of the configuration. What that charm left is read, never
+//! assumed, and leftovers are recognized by their content. Its server is contacted at an address that its
+//! certificate covers, since that does not cover loopback and the server may not listen there; its cluster is
+//! known from the leader settings and from what its units publish. After the first restart, one member at a
+//! time, none of this is needed any more.
 
 use crate::decide::Next;
 use crate::reason::Warning;

@@ -4,6 +4,9 @@
 //! Invariant: data that is not this unit's is never started, served or touched, and neither is a server that
 //! runs on it. The proof is what Juju says about this very unit, what etcd wrote into the log, and the record
 //! that this charm keeps beside them; for data older than that record, the first two are enough.
+//!
+//! The peer relation distinguishes an application from an earlier one of the same name; a new unit that does
+//! not see this relation yet touches nothing on its machine.
 
 use crate::decide::Next;
 use crate::etcd::Identity;

@@ -1,11 +1,13 @@
 //! Storage `data`: a separate device for etcd's data, attached at deployment or later.
 //!
-//! - Only an empty device is formatted and only the charm's own file system is mounted; anything else is left
-//!   alone and reported.
-//! - etcd runs on the storage or, until its data has been moved there, where it was before; never on both,
-//!   and never on the bare mount point.
+//! - Only an empty device is formatted: it has no signature, and both its ends are zero. Only a file system
+//!   with the charm's label is mounted, by UUID. Anything else is left alone and reported.
+//! - etcd runs on the storage or, until its data has been moved there, where it was before; never on both. It
+//!   requires the mount (`RequiresMountsFor`, and a check right before it starts), so it never starts on the
+//!   bare mount point.
 //! - Another member's data on it is set aside if a confirmed quorum does not need it, and served if it is
-//!   certainly the last copy. Otherwise an operator decides.
+//!   certainly the last copy: its member was the only voter, and no other cluster was started here. Otherwise
+//!   an operator decides. Of two copies of one member's data, one is renamed.
 
 mod data;
 mod detaching;

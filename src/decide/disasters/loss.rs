@@ -1,5 +1,8 @@
 //! All data of the cluster is gone: a cluster was started, but no unit has its data. Invariant: a unit that
 //! cannot be seen, read or reached may have it.
+//!
+//! So every unit that Juju lists must be visible and readable, and either never have been a member or say
+//! that it has no data left (`member-data`). Then a restore on the leader starts from nothing.
 
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};

@@ -1,5 +1,8 @@
 //! Finishes an interrupted recovery of the quorum, or puts the previous data back. Invariant: no other rule
 //! starts that member meanwhile.
+//!
+//! The data is put back if the other members have a quorum again. A departing unit puts it back if others
+//! need its member, since they would never learn of the recovery.
 
 use super::{recovery_marks, revision};
 use crate::decide::Next;

@@ -4,6 +4,12 @@
 //!
 //! Invariants: members that predate the recovery do not serve, and their decisions do not count; if two units
 //! were recovered independently, the status says so, and nobody joins either.
+//!
+//! A mark consists of that number, the unit, and the ids of the members that were replaced. The unit writes
+//! it to its disk before etcd stops, and to its databag once the member has served; it stays on disk until
+//! Juju has stored it, and the leader keeps the latest. A member that a later mark replaces joins again once
+//! the recovered cluster answers. A unit that joins later has an id that no mark names, so it is never
+//! mistaken for an earlier one. While a unit of a later recovery exists, no earlier unit can be recovered.
 
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};

@@ -1,6 +1,15 @@
 //! What the action `recover-quorum` decides: never without the operator's consent, never while a quorum could
 //! still answer, and only on the survivor with the most recent data. [`super::recovering`] has what hooks do
 //! about a recovery.
+//!
+//! - The best survivor is the one whose log ends last, by term and index. Every unit that sees no quorum
+//!   publishes where its log ends, and does so again when it is asked (`log-inquiry`). A unit whose databag
+//!   is unreadable, or whose log cannot be compared, is left out only if the operator says so.
+//! - Units that do not answer at all may have a quorum on the other side of a broken network: if there are
+//!   enough of them for that, the operator must name those that are lost.
+//! - A recovery looks twice. It is refused while another unit reports a quorum, or while the units that are
+//!   up and have a log are a majority, unless the operator gives them up. Once the member serves alone, still
+//!   on loopback, the others are asked again; if one has come back, the previous data is put back.
 
 use std::collections::BTreeSet;
 

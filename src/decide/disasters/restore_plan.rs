@@ -1,5 +1,9 @@
 //! What the action `restore` decides: whether it may run, what it builds, and after that slow work whether it
 //! may still swap the data. [`super::restoring`] has what hooks do about a restore.
+//!
+//! The snapshot is checked and its data directory built beside the running server; then two renames swap
+//! them, under a journal. Before its own member stops, a restore fences the old cluster. Without a quorum or
+//! without permission there is no fence, and the action says so.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,15 @@
 //! An interrupted restore continues if the restored data serves, and is rolled back if not. Once it is
 //! accepted, the leader tells the other units, and they leave their old cluster for the restored one.
 //! Invariant: the old cluster's fence stays while the restored member may serve, and no longer.
+//!
+//! - The fence's made-up member id names the unit. That unit lifts it once it has no journal and the cluster
+//!   is still the agreed one; the leader does if the unit is gone.
+//! - A member of a cluster in `replaced-clusters` stops at once and never starts again. Any other cluster id
+//!   may come from a restore by hand, and serves until the agreed cluster answers.
+//! - Only the `cluster-id` in Juju's databag says whether the others were told. While there is a journal, the
+//!   cluster's id comes from the journal alone, never from what peers publish. A unit that is no longer
+//!   leader and has told nobody rolls back, and so does one whose restored data is gone. A failed rollback is
+//!   `blocked`, and nothing is started or removed meanwhile.
 
 use std::collections::BTreeSet;
 

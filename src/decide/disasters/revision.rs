@@ -3,6 +3,9 @@
 //!
 //! After a disaster nobody may be left who knows that revision, so the clock decides: no etcd writes a
 //! million revisions a second. That also holds for an application that takes over another one's clients.
+//!
+//! It is the microseconds since 1970, or a billion above the highest known revision if the clock is behind,
+//! with everything before it compacted.
 
 use crate::world::{Heard, World};
 

@@ -1,5 +1,8 @@
 //! etcd's own users and roles. Invariant: while they lock this charm out, it does nothing that needs etcd's
 //! permission, but still starts a server that is down.
+//!
+//! A rejected linearizable read proves a quorum as well as an answered one: etcd checks its quorum before
+//! permissions.
 
 use crate::decide::{Next, wording};
 use crate::etcd::Permission;

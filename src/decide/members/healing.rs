@@ -2,6 +2,8 @@
 //! data like any new member. Invariants: a member is given up only if the others have a confirmed quorum;
 //! nothing is deleted; a unit does this at most once a day, since a disk that damages one copy will damage
 //! the next.
+//!
+//! Only etcd's own messages count as a sign of damage, not any failure.
 
 use time::OffsetDateTime;
 

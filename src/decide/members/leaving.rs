@@ -2,6 +2,10 @@
 //! as long as other units remain, and until they have a confirmed quorum without this member, it keeps
 //! serving and the hook that would end it fails, so that Juju keeps the machine and retries. What cannot be
 //! done here, because the machine may vanish, the leader does later.
+//!
+//! Most of the remaining units must also be working voters, and without confirmation from a quorum the member
+//! counts as needed. If an earlier hook has stopped it, it starts again, and it is published if nobody could
+//! find the cluster otherwise. Only an operator's `juju resolved --no-retry` bypasses this.
 
 use std::collections::BTreeSet;
 

@@ -1,13 +1,18 @@
-//! Who is part of the cluster. The safety rules of the whole charm are here:
+//! Who is part of the cluster:
 //!
-//! - One unit, named in the application's databag beforehand, starts the cluster, once. Being leader is never
-//!   enough.
-//! - All others join as learners, one at a time, and become voters once they have caught up.
-//! - Data of a removed member is set aside, never deleted, and only if a quorum says that it was removed.
-//!   A quorum that may have been set back to an earlier state says nothing (`world::history`).
-//! - A member whose unit is gone is removed only if the remaining voters keep a working quorum.
-//! - A learner that does not start gives way to others that want to join: it has no data that they lack, and
-//!   its unit can join again at any time.
+//! - Being leader is never enough to start it. The leader writes `bootstrap-unit` and a token; only once Juju
+//!   has stored that does the named unit start a cluster of one. The choice changes only if that unit is gone
+//!   and no unit has ever claimed to be a member. With a `cluster-id`, nobody starts one again.
+//! - All others add themselves as learners, start, and promote themselves. etcd accepts one learner at a
+//!   time, which acts as the lock. A learner has no vote and no data that others lack: if it does not start,
+//!   it gives way, at most three times, and after a silent minute the next unit removes it.
+//! - Data of a removed member is set aside, never deleted, and only if a confirmed quorum does not list it
+//!   (one that may have been set back says nothing: `world::history`). Half a data directory is not started.
+//! - The Juju leader removes a member if a quorum lists it; the goal state, which must list the leader's own
+//!   unit, lacks its unit, or says that it is leaving while the member is unreachable; and the remaining
+//!   healthy members keep a quorum. The leader's own server does not matter. For an unnamed learner, every
+//!   remaining unit must also be visible, readable and at another address. Goal state and leadership are read
+//!   again right before, since units may have joined during a long hook.
 
 use super::healing;
 use crate::decide::data::storage;

@@ -1,6 +1,9 @@
 //! A unit whose data was set back to an earlier state. Invariants: its server stops as soon as the databags
 //! show that, whether or not the others can be reached; its data is set aside only if they have a quorum
 //! without it. The unit then joins again like one whose data is lost.
+//!
+//! The databags show it by naming a later cluster or member, or a voter that a lone voter's database has
+//! never heard of.
 
 use super::healing;
 use crate::decide::Next;

@@ -1,5 +1,13 @@
 //! Requests to the monitoring charms. Only the leader makes them, since otherwise every member would request
 //! the same job. The next leader uses the same id, and a unit that is no longer leader withdraws its request.
+//!
+//! The id is derived from model, application and relation, so nothing is remembered. No hook tells a former
+//! leader of the change, so the fast path asks who is leader on units that have made a request. Until then
+//! the same request exists twice, never two different ones.
+//!
+//! Prometheus has client credentials and counts as a client; its later charm finds the request in the
+//! application's databag. A rejection is not etcd's problem: the leader stays active and names it in its
+//! message while it lasts.
 
 use crate::juju::one_line;
 use crate::reason::Warning;

@@ -1,5 +1,8 @@
 //! Files for the monitoring agent on this machine: present and correct while the agent is related, and
 //! removed afterwards. They depend on nothing else, so they are kept up to date whatever state etcd is in.
+//!
+//! The checks need no key: they read the service, the certificate files, and etcd's listener for metrics and
+//! health, which is plain HTTP on loopback. No answer is UNKNOWN, never OK.
 
 use std::collections::BTreeMap;
 

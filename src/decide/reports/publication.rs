@@ -1,4 +1,10 @@
 //! What this unit publishes: its databags, ports and version, as a pure function of the [`World`].
+//!
+//! - Units publish where their server is, not where an option wants it: port, client URL and firewall rule
+//!   change after the restart.
+//! - Consumers see the same data on every unit: sorted, computed from the confirmed members, and either
+//!   complete or missing. It does not change while nothing is certain. A relation with its own client
+//!   certificate gets that one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,6 @@
 //! The one line that operators see: the cause, who is affected, and the next command if there is one.
+//!
+//! An alarm is reported first, whatever a run has decided; then a lost quorum.
 
 use super::monitoring;
 use crate::decide::certificates::client_certificates;

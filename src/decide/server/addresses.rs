@@ -1,5 +1,8 @@
 //! Where others find this unit. A new address takes effect once the server's certificate covers it: before
 //! that, others would reject the connection, and a restart would only cost the cluster a member.
+//!
+//! The request is sent by the same hook that sees the address, without any wait before it. If all members
+//! changed address at once, they would lose contact and with it their quorum.
 
 use std::net::IpAddr;
 

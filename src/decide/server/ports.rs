@@ -1,11 +1,16 @@
 //! Where this unit's server listens, and where others expect it. Invariants:
 //!
 //! - The server always listens on the peer URL that the cluster knows. A new port is opened beside the old
-//!   one first, then the cluster is told, and only then is the old one closed.
-//! - A client port that was published to consumers stays open beside the new one until the new one has been
-//!   published.
+//!   one first, then the cluster is told, and only then is the old one closed, so no member is unreachable
+//!   wherever it is killed. Clients can get the members' old port only once the members have left it.
+//! - A client port that was published to consumers stays open beside the new one until every other member is
+//!   published with the new port; on a single member, until a later hook than the one that told its
+//!   consumers. Without consumers there is nothing to wait for.
+//! - Two members can swap addresses: a peer URL that another member still has is registered with a zero
+//!   before its port until it is free.
 //!
-//! Each opening or closing needs a restart, which waits for the unit's turn.
+//! Each opening or closing needs a restart, which waits for the unit's turn. Without a confirmed quorum no
+//! port changes.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,10 @@
 //! etcd's configuration and its running server.
 //!
 //! Settings that matter only for an empty data directory never cause a restart.
+//!
+//! Invariant: a member with data never starts a new history. `initial-cluster-state: new` is in the
+//! configuration only for the very first start; it is changed to `existing` right afterwards, without a
+//! restart.
 
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, starting};

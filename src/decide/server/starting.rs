@@ -1,5 +1,9 @@
 //! A server that should start, and one that does not: reports what the server says, and does not retry
 //! forever.
+//!
+//! systemd restarts a server that keeps exiting, with its files as they are then; a hook starts it again only
+//! after changing something. systemd also knows how often it has exited and how long it has been up, so that
+//! not every hook waits for a server known to fail.
 
 use crate::decide::versions::goal;
 use crate::decide::{Next, Waiting};

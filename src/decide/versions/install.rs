@@ -1,5 +1,10 @@
 //! etcd must be installed before anything else can happen, and its service must have the charm's restart
 //! rules before it runs.
+//!
+//! - An installed but unreadable snap is waited for. Right after a boot it may not be mounted, during a
+//!   change no revision is current, and snapd itself may not answer. Nothing is installed over it.
+//! - A unit without data may switch to any version, since nothing depends on the installed one. If that
+//!   cannot join the cluster, the charm installs one that can, if it has a source for it.
 
 use super::{attached_snap, release, version_skew};
 use crate::decide::{Next, Waiting, wording};

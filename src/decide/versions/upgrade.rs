@@ -1,6 +1,13 @@
 //! Follows the snap's channel on a running cluster: within its minor version or to the next one, one unit
 //! after the other. A unit whose upgrade fails keeps its old etcd, and those with higher numbers are not
 //! upgraded.
+//!
+//! A unit that joins meanwhile installs what `channel` names: etcd lets a newer server join an older cluster,
+//! which keeps the old version's rules until its last member is upgraded.
+//!
+//! The store's content decides what following a channel means. Within a minor version the snap is upgraded as
+//! for the next one, and only if the revision differs; otherwise only the tracked channel changes. Nothing is
+//! changed if the store's answer is unreadable.
 
 use std::cmp::Ordering;
 

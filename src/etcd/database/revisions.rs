@@ -2,6 +2,9 @@
 //!
 //! Source: `restore` in etcd's `server/storage/mvcc/kvstore.go`. A server starts at the revision of its last
 //! record or of its last compaction, whichever is higher.
+//!
+//! Where etcd's tool cannot raise the revision, the recorded compaction is overwritten in place, which is the
+//! charm's only write to a database.
 
 use std::fs::OpenOptions;
 use std::io;

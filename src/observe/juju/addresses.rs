@@ -2,6 +2,11 @@
 //!
 //! An address by which others know this unit is kept as long as the machine has it. Whatever else appears on
 //! the interface, such as a load balancer's virtual address or another address family, moves no member.
+//!
+//! Only once it is gone is another chosen: the first that Juju lists, with virtual addresses (in a subnet of
+//! their own) and link-local ones last. A relation across models may reach a unit at another address: each
+//! unit publishes it in its peer databag (`client-address-TAG`) once its certificate covers it, and all units
+//! pass it on.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,5 +1,8 @@
 //! Detaching storage. Invariants: the detaching hook fails while the storage is mounted, so that Juju retries
 //! it before the device goes; a member that the quorum needs keeps its data until that has been moved.
+//!
+//! The member first moves its data to the machine's disk; it is simply stopped only if a confirmed quorum
+//! does not need it. When the whole application is removed, units do not wait for each other indefinitely.
 
 use super::data::{aside, is_set_up, move_to};
 use crate::decide::data::ownership;

@@ -4,6 +4,10 @@
 //! Invariant: a restart alone never changes the place named in etcd's configuration. etcd continues there,
 //! and its data is moved to the usual place under the restart lock; from another disk only if it can stay there
 //! for good. If it is unclear which place counts, nothing is started.
+//!
+//! That holds for `data-dir` and `wal-dir`. Files that the server has open take precedence over its
+//! configuration. Of two copies, the older one is never started. If the file has lost `data-dir` and no
+//! server shows the place, nothing is moved or set aside either.
 
 use super::data::{aside, move_to, serves};
 use super::usable;
