@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, value_parser};
 use serde::{Deserialize, Serialize};
 
-use crate::cli::words::in_ms;
+use crate::duration::in_ms;
 use crate::machine::MachineKind;
 
 /// A request from the command line to a model's controller.

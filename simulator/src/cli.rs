@@ -20,7 +20,7 @@ mod table;
 mod tasks;
 mod units;
 mod wait;
-pub(crate) mod words;
+mod words;
 
 use std::io::{self, Write};
 use std::process::ExitCode;

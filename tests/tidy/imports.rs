@@ -10,21 +10,6 @@ use std::iter::Peekable;
 use super::tokens::tokens;
 use super::{expect_none, project};
 
-/// Files that are still part of cycles: a cycle through one of these is not reported.
-const STILL_IN_CIRCLES: [&str; 11] = [
-    "simulator/src/agent.rs",
-    "simulator/src/cli.rs",
-    "simulator/src/controller.rs",
-    "simulator/src/controller/requests.rs",
-    "simulator/src/machine/local.rs",
-    "simulator/src/machine/local/boot.rs",
-    "simulator/src/model/entity.rs",
-    "simulator/src/standin/snap.rs",
-    "simulator/src/standin/snap/activate.rs",
-    "simulator/src/standin/snap/front.rs",
-    "simulator/src/tools.rs",
-];
-
 /// A path from the root of the crate.
 type Names = Vec<String>;
 
@@ -83,7 +68,7 @@ impl Crate {
         let (module, children) = Module::parse(file, &text);
         self.0.insert(names.clone(), module);
         let folder = match file.rsplit_once('/').unwrap() {
-            (folder, "lib.rs" | "mod.rs") => folder,
+            (folder, "lib.rs" | "main.rs" | "mod.rs") => folder,
             _ => file.strip_suffix(".rs").unwrap(),
         };
         for child in children {
@@ -102,7 +87,7 @@ impl Crate {
         let module = match first.as_str() {
             "crate" => Names::new(),
             "self" => at.clone(),
-            "super" => at[..at.len() - 1].to_vec(),
+            "super" => at.split_last()?.1.to_vec(),
             _ if self.0.contains_key(&child) => child,
             _ => {
                 let stands_for = self.0[at].imported.get(first)?;
@@ -171,7 +156,7 @@ fn circle(start: &str, graph: &Graph) -> Option<Vec<String>> {
     let mut ways = VecDeque::from([vec![start.to_owned()]]);
     let mut seen = BTreeSet::new();
     while let Some(way) = ways.pop_front() {
-        for next in graph[way.last()?].iter().filter(|next| !STILL_IN_CIRCLES.contains(&next.as_str())) {
+        for next in &graph[way.last()?] {
             let longer = [way.as_slice(), std::slice::from_ref(next)].concat();
             if next == start {
                 return Some(longer);
@@ -187,14 +172,13 @@ fn circle(start: &str, graph: &Graph) -> Option<Vec<String>> {
 /// Each cycle once.
 fn circles(graph: &Graph) -> Vec<String> {
     let mut told = BTreeSet::new();
-    let closed = graph.keys().filter(|file| !STILL_IN_CIRCLES.contains(&file.as_str()));
-    let all = closed.filter_map(|file| circle(file, graph));
+    let all = graph.keys().filter_map(|file| circle(file, graph));
     let new = all.filter(|way| told.insert(way.iter().cloned().collect::<BTreeSet<_>>()));
     new.map(|way| way.join(" -> ")).collect()
 }
 
 #[test]
 fn no_two_files_need_each_other() {
-    let crates = ["src/lib.rs", "simulator/src/lib.rs"].map(|root| circles(&Crate::of(root).graph()));
-    expect_none(crates.concat());
+    let roots = ["src/lib.rs", "simulator/src/lib.rs", "tests/it/main.rs"];
+    expect_none(roots.map(|root| circles(&Crate::of(root).graph())).concat());
 }

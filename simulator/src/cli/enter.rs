@@ -17,6 +17,7 @@ use super::model::Model;
 use super::output::{self, Format, say};
 use super::words;
 use crate::api::Request;
+use crate::duration::in_ms;
 use crate::files;
 
 /// The search path of a login shell on Ubuntu.
@@ -39,7 +40,7 @@ pub(super) struct Exec {
     #[arg(short, long, value_name = "APPLICATION", value_delimiter = ',')]
     application: Vec<String>,
     /// Time limit on each unit
-    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = words::in_ms,
+    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = in_ms,
         default_value = "5m")]
     wait: u64,
     /// Output format for several units

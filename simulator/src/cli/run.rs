@@ -1,7 +1,7 @@
 //! `run`: runs actions on units, and shows their log while they run and their results at the end.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -11,9 +11,9 @@ use super::configuration::read_file;
 use super::model::Model;
 use super::output::{self, Format, remark, say};
 use super::tasks::{document, log_line, plain};
-use super::words;
 use crate::api::{Request, Task};
 use crate::charm::names;
+use crate::duration::in_ms;
 use crate::yaml;
 
 #[derive(Debug, Args)]
@@ -31,9 +31,9 @@ pub(super) struct Run {
     #[arg(value_name = "UNIT... ACTION [KEY=VALUE]", required = true)]
     words: Vec<String>,
     /// How long to wait for results
-    #[arg(long, value_name = "DURATION", value_parser = words::duration, num_args = 0..=1, require_equals = true,
+    #[arg(long, value_name = "DURATION", value_parser = in_ms, num_args = 0..=1, require_equals = true,
         default_value = "60s", default_missing_value = "60s")]
-    wait: Duration,
+    wait: u64,
     /// Do not wait
     #[arg(long)]
     background: bool,
@@ -136,13 +136,13 @@ impl Run {
 }
 
 /// Waits for each task in turn, with one common time limit, and shows what the actions log.
-async fn wait(model: &Model, tasks: &[(String, String)], bound: Duration) -> Result<Vec<Task>> {
-    let end = std::time::Instant::now() + bound;
+async fn wait(model: &Model, tasks: &[(String, String)], limit_ms: u64) -> Result<Vec<Task>> {
+    let began = Instant::now();
     let mut ended = Vec::new();
     for (unit, id) in tasks {
         remark(&format!("Waiting for task {id}..."))?;
-        let left = end.saturating_duration_since(std::time::Instant::now());
-        let request = Request::WaitTask { id: id.clone(), timeout_ms: words::milliseconds(left) };
+        let timeout_ms = limit_ms.saturating_sub(u64::try_from(began.elapsed().as_millis())?);
+        let request = Request::WaitTask { id: id.clone(), timeout_ms };
         let task = model
             .ask_with(request, |line| remark(&log_line(&line)))
             .await

@@ -8,8 +8,8 @@ use clap::Args;
 use super::model::Model;
 use super::output::{self, Format, remark, say};
 use super::table::{self, Sections};
-use super::words;
 use crate::api::Request;
+use crate::duration::in_ms;
 use crate::status::Status;
 
 #[derive(Debug, Args)]
@@ -25,8 +25,8 @@ pub(super) struct StatusCommand {
     #[arg(value_name = "APPLICATION|UNIT")]
     only: Vec<String>,
     /// Repeat at this interval
-    #[arg(long, value_name = "DURATION", value_parser = words::duration)]
-    watch: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = in_ms)]
+    watch: Option<u64>,
     /// Output format
     #[arg(long, value_enum, default_value = "tabular")]
     format: Format,
@@ -46,7 +46,7 @@ pub(super) struct StatusCommand {
 
 impl StatusCommand {
     pub async fn run(self, model: &Model) -> Result<()> {
-        let Some(pause) = self.watch else {
+        let Some(pause_ms) = self.watch else {
             let status = self.selected(model).await?;
             let is_empty = status.applications.is_empty() && status.machines.is_empty();
             if is_empty && self.format == Format::Tabular {
@@ -57,7 +57,7 @@ impl StatusCommand {
         loop {
             let text = self.text(self.selected(model).await?)?;
             say(&if output::is_terminal() { in_place(&text) } else { format!("{text}\n") })?;
-            tokio::time::sleep(pause.max(Duration::from_millis(100))).await;
+            tokio::time::sleep(Duration::from_millis(pause_ms.max(100))).await;
         }
     }
 

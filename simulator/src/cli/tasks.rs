@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::model::Model;
 use super::output::{self, Format, Table, remark, say};
-use super::words::in_ms;
 use crate::api::{LogLine, Request, Task};
+use crate::duration::in_ms;
 use crate::status::format_clock;
 
 /// An id, which may be a number or text.

@@ -5,8 +5,8 @@ use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 
 use super::model::Model;
-use super::words::in_ms;
 use crate::api::{Request, Wait};
+use crate::duration::in_ms;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -1,12 +1,9 @@
-//! Argument formats shared by several commands: `key=value` pairs, durations, files.
+//! Argument formats shared by several commands: `key=value` pairs, files, words for a shell.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-
-use crate::model::settings::parse_duration_ms;
 
 /// Splits `key=value` at the first `=`. The value may be empty, the key may not.
 pub fn pair(text: &str) -> Result<(String, String)> {
@@ -44,24 +41,6 @@ pub fn existing(path: &Path) -> Result<PathBuf> {
     std::fs::canonicalize(path).with_context(|| format!("cannot open {:?}", path.display().to_string()))
 }
 
-/// A duration in Go's notation: `90s`, `1m30s`, `500ms`, `2h`; a plain number means seconds.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    in_ms(text).map(Duration::from_millis)
-}
-
-/// The same in whole milliseconds, as in requests.
-pub fn in_ms(text: &str) -> Result<u64, String> {
-    let plain = text.parse().ok().map(|seconds: u64| seconds.saturating_mul(1000));
-    plain
-        .or_else(|| parse_duration_ms(text))
-        .ok_or_else(|| format!("invalid duration {text:?}: write it like 90s, 5m or 1m30s"))
-}
-
-/// Whole milliseconds.
-pub fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// Joins words so that a shell splits them into exactly the same words.
 pub fn shell_quoted(words: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
@@ -85,18 +64,6 @@ mod tests {
         assert_eq!(pair("foo").unwrap_err().to_string(), "expected \"key=value\", got \"foo\"");
         assert!(pair("=x").is_err());
         assert!(pairs(&["a=1".into(), "a=2".into()]).is_err());
-    }
-
-    #[test]
-    fn durations_are_read_as_go_writes_them() {
-        let table =
-            [("90", 90_000), ("1m30s", 90_000), ("500ms", 500), ("2h", 7_200_000), ("1.5s", 1500), ("0", 0)];
-        for (text, ms) in table {
-            assert_eq!(duration(text).unwrap().as_millis(), ms, "{text}");
-        }
-        for bad in ["", "s", "5x", "m5", "-1s", "1 s", "nans"] {
-            assert!(duration(bad).is_err(), "{bad}");
-        }
     }
 
     #[test]

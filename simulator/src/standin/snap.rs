@@ -24,9 +24,7 @@ use std::process::ExitCode;
 
 pub(crate) use self::failure::{Done, Failure, error};
 
-use self::arguments::Arguments;
 use self::failure::finish;
-use self::state::Store;
 
 /// `snap`, with its arguments.
 pub fn main() -> ExitCode {
@@ -38,36 +36,6 @@ pub fn main() -> ExitCode {
         // Returns only on failure.
         return ExitCode::from(finish(run::run(words)));
     }
-    let code = arguments::parse(&given).and_then(|arguments| {
-        if daemon::is_needed(&arguments) { daemon::ask(&given) } else { dispatch(&arguments).map(|()| 0) }
-    });
+    let code = arguments::parse(&given).and_then(|arguments| daemon::answer(&arguments, &given));
     ExitCode::from(code.unwrap_or_else(|failure| finish(Err(failure))))
-}
-
-fn dispatch(arguments: &Arguments) -> Done {
-    let store = Store::open(&arguments.given)?;
-    match arguments.verb.as_str() {
-        "install" => change::install(&store, arguments),
-        "refresh" => change::refresh(&store, arguments),
-        "remove" => change::remove(&store, arguments),
-        "revert" => change::revert(&store, arguments),
-        "switch" => change::switch(&store, arguments),
-        "enable" | "disable" => change::set_enabled(&store, arguments),
-        "list" => query::list(&store, arguments),
-        "info" => query::info(&store, arguments),
-        "version" => {
-            query::versions();
-            Ok(())
-        }
-        "changes" => query::changes(&store, arguments),
-        "services" => services::list(&store, arguments),
-        "start" | "stop" | "restart" => services::control(&store, arguments),
-        "connect" => settings::connect(&store, arguments),
-        "connections" => settings::connections(&store, arguments),
-        "set" => settings::set(&store, arguments),
-        "get" => settings::get(&store, arguments),
-        "ack" => settings::acknowledge(&store, arguments),
-        "wait" => Ok(()),
-        other => Err(error(format!("unknown command \"{other}\", see 'snap help'."))),
-    }
 }

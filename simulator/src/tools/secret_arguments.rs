@@ -7,8 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use crate::duration::parse_duration_ms;
 use crate::model::RotationName;
-use crate::model::settings::parse_duration_ms;
 use crate::yaml;
 
 use super::protocol::Input;

@@ -1,11 +1,11 @@
-//! snapd's part in a change: a helper process makes it, detached from the `snap` that asked for it.
+//! snapd's part in a command. A helper process makes changes, detached from the `snap` that asked for them.
 //! Invariant: a change that has begun is completed even if that `snap` is killed, or the machine loses power.
 
 use std::process::{Command, ExitCode};
 
 use super::arguments::{self, Arguments};
 use super::state::{DOING, Store};
-use super::{Done, dispatch, error, finish, services, units};
+use super::{Done, change, error, finish, query, services, settings, units};
 use crate::standin::output;
 use crate::standin::service::protocol::Verb;
 
@@ -14,14 +14,43 @@ pub const CHANGE: &str = "snap-change";
 /// Separates the helper's output from its exit code.
 const ENDED: char = '\0';
 
-/// Whether this command is a change that snapd completes on its own.
-pub(super) fn is_needed(arguments: &Arguments) -> bool {
+/// Carries out a command; returns its exit code.
+pub(super) fn answer(arguments: &Arguments, given: &[String]) -> Done<u8> {
     let changes = ["install", "refresh", "remove", "revert", "enable", "disable"];
-    changes.contains(&arguments.verb.as_str()) && !arguments.hold && !arguments.unhold
+    let is_change = changes.contains(&arguments.verb.as_str()) && !arguments.hold && !arguments.unhold;
+    if is_change { ask(given) } else { dispatch(arguments).map(|()| 0) }
+}
+
+fn dispatch(arguments: &Arguments) -> Done {
+    let store = Store::open(&arguments.given)?;
+    match arguments.verb.as_str() {
+        "install" => change::install(&store, arguments),
+        "refresh" => change::refresh(&store, arguments),
+        "remove" => change::remove(&store, arguments),
+        "revert" => change::revert(&store, arguments),
+        "switch" => change::switch(&store, arguments),
+        "enable" | "disable" => change::set_enabled(&store, arguments),
+        "list" => query::list(&store, arguments),
+        "info" => query::info(&store, arguments),
+        "version" => {
+            query::versions();
+            Ok(())
+        }
+        "changes" => query::changes(&store, arguments),
+        "services" => services::list(&store, arguments),
+        "start" | "stop" | "restart" => services::control(&store, arguments),
+        "connect" => settings::connect(&store, arguments),
+        "connections" => settings::connections(&store, arguments),
+        "set" => settings::set(&store, arguments),
+        "get" => settings::get(&store, arguments),
+        "ack" => settings::acknowledge(&store, arguments),
+        "wait" => Ok(()),
+        other => Err(error(format!("unknown command \"{other}\", see 'snap help'."))),
+    }
 }
 
 /// Starts the helper, prints its output and returns its exit code.
-pub(super) fn ask(given: &[String]) -> Done<u8> {
+fn ask(given: &[String]) -> Done<u8> {
     let failed = |reason: &dyn std::fmt::Display| error(format!("cannot communicate with server: {reason}"));
     let program = std::env::current_exe().map_err(|reason| failed(&reason))?;
     // Without the hook's environment: the agent kills every process that has it when the hook ends.

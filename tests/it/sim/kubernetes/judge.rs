@@ -94,6 +94,7 @@ pub fn of_list(name: &str, before: &Keys, list: &Keys, after: &Keys) -> Vec<Stri
     faults.into_iter().flatten().collect()
 }
 
+#[cfg(test)]
 mod tests {
     use super::*;
 
