@@ -9,7 +9,6 @@ description: |
 
   It needs a certificate authority: relate one such as easyrsa, or set
   certificate_authority=internal. `juju refresh` replaces the earlier charm of the same name.
-docs: https://charmhub.io/etcd
 tags:
   - database
   - keystore

@@ -11,7 +11,8 @@ reasons! {
     NoAuthority
         Blocked: "Missing relation to certificate authority.",
         meaning: "etcd does not start without certificates; a running etcd keeps running",
-        remedy: "`juju integrate etcd easyrsa`";
+        remedy: "`juju config etcd certificate_authority=internal`, or [relate an \
+            authority](../how-to/certificates.md#a-related-authority)";
     RelationUnread { unread: Unread = "relation certificates:1 cannot be read: …" }
         Blocked: "No TLS certificates: {unread}",
         meaning: "Juju returns no data for the relation to the authority, and this unit has no certificates \
@@ -37,8 +38,8 @@ reasons! {
         remedy: "nothing; if it lasts, check the authority's unit";
     Expired { what: &'static str = "have expired", why: String }
         Blocked: "This unit's certificates {what}, so nobody accepts them (check its clock too): {why}",
-        meaning: "or they `are not valid yet`: members and clients reject the unit, and its data is \
-            unharmed. What prevents new certificates follows",
+        meaning: "members and clients reject the unit, and its data is unharmed. The same holds for \
+            certificates that `are not valid yet`. What prevents new certificates follows",
         remedy: "get the authority working again, or [change \
             it](../how-to/certificates.md#change-the-authority); etcd then continues by itself";
     NotSigned { error: String }
@@ -77,7 +78,7 @@ reasons! {
         remedy: "nothing; if that unit is down, start it or remove it";
     AwaitsUse { name: String = "etcd1" }
         Waiting: "Changing the CA: waiting until {name} uses the new CA",
-        meaning: "the second of those rounds",
+        meaning: "all members trust the new CA, and switch to its certificates one at a time",
         remedy: "nothing; if that unit is down, start it or remove it";
     ClientsNotTold
         Waiting: "Changing the CA: waiting until clients have been told; the next hook continues",

@@ -129,7 +129,8 @@ reasons! {
         Blocked: "{place} holds data of {whose}: it is not touched; remove this unit, or to start without \
             that data: juju exec --unit {unit} 'systemctl disable --now {service} && mv {data}/member \
             {data}/member.earlier'",
-        meaning: "the same, and etcd is running on it",
+        meaning: "the data on this machine belongs to another application, or to an earlier one, and etcd is \
+            running on it",
         remedy: "[a machine with existing data](../how-to/deploy.md#machines-that-already-have-etcd-data)";
     Lost { id: MemberId, why: String }
         Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}; {AGAIN}",

@@ -11,12 +11,30 @@ pub(super) struct Row {
     pub remedy: &'static str,
 }
 
-/// Lines of a table, with each message between `before` and `after`.
+/// A heading has at most this many characters of its message.
+const HEADING_MAX: usize = 80;
+
+/// The start of a message: its cause, without the next step.
+fn heading(message: &str) -> String {
+    let cause = message.split("; ").next().unwrap_or(message);
+    let Some((end, _)) = cause.char_indices().nth(HEADING_MAX) else { return cause.to_owned() };
+    let start = &cause[..end];
+    match start.rfind(": ") {
+        Some(colon) if colon > HEADING_MAX / 3 => start[..colon].to_owned(),
+        _ => format!("{} …", start.rsplit_once(' ').map_or(start, |(words, _)| words)),
+    }
+}
+
+/// A section for each reason, with its message between `before` and `after`.
 fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
-    let line = |Row { kind, message, meaning, remedy }| {
-        format!("| `{}  {before}{message}{after}` | {meaning} | {remedy} |", kind.word())
+    let section = |Row { kind, message, meaning, remedy }| {
+        format!(
+            "### {}\n\n`{}  {before}{message}{after}`\n\n- **Meaning:** {meaning}\n- **What to do:** {remedy}",
+            heading(&message),
+            kind.word()
+        )
     };
-    rows.into_iter().map(line).collect::<Vec<_>>().join("\n")
+    rows.into_iter().map(section).collect::<Vec<_>>().join("\n\n")
 }
 
 fn page() -> String {

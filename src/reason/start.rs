@@ -39,8 +39,10 @@ reasons! {
         remedy: "`snap list etcd` on the unit";
     VersionUnknown
         Blocked: "Cannot tell the version of the installed etcd: reinstall it",
-        meaning: "snapd does not answer, or its answer cannot be read",
-        remedy: "`snap list etcd` on the unit";
+        meaning: "what is installed does not report a version of etcd, so the charm cannot write its \
+            configuration",
+        remedy: "`snap list etcd` on the unit shows what it reports. Install a snap that has etcd's version \
+            as its own, or replace the unit";
     NotStarted
         Waiting: "Waiting for etcd to start",
         meaning: "there is no member to ask yet",

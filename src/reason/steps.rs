@@ -6,8 +6,9 @@ reasons! {
     /// Why a run ended at a step for which no rule has its own message.
     pub enum StepReason;
 
-    GivenUp { step: String = "<a step>", why: String = "<an error>" }
+    GivenUp { step: String = "Restarting etcd", why: String }
         Waiting: "{step}: {why}",
-        meaning: "that step failed, or had no effect twice in a row; etcd runs as before",
+        meaning: "the step that the message starts with, whichever it is, failed or had no effect twice in a \
+            row",
         remedy: "fix the error; every hook retries";
 }

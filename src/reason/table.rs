@@ -1,4 +1,4 @@
-//! The form in which reasons are written, so that none can exist without its row on the status page.
+//! The form in which reasons are written, so that none can exist without its section on the status page.
 
 /// Defines an enum with its `Display`, its states and its rows. Each variant has:
 ///

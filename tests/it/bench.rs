@@ -12,15 +12,19 @@ mod snapshots;
 
 use crate::sim::{add_to_table, given};
 
+/// Adds a text to the results. `scripts/fill-in` puts it wherever a page has a block of this name.
+fn figure(name: &str, text: &str) {
+    add_to_table(&given("BENCH_RESULTS"), &format!("<!-- measured: {name} -->{text}<!-- end -->\n"));
+}
+
 /// Adds a table to the results. All columns after the first contain numbers.
-fn tell(title: &str, columns: &[&str], rows: &[Vec<String>]) {
+fn tell(name: &str, columns: &[&str], rows: &[Vec<String>]) {
     let line = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
     let head: Vec<String> = columns.iter().map(|&column| column.to_owned()).collect();
     let ruler: Vec<String> =
         (0..columns.len()).map(|at| if at == 0 { "---" } else { "---:" }.to_owned()).collect();
     let rows: String = rows.iter().map(|row| line(row)).collect();
-    let text = format!("\n## {title}\n\n{}{}{rows}", line(&head), line(&ruler));
-    add_to_table(&given("BENCH_RESULTS"), &text);
+    figure(name, &format!("\n\n{}{}{rows}\n", line(&head), line(&ruler)));
 }
 
 fn median(figures: impl IntoIterator<Item = f64>) -> f64 {

@@ -1,7 +1,7 @@
-//! Documentation is executed: every command in README.md and docs/ runs, top to bottom, on the page's own
-//! model or on one shared with other pages, and must print what the page shows.
+//! Documentation is executed: every command in a console block of README.md and docs/ runs, top to bottom,
+//! on the page's own model or on one shared with other pages, and must print what the page shows.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::os::unix::process::CommandExt as _;
@@ -41,12 +41,13 @@ const MAKE: &str =
 
 /// Pages read one after the other on the same model: each one except the last leaves it as the next one needs
 /// it.
-const SHARED: [&[&str]; 2] = [
+const SHARED: [&[&str]; 4] = [
     &[
         "docs/how-to/change-ports.md",
         "docs/how-to/use-storage.md",
         "docs/how-to/certificates.md",
         "docs/how-to/install-without-a-store.md",
+        "docs/how-to/use-an-upstream-release.md",
         "docs/how-to/restore.md",
     ],
     &[
@@ -61,49 +62,49 @@ const SHARED: [&[&str]; 2] = [
         "docs/how-to/scale.md",
         "docs/how-to/replace-a-lost-machine.md",
     ],
+    &["README.md", "docs/how-to/try-without-juju.md"],
+    &["docs/how-to/upgrade-etcd.md", "docs/how-to/downgrade-etcd.md"],
 ];
 
 /// Pages with their own model.
-const ALONE: [&str; 6] = [
-    "README.md",
+const ALONE: [&str; 4] = [
     "docs/tutorial.md",
-    "docs/how-to/upgrade-etcd.md",
     "docs/how-to/recover-lost-quorum.md",
     "docs/how-to/migrate-from-the-debian-package.md",
     "docs/how-to/refresh.md",
 ];
 
 /// Every command that is shown but not run, with its page.
-const NOT_RUN: &[(&str, &str)] = &[("README.md", "make test"), ("README.md", "make test-full")];
+const NOT_RUN: &[(&str, &str)] = &[("README.md", "make test")];
 
 #[test]
 fn readme() {
-    read_in_turn(&ALONE[..1]);
+    read_in_turn(SHARED[2]);
 }
 
 #[test]
 fn tutorial() {
-    read_in_turn(&ALONE[1..2]);
+    read_in_turn(&ALONE[..1]);
 }
 
 #[test]
 fn how_to_upgrade_etcd() {
-    read_in_turn(&ALONE[2..3]);
+    read_in_turn(SHARED[3]);
 }
 
 #[test]
 fn how_to_recover_lost_quorum() {
-    read_in_turn(&ALONE[3..4]);
+    read_in_turn(&ALONE[1..2]);
 }
 
 #[test]
 fn how_to_migrate_from_the_debian_package() {
-    read_in_turn(&ALONE[4..5]);
+    read_in_turn(&ALONE[2..3]);
 }
 
 #[test]
 fn how_to_refresh() {
-    read_in_turn(&ALONE[5..]);
+    read_in_turn(&ALONE[3..]);
 }
 
 #[test]
@@ -136,11 +137,18 @@ fn what_is_not_run_is_known() {
     assert_eq!(shown, NOT_RUN);
 }
 
+/// What a link can name after `#` in this text: its headings, as GitHub spells them.
+fn anchors(text: &str) -> Vec<String> {
+    let headings = text.lines().filter(|line| line.starts_with('#')).filter_map(|line| line.split_once("# "));
+    let kept = |sign: &char| sign.is_alphanumeric() || "-_".contains(*sign);
+    headings.map(|(_, words)| words.to_lowercase().replace(' ', "-").chars().filter(kept).collect()).collect()
+}
+
 /// No link is broken, and every page is linked.
 #[test]
 fn pages_are_linked_and_links_lead_somewhere() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut linked = BTreeMap::new();
+    let mut linked = BTreeSet::new();
     for page in pages::all() {
         let text = fs::read_to_string(project.join(&page.path)).unwrap();
         let folder = Path::new(&page.path).parent().unwrap();
@@ -148,15 +156,18 @@ fn pages_are_linked_and_links_lead_somewhere() {
             if target.starts_with("https://") {
                 continue;
             }
-            let (file, _) = target.split_once('#').unwrap_or((target, ""));
-            let path = project.join(folder).join(file);
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let path =
+                project.join(if file.is_empty() { page.path.clone().into() } else { folder.join(file) });
             let there = path.canonicalize().unwrap_or_else(|_| panic!("{}: {target}", page.path));
-            linked.insert(there, ());
+            let has_anchor = || anchors(&fs::read_to_string(&there).unwrap()).iter().any(|one| one == anchor);
+            assert!(anchor.is_empty() || has_anchor(), "{}: {target}: there is no such heading", page.path);
+            linked.insert(there);
         }
     }
     for page in pages::all() {
         let path = project.join(&page.path).canonicalize().unwrap();
-        assert!(page.path == "README.md" || linked.contains_key(&path), "no page leads to {}", page.path);
+        assert!(page.path == "README.md" || linked.contains(&path), "no page leads to {}", page.path);
     }
 }
 
@@ -169,7 +180,7 @@ fn read_in_turn(paths: &[&str]) {
     };
     let first = page(&paths[0]);
     let mut reader = Reader::new(first.start.unwrap());
-    if paths.contains(&"docs/how-to/install-without-a-store.md") {
+    if paths.contains(&"docs/how-to/use-an-upstream-release.md") {
         sources::release("3.5", "upstream", reader.home.path());
     }
     let is_named = |release: &str| {
@@ -200,7 +211,7 @@ impl Reader {
         let is_old = matches!(start, Start::OneOldUnit | Start::OnePackagedUnit | Start::OneEarlierUnit);
         let kind = Kind { juju: PRESENT.juju, ..if is_old { OLD } else { PRESENT } };
         let model = match start {
-            Start::Nothing => Model::with_quick_retries(kind),
+            Start::Nothing | Start::Demo => Model::with_quick_retries(kind),
             Start::OneUnit | Start::OneOldUnit => Model::with_cluster(kind, 1),
             Start::ThreeUnits => Model::with_cluster(kind, 3),
             Start::OnePackagedUnit => migrating::with_package(kind),
@@ -226,6 +237,7 @@ impl Reader {
             Start::Nothing => assert!(self.model.units("etcd").is_empty(), "there is something already"),
             Start::OneUnit | Start::OneOldUnit | Start::OneEarlierUnit => self.model.settle(1),
             Start::ThreeUnits => self.model.settle(3),
+            Start::Demo => assert!(self.model.run(&["models"]).contains("demo"), "there is no demo"),
             Start::OnePackagedUnit => migrating::wait_for_the_operator(&self.model),
         }
     }

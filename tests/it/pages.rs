@@ -9,13 +9,13 @@
 //!   appeared.
 //! - `<!-- starts from: three healthy units -->` says what the page's reader has.
 //! - `<!-- run: … -->` is a command that readers do not need to see: a fault to cause, something to wait for.
-//! - Commands in other blocks are not run; `*Not run by the tests: why.*` must precede them.
+//! - Commands in other blocks are not run; `<!-- not run: why -->` must precede them.
 
 use std::fs;
 use std::path::Path;
 
 /// Precedes a block with commands that cannot run here.
-const NOT_RUN: &str = "*Not run by the tests: ";
+const NOT_RUN: &str = "<!-- not run: ";
 
 /// What the reader of a page has before the first command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub enum Start {
     OnePackagedUnit,
     /// A cluster with one member on etcd 3.4 and the Python charm.
     OneEarlierUnit,
+    /// The model that `make demo` has left.
+    Demo,
 }
 
 /// A page.
@@ -144,7 +146,7 @@ fn parse(path: &str, text: &str) -> Page {
             (Some(_), Some(_)) => (fence, excused) = (None, false),
             (Some("console"), None) => console(&mut page, number, line),
             (Some(_), None) if is_command(line) => {
-                assert!(excused, "{path}:{number}: say above the block why it is not run: {NOT_RUN}…*");
+                assert!(excused, "{path}:{number}: say above the block why it is not run: {NOT_RUN}… -->");
                 let command = line.split(" #").next().unwrap_or(line);
                 page.not_run.push(command.trim().to_owned());
             }
@@ -187,6 +189,7 @@ fn prose(page: &mut Page, number: usize, line: &str) {
             "one healthy unit of etcd 3.4" => Start::OneOldUnit,
             "one unit with the Debian package" => Start::OnePackagedUnit,
             "one unit of the Python charm" => Start::OneEarlierUnit,
+            "the demo" => Start::Demo,
             _ => panic!("{}:{number}: there is no start {start:?}", page.path),
         });
     } else if let Some(command) = note.strip_prefix("run: ") {
@@ -216,7 +219,7 @@ ERROR no
 ```
 <!-- run: juju lab x -->
 
-*Not run by the tests: it would run itself.*
+<!-- not run: it would run itself -->
 
 ```sh
 make test

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{median, tell, verdict};
+use super::{figure, median, tell, verdict};
 use crate::PRESENT;
 use crate::sim::Model;
 
@@ -28,6 +28,9 @@ fn deployments_are_timed_beside_servers_started_by_hand() {
         let times: Vec<[f64; 3]> = (0..count).map(|_| times(units)).collect();
         let middle = |of: fn(&[f64; 3]) -> f64| median(times.iter().map(of));
         let ratio = middle(|[_, forming, hand]| forming / hand);
+        if units == 3 {
+            figure("three units", &format!("{:.0} s", middle(|times| times[0])));
+        }
         vec![
             units.to_string(),
             format!("{:.1}", middle(|times| times[0])),
@@ -37,8 +40,8 @@ fn deployments_are_timed_beside_servers_started_by_hand() {
             verdict(ratio <= TARGET, &format!("{ratio:.1}")),
         ]
     });
-    let columns = ["units", "in total", "cluster only", "by hand", "ratio", "at most 2 times"];
-    tell("Deploying: seconds until all members are healthy", &columns, &rows);
+    let columns = ["units", "in total (s)", "cluster only (s)", "by hand (s)", "ratio", "target: at most 2"];
+    tell("deploying", &columns, &rows);
 }
 
 /// The seconds until all members are healthy: from the first command, from the relation to the authority, and

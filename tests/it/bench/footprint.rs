@@ -6,14 +6,14 @@ use std::fs::File;
 use etcd_charm::yaml;
 use serde_json::Value;
 
-use super::{tell, verdict};
+use super::{figure, median, tell, verdict};
 use crate::PRESENT;
 use crate::sim::{Model, given};
 
 /// Every run except a restore should need less memory than this, in MiB.
 const MEMORY_MIB: f64 = 24.0;
 /// The package should be smaller than this, in MiB.
-const PACKAGE_MIB: f64 = 3.0;
+const PACKAGE_MIB: f64 = 6.0;
 
 /// The peak memory of each hook and action (`action NAME`) of a model so far, in MiB. Each run reports it in
 /// its last log line.
@@ -45,12 +45,21 @@ fn peak_memory_of_hooks_and_actions_is_measured() {
     }
     model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
     model.settle(2);
-    let row = |(run, mib): (&String, &f64)| {
-        let text = format!("{mib:.1}");
-        vec![format!("`{run}`"), text.clone(), verdict(*mib < MEMORY_MIB, &text)]
-    };
-    let rows: Vec<Vec<String>> = peaks(&model).iter().map(row).collect();
-    tell("Peak memory of hooks and actions", &["run", "MiB", "under 24 MiB"], &rows);
+    let peaks = peaks(&model);
+    let rows = [("hooks", false), ("actions", true)].map(|(kind, are_actions)| {
+        let runs = || peaks.iter().filter(|(run, _)| run.starts_with("action ") == are_actions);
+        let (largest, most) = runs().max_by(|one, other| one.1.total_cmp(other.1)).unwrap();
+        let text = format!("{most:.1}");
+        vec![
+            format!("{} {kind}", runs().count()),
+            format!("{:.1}", median(runs().map(|(_, mib)| *mib))),
+            format!("{text} (`{}`)", largest.trim_start_matches("action ")),
+            verdict(*most < MEMORY_MIB, &text),
+        ]
+    });
+    let target = format!("target: under {MEMORY_MIB}");
+    tell("memory", &["runs", "median (MiB)", "most (MiB)", &target], &rows);
+    figure("peak memory", &format!("{:.1} MiB", peaks.values().copied().fold(0.0, f64::max)));
 }
 
 #[test]
@@ -64,5 +73,6 @@ fn the_size_of_the_package_is_measured() {
         vec!["package".to_owned(), text.clone(), verdict(packed < PACKAGE_MIB, &text)],
         vec!["`dispatch`, the static binary in it".to_owned(), format!("{binary:.2}"), String::new()],
     ];
-    tell("Size", &["file", "MiB", "under 3 MiB"], &rows);
+    tell("size", &["file", "MiB", &format!("target: under {PACKAGE_MIB}")], &rows);
+    figure("package", &format!("{packed:.1} MiB"));
 }

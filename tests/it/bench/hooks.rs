@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{median, tell, verdict};
+use super::{figure, median, tell, verdict};
 use crate::PRESENT;
 use crate::sim::{Model, given};
 
@@ -43,11 +43,14 @@ fn idle_hooks_are_timed_beside_their_floor() {
     let measure = format!("python3 {HOME}/pairs.py {HOME} {PAIRS} {}", PRICES.join(" "));
     let told = model.run(&["exec", "--unit", "etcd/0", "--wait", "10m", "--", &measure]);
 
-    let rows: Vec<Vec<String>> = told.lines().map(|line| row(&serde_json::from_str(line).unwrap())).collect();
+    let hooks: Vec<Measured> = told.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let quick = hooks.iter().find(|measured| measured.hook == "update-status, quick").unwrap();
+    figure("regular check", &format!("{:.0} ms", median(quick.times["20"].iter().map(|times| times[0]))));
+    let rows: Vec<Vec<String>> = hooks.iter().map(row).collect();
     let prices = PRICES.map(|price| format!("tools take {price} ms"));
     let [free, low, usual, high] = prices.each_ref().map(String::as_str);
-    let columns = ["hook", "calls", "processor time", free, low, usual, high, "at most 1.3 times"];
-    tell("Hooks: milliseconds, charm / floor", &columns, &rows);
+    let columns = ["hook", "calls", "processor time", free, low, usual, high, "target: at most 1.3"];
+    tell("hooks", &columns, &rows);
 }
 
 fn row(measured: &Measured) -> Vec<String> {

@@ -60,5 +60,5 @@ fn the_simulator_is_timed() {
         let judged = target.map(|target: f64| [target.to_string(), verdict(took < target, &text)]);
         [[what.to_owned(), text], judged.unwrap_or_default()].concat()
     });
-    tell("juju-sim: milliseconds", &["what", "takes", "target", "under it"], &rows);
+    tell("juju-sim", &["what", "takes (ms)", "target (ms)", "under it"], &rows);
 }

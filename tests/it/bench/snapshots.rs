@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{median, tell, verdict};
+use super::{figure, median, tell, verdict};
 use crate::PRESENT;
 use crate::sim::Model;
 use crate::snapshots::fill;
@@ -33,18 +33,21 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
         there = size;
         let pairs: Vec<(f64, f64)> = (0..times).map(|_| pair(&model)).collect();
         let ratio = median(pairs.iter().map(|(action, hand)| hand / action));
+        let seconds = median(pairs.iter().map(|pair| pair.0));
+        if size == 2048 {
+            figure("snapshot of 2 GiB", &format!("{seconds:.0} s"));
+        }
         vec![
             format!("{size} MiB"),
-            format!("{:.1}", median(pairs.iter().map(|pair| pair.0))),
+            format!("{seconds:.1}"),
             format!("{:.1}", median(pairs.iter().map(|pair| pair.1))),
             format!("{ratio:.1}"),
             format!("{:.1} MiB", peaks(&model)["action snapshot"]),
             verdict(ratio >= TARGET, &format!("{ratio:.1}")),
         ]
     });
-    let columns =
-        ["database", "action", "by hand", "ratio", "memory of the action", "at least 2 times as fast"];
-    tell("Snapshots: seconds", &columns, &rows);
+    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory", "target: at least 2"];
+    tell("snapshots", &columns, &rows);
 }
 
 fn pair(model: &Model) -> (f64, f64) {
