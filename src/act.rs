@@ -38,7 +38,7 @@ use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::upgrade::{Change, PendingUpgrade};
 use crate::state::{self, StateFile};
-use crate::step::Step;
+use crate::step::{Removal, Step};
 use crate::world::{Owner, World};
 
 /// Sets aside what an earlier unit on this machine left half done or recorded about its etcd: none of it
@@ -121,6 +121,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::AcceptRestore { journal, cluster } => Ok(journal.accept(*cluster)?),
         Step::EndRestore => Ok(Journal::remove()?),
         Step::NoteDispensable(member) => Ok(StateFile::Dispensable.write_record(member)?),
+        Step::GiveWay(member) => membership::remove((*member, Removal::GivesWay), world, tools).await,
         Step::RemoveMember { member, reason } => membership::remove((*member, *reason), world, tools).await,
         Step::EndRecovery => Ok(Recovery::end()?),
         Step::LiftFence(number) => fence::lift(world, *number).await,

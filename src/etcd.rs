@@ -20,6 +20,7 @@ mod log;
 mod maintenance;
 mod member;
 mod reach;
+mod records;
 mod snapshot;
 mod support;
 #[cfg(test)]

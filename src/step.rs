@@ -20,7 +20,9 @@ use crate::state::upgrade::PendingUpgrade;
 use crate::world::{Credentials, Leftover, Owner, Place, SetAside, Source};
 
 /// A change to make.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants)]
+#[strum_discriminants(name(StepKind), derive(PartialOrd, Ord))]
+#[strum_discriminants(doc = "A [`Step`] without its details: a run remembers by kind what it has tried.")]
 pub enum Step {
     /// Install the snap and leave its service stopped, since it has no configuration yet.
     InstallSnap(Source),
@@ -184,6 +186,8 @@ pub enum Step {
     },
     /// Record that the cluster has removed the member of this departing unit.
     NoteDispensable(MemberId),
+    /// Remove this unit's learner, which does not start, so that a waiting unit can join.
+    GiveWay(MemberId),
     /// Remove a member from the cluster.
     RemoveMember {
         /// Which.
@@ -242,38 +246,6 @@ pub enum Step {
 }
 
 /// Defines [`StepKind`] and [`Step::kind`].
-macro_rules! kinds {
-    ($($kind:ident)*) => {
-        /// A [`Step`] without its details: a run remembers by kind what it has tried.
-        #[allow(missing_docs, reason = "each has the name of its step")]
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum StepKind {
-            GiveWay,
-            $($kind,)*
-        }
-
-        impl Step {
-            /// Its kind.
-            pub fn kind(&self) -> StepKind {
-                match self {
-                    Step::RemoveMember { reason: Removal::GivesWay, .. } => StepKind::GiveWay,
-                    $(Step::$kind { .. } => StepKind::$kind,)*
-                }
-            }
-        }
-    };
-}
-
-kinds! {
-    InstallSnap PrepareRelease SwitchRelease RemoveSnap WriteReleaseUnit SetSnapd CutLog HoldSnap
-    WriteDropIn MakeRequest RenewClientRequests MakeAuthority SignOwn ForgetDraft WriteCredentials
-    WriteTrusted TrustAuthority DistrustAuthority WriteShellProfile MoveDataAside ReplaceDamaged
-    FormatStorage MountStorage PutAway RemoveLeftovers AdoptStorage ClaimMachine ClaimStorage MoveData
-    ReleaseStorage WriteChecks AddLearner WriteConfig StartService RestartService Promote MovePeerUrl
-    MoveLeadership NoteDispensable RemoveMember SwitchChannel UpgradeSnap InstallAttached ResumeUpgrade
-    ForgetRefusedUpgrade StopService UndoRestore AcceptRestore EndRestore FinishRecovery UndoRecovery
-    EndRecovery LiftFence ServeAlone
-}
 
 /// Why a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -291,6 +263,11 @@ pub enum Removal {
 }
 
 impl Step {
+    /// Its kind.
+    pub fn kind(&self) -> StepKind {
+        self.into()
+    }
+
     /// The log line of steps whose details operators do not need.
     fn words(&self) -> Option<&'static str> {
         Some(match self {
@@ -382,6 +359,7 @@ impl fmt::Display for Step {
             Step::NoteDispensable(member) => {
                 write!(f, "Recording that the cluster can do without member {member}")
             }
+            Step::GiveWay(member) => write!(f, "Removing member {member}: {}", Removal::GivesWay),
             Step::RemoveMember { member, reason } => write!(f, "Removing member {member}: {reason}"),
             Step::SwitchChannel(channel) => write!(f, "Switching the snap to channel {channel}"),
             Step::UpgradeSnap { target, .. } => write!(f, "Switching etcd to {target}"),

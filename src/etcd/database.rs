@@ -25,8 +25,8 @@ use std::path::Path;
 
 use self::pages::{Pages, damaged};
 use super::member::{Alarm, AlarmKind, MemberId};
+use super::records::{Numbers, decode};
 use super::version::{Minor, Version};
-use super::wal::protobuf;
 
 /// A member has at most one alarm of each kind, and no cluster has had nearly this many members.
 const ALARMS_MAX: usize = 10_000;
@@ -70,13 +70,14 @@ fn alarms(pages: &Pages) -> io::Result<Vec<Alarm>> {
     let mut alarms = Vec::new();
     let Some(top) = pages.bucket(b"alarm")? else { return Ok(alarms) };
     pages.walk(&top, &mut |item| {
-        let field = |name| protobuf::number(item.key, name).map_err(|_| damaged("an alarm cannot be read"));
-        let kind = match field(2)? {
+        let Numbers { first: member, second: kind } =
+            decode(item.key).map_err(|_| damaged("an alarm cannot be read"))?;
+        let kind = match kind {
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,
             _ => return Ok(()),
         };
-        alarms.push(Alarm { member: Some(field(1)?).filter(|id| *id != 0).map(MemberId), kind });
+        alarms.push(Alarm { member: Some(member).filter(|id| *id != 0).map(MemberId), kind });
         if alarms.len() > ALARMS_MAX { Err(damaged("it has too many alarms")) } else { Ok(()) }
     })?;
     alarms.sort();

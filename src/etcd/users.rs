@@ -10,17 +10,15 @@ use etcd_client::UserAddOptions;
 use super::Result;
 use super::client::Client;
 use super::database::value;
-use super::wal::protobuf::repeated;
+use super::records::{User, decode};
 
 /// The role that may do everything, and the user that has it as long as users and roles are on.
 pub const ROOT: &str = "root";
-/// `User.roles`.
-const ROLES: u64 = 3;
 
 /// Whether a database gives this user the role `root`.
 pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
     let record = value(database, b"authUsers", user.as_bytes())?.unwrap_or_default();
-    Ok(repeated(&record, ROLES)?.any(|role| role == ROOT.as_bytes()))
+    Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT))
 }
 
 impl Client {

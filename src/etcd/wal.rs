@@ -20,7 +20,6 @@ mod end;
 mod identity;
 mod log;
 mod old_records;
-pub(super) mod protobuf;
 mod request;
 mod torn;
 
@@ -38,8 +37,8 @@ use std::io::{Result, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
 use self::log::{ENTRY, Log, STATE, last_file};
-use self::protobuf::odd;
 use super::database::consistent_index;
+use super::records::{Entry, State, odd};
 
 /// No disk holds back more entries than this.
 const LOST_MAX: u64 = 10_000;
@@ -51,7 +50,7 @@ const LOST_MAX: u64 = 10_000;
 pub fn commit_all(directory: &Path, database: &Path) -> Result<u64> {
     let (path, first) = last_file(directory)?;
     let mut log = Log::new(first).read(&path)?;
-    let [term, vote, commit] = log.state.ok_or_else(|| odd("it has no state"))?;
+    let State { term, vote, commit } = log.state.take().ok_or_else(|| odd("it has no state"))?;
     let known = log.last.max(log.snapshot.map_or(0, |snapshot| snapshot.index));
     // If it cannot be read, etcd itself will say so.
     let applied = consistent_index(database).unwrap_or(0);
@@ -62,8 +61,9 @@ pub fn commit_all(directory: &Path, database: &Path) -> Result<u64> {
     let missing = last.saturating_sub(commit);
     if missing > 0 {
         let lost = known + 1..=applied;
-        let mut frames: Vec<u8> = lost.flat_map(|index| log.next_frame(ENTRY, [0, term, index])).collect();
-        frames.extend(log.next_frame(STATE, [term, vote, last]));
+        let empty = |index| log.next_frame(ENTRY, &Entry { term, index, ..Entry::default() });
+        let mut frames: Vec<u8> = lost.flat_map(empty).collect();
+        frames.extend(log.next_frame(STATE, &State { term, vote, commit: last }));
         let mut file = OpenOptions::new().write(true).open(&path)?;
         file.seek(SeekFrom::Start(log.end))?;
         file.write_all(&frames)?;

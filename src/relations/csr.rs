@@ -7,7 +7,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::ended;
+use super::databag::ended;
 use crate::json;
 use crate::juju::Databag;
 use crate::tls;

@@ -225,7 +225,7 @@ fn give_way(w: &World) -> Option<Next> {
     // According to this run's own attempts or to systemd.
     let has_failed = starting::failed_start(w).is_some() || matches!(starting::start(w), Next::Done(_));
     who_waits(w, members).filter(|_| w.own_status().is_none() && has_failed && before < GIVES_WAY_MAX)?;
-    Next::unless_failed(w, Step::RemoveMember { member: own.id, reason: Removal::GivesWay })
+    Next::unless_failed(w, Step::GiveWay(own.id))
 }
 
 /// Another unit that should be a member and is not one yet.
@@ -422,7 +422,7 @@ mod tests {
         );
         let waits: UnitName = "etcd/3".parse().unwrap();
         w.peers.units.insert(waits.clone(), Peer::default());
-        let gives_way = Next::Do(Step::RemoveMember { member: MemberId(102), reason: Removal::GivesWay });
+        let gives_way = Next::Do(Step::GiveWay(MemberId(102)));
         assert_eq!(next(&w), gives_way);
         let path = "/var/snap/etcd/current/member.removed-1".to_owned();
         w.host.kept.copies = vec![KeptCopy { path, bytes: 64 << 20, is_near: true }; GIVES_WAY_MAX];

@@ -12,7 +12,7 @@ mod words;
 use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::etcd::Version;
-use crate::step::Step;
+use crate::step::{Removal, Step};
 use crate::world::{Data, Leadership, World};
 
 /// No hook waits longer than this, in milliseconds.
@@ -50,6 +50,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
     match step {
         Step::AddLearner { .. } => members::check_join(w),
         Step::Promote(member) => members::check_promotion(w, *member),
+        Step::GiveWay(member) => members::check_removal(w, *member, Removal::GivesWay),
         Step::RemoveMember { member, reason } => members::check_removal(w, *member, *reason),
         Step::MovePeerUrl { member, .. } => members::check_peer_url(w, *member),
         Step::MoveLeadership { to } => members::check_new_leader(w, *to),

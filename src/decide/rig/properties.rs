@@ -97,7 +97,12 @@ proptest! {
 
     #[test]
     fn no_removal_ever_costs_quorum(w in worlds()) {
-        if let Next::Do(Step::RemoveMember { member, reason }) = next(&w) {
+        let removal = match next(&w) {
+            Next::Do(Step::RemoveMember { member, reason }) => Some((member, reason)),
+            Next::Do(Step::GiveWay(member)) => Some((member, Removal::GivesWay)),
+            _ => None,
+        };
+        if let Some((member, reason)) = removal {
             let learner = w.members().is_some_and(|all| all.iter().any(|one| one.id == member && one.learner));
             prop_assert!(learner || keeps_quorum(&w, member), "{reason} of {member}");
             let own = w.members().unwrap().iter().find(|one| one.id == member).unwrap();

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::pages::{Item, Pages, damaged};
 use super::revisions::{RECORDS, Revision, compacted};
-use crate::etcd::wal::protobuf;
+use crate::etcd::records::{KeyValue, decode};
 
 /// etcd has about a dozen.
 const BUCKETS_MAX: usize = 100;
@@ -19,9 +19,9 @@ const SHARE: u64 = 16 << 20;
 /// Well below the usual limit of open files.
 const SHARES_MAX: u64 = 512;
 
-/// The key that a record is about. The one with which etcd's tool bumps the revision has none.
-fn key_of<'a>(record: &Item<'a>) -> io::Result<Option<&'a [u8]>> {
-    protobuf::bytes(record.value, 1).map_err(|_| damaged("the record of a key cannot be read"))
+/// What a record says. The one with which etcd's tool bumps the revision has no key.
+fn content(record: &Item<'_>) -> io::Result<KeyValue> {
+    decode(record.value).map_err(|_| damaged("the record of a key cannot be read"))
 }
 
 /// Reads every page that is in use, and fails unless all fit together. That finds a file that is truncated, or was
@@ -53,7 +53,8 @@ pub fn verify(database: &Path) -> io::Result<Option<i64>> {
 /// A record repeats the revision under which it is stored, unless it is a deletion or has no key.
 fn revision_of(record: &Item<'_>) -> io::Result<i64> {
     let Revision { number, is_deletion } = Revision::read(record.key)?;
-    if key_of(record)?.is_some() && !is_deletion && protobuf::number(record.value, 3)? != number as u64 {
+    let KeyValue { key, revision } = content(record)?;
+    if key.is_some() && !is_deletion && revision != number {
         return Err(damaged("the record of a key belongs to another revision"));
     }
     Ok(number)
@@ -72,7 +73,7 @@ pub(super) fn count_in_shares(database: &Path, share: u64) -> io::Result<u64> {
     let shares = pages.bytes()?.div_ceil(share).clamp(1, SHARES_MAX);
     let mut files = (0..shares).map(create).collect::<io::Result<Vec<_>>>()?;
     pages.walk(&top, &mut |record| {
-        let Some(key) = key_of(&record)? else { return Ok(()) };
+        let Some(key) = content(&record)?.key else { return Ok(()) };
         let hash = Sha256::digest(key);
         let file = &mut files[usize::from(u16::from_le_bytes([hash[30], hash[31]])) % shares as usize];
         file.write_all(&hash[..16])?;

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use super::log::last_file;
 use super::old_records::{newest_snapshot, requests, store};
-use super::protobuf::odd;
 use super::request::Request;
 use crate::etcd::database::cluster_version;
+use crate::etcd::records::odd;
 use crate::etcd::{Minor, Version};
 
 /// The latest version recorded in a member's log or in its newest raft snapshot; `None` if the cluster has not

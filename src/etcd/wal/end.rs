@@ -6,7 +6,7 @@ use std::io::Result;
 use std::path::Path;
 
 use super::log::{Log, LogEnd, files, last_file};
-use super::protobuf::odd;
+use crate::etcd::records::odd;
 
 /// Reads it from the log in `directory`, starting with the newest files; its server may be running. Entries
 /// replaced by a snapshot from another member count.
@@ -27,7 +27,7 @@ pub fn log_end(directory: &Path) -> Result<LogEnd> {
 pub fn raft_snapshot(directory: &Path) -> Result<Option<u64>> {
     let (path, first) = last_file(directory)?;
     let log = Log::new(first).read(&path)?;
-    let commit = log.state.map_or(0, |[_, _, commit]| commit);
+    let commit = log.state.map_or(0, |state| state.commit);
     Ok(log.snapshot.map(|snapshot| snapshot.index).filter(|index| *index <= commit))
 }
 

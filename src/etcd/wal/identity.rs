@@ -5,8 +5,8 @@ use std::io::{BufReader, Result};
 use std::path::Path;
 
 use super::log::{METADATA, last_file, next_record};
-use super::protobuf::{bytes, number, odd};
 use crate::etcd::member::{ClusterId, MemberId};
+use crate::etcd::records::{Numbers, Record, decode, odd};
 
 /// The identity comes after the checksum of the previous file.
 const FIRST_FRAMES: usize = 4;
@@ -28,11 +28,10 @@ pub fn identity(directory: &Path) -> Result<Identity> {
     let mut file = BufReader::new(File::open(path)?);
     for _ in 0..FIRST_FRAMES {
         let Some((record, _)) = next_record(&mut file, IDENTITY_MAX)? else { break };
-        if number(&record, 1)? == METADATA
-            && let Some(data) = bytes(&record, 3)?
-        {
-            let (member, cluster) = (MemberId(number(data, 1)?), ClusterId(number(data, 2)?));
-            return Ok(Identity { member, cluster });
+        let Record { kind, data, .. } = decode(&record)?;
+        if kind == METADATA && !data.is_empty() {
+            let Numbers { first, second } = decode(&data)?;
+            return Ok(Identity { member: MemberId(first), cluster: ClusterId(second) });
         }
     }
     Err(odd("it does not name its member"))

@@ -10,8 +10,11 @@ use std::io::{BufReader, ErrorKind, Read, Result};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use super::protobuf::{bytes, number, odd, varint};
+use crc32c::crc32c_append;
+use prost::Message;
+
 use super::request::{Request, of_entry};
+use crate::etcd::records::{Entry, Numbers, Record, State, decode, odd};
 
 /// The last entry of a log, ordered as raft compares logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,8 +81,8 @@ pub(super) struct Log {
     pub(super) sum: u32,
     /// Index of the last entry.
     pub(super) last: u64,
-    /// The raft state that the member has recorded: term, vote and commit index.
-    pub(super) state: Option<[u64; 3]>,
+    /// The raft state that the member has recorded.
+    pub(super) state: Option<State>,
     /// The last entry.
     pub(super) entry: Option<LogEnd>,
     /// The snapshot with the highest index.
@@ -106,29 +109,28 @@ impl Log {
     }
 
     pub(super) fn take(&mut self, record: &[u8]) -> Result<()> {
-        let kind = number(record, 1)?;
-        let sum = u32::try_from(number(record, 2)?).map_err(|_| odd("a checksum cannot be read"))?;
-        let data = bytes(record, 3)?.unwrap_or_default();
+        let Record { kind, sum, data } = decode(record)?;
         // The first record continues the checksum of the previous file.
-        let expected = if kind == SUM && self.sum == 0 { sum } else { crc32c(self.sum, data) };
+        let expected = if kind == SUM && self.sum == 0 { sum } else { crc32c_append(self.sum, &data) };
         if sum != expected {
             return Err(odd("the checksums do not match"));
         }
         self.sum = sum;
-        let number = |field| number(data, field);
         match kind {
             // A later entry with the same index replaces the earlier one and everything after it.
             ENTRY => {
-                self.last = number(3)?;
-                self.entry = Some(LogEnd { term: number(2)?, index: self.last });
+                let entry: Entry = decode(&data)?;
+                self.last = entry.index;
+                self.entry = Some(LogEnd { term: entry.term, index: self.last });
                 if let Some(requests) = &mut self.requests {
                     requests.split_off(&self.last);
-                    requests.extend(of_entry(data)?.map(|request| (self.last, request)));
+                    requests.extend(of_entry(entry)?.map(|request| (self.last, request)));
                 }
             }
-            STATE => self.state = Some([number(1)?, number(2)?, number(3)?]),
+            STATE => self.state = Some(decode(&data)?),
             SNAPSHOT => {
-                let found = LogEnd { term: number(2)?, index: number(1)? };
+                let Numbers { first: index, second: term } = decode(&data)?;
+                let found = LogEnd { term, index };
                 self.snapshot = self.snapshot.into_iter().chain([found]).max_by_key(|end| end.index);
             }
             METADATA | SUM => {}
@@ -137,22 +139,11 @@ impl Log {
         Ok(())
     }
 
-    /// The next frame to append, with a record that contains only these numbers.
-    pub(super) fn next_frame(&mut self, kind: u64, numbers: [u64; 3]) -> Vec<u8> {
-        let mut data = Vec::new();
-        for (field, number) in (1_u8..).zip(numbers) {
-            data.push(field << 3);
-            varint(&mut data, number);
-        }
-        self.sum = crc32c(self.sum, &data);
-        let mut record = vec![1 << 3];
-        varint(&mut record, kind);
-        record.push(2 << 3);
-        varint(&mut record, u64::from(self.sum));
-        record.push((3 << 3) | 2);
-        varint(&mut record, data.len() as u64);
-        record.extend(data);
-        framed(record)
+    /// The next frame to append, with this message.
+    pub(super) fn next_frame(&mut self, kind: u64, message: &impl Message) -> Vec<u8> {
+        let data = message.encode_to_vec();
+        self.sum = crc32c_append(self.sum, &data);
+        framed(Record { kind, sum: self.sum, data }.encode_to_vec())
     }
 }
 
@@ -203,29 +194,6 @@ pub(super) fn nothing_but_zeros(file: &mut impl Read) -> Result<()> {
     }
 }
 
-/// CRC-32C (Castagnoli), continued from `sum`.
-fn crc32c(sum: u32, bytes: &[u8]) -> u32 {
-    let step = |crc: u32, byte: &u8| CRC[usize::from((crc as u8) ^ byte)] ^ (crc >> 8);
-    !bytes.iter().fold(!sum, step)
-}
-
-/// The checksum of each byte.
-const CRC: [u32; 256] = {
-    let mut table = [0; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        let mut crc = byte as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            crc = if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 };
-            bit += 1;
-        }
-        table[byte] = crc;
-        byte += 1;
-    }
-    table
-};
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -240,31 +208,11 @@ pub(super) mod tests {
     }
 
     pub(in crate::etcd::wal) fn frame(sum: &mut u32, kind: u64, data: &[u8]) -> Vec<u8> {
-        *sum = crc32c(*sum, data);
-        let mut record = vec![1 << 3];
-        varint(&mut record, kind);
-        record.push(2 << 3);
-        varint(&mut record, u64::from(*sum));
-        if kind != SUM {
-            record.push((3 << 3) | 2);
-            varint(&mut record, data.len() as u64);
-            record.extend(data);
-        }
-        framed(record)
+        *sum = crc32c_append(*sum, data);
+        framed(Record { kind, sum: *sum, data: data.to_vec() }.encode_to_vec())
     }
 
-    pub(in crate::etcd::wal) fn message(numbers: [u64; 3]) -> Vec<u8> {
-        let mut message = Vec::new();
-        for (field, number) in (1_u8..).zip(numbers) {
-            message.push(field << 3);
-            varint(&mut message, number);
-        }
-        message
-    }
-
-    #[test]
-    fn checksums_use_the_castagnoli_polynomial() {
-        assert_eq!(crc32c(0, b"123456789"), 0xe306_9283);
-        assert_eq!(crc32c(crc32c(0, b"1234"), b"56789"), 0xe306_9283);
+    pub(in crate::etcd::wal) fn message([term, vote, commit]: [u64; 3]) -> Vec<u8> {
+        State { term, vote, commit }.encode_to_vec()
     }
 }

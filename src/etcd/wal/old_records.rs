@@ -10,9 +10,9 @@ use std::io::Result;
 use std::path::Path;
 
 use super::log::{Log, files, last_file};
-use super::protobuf::{bytes, odd};
 use super::request::Request;
 use crate::etcd::member::MemberId;
+use crate::etcd::records::{SnapshotFile, decode, odd};
 
 /// Where the old store keeps what etcd itself writes.
 const OWN: &str = "0";
@@ -104,8 +104,8 @@ pub(super) fn requests(directory: &Path, snapshot: u64) -> Result<BTreeMap<u64, 
 /// The old store in a raft snapshot's file; later versions keep writing their members and version there.
 pub(super) fn store(file: &[u8]) -> Result<serde_json::Value> {
     let nothing = || odd("a raft snapshot has no store");
-    let snapshot = bytes(file, 2)?.ok_or_else(nothing)?;
-    serde_json::from_slice(bytes(snapshot, 1)?.ok_or_else(nothing)?).map_err(|_| nothing())
+    let store = decode::<SnapshotFile>(file)?.snapshot.and_then(|snapshot| snapshot.first);
+    serde_json::from_slice(&store.ok_or_else(nothing)?).map_err(|_| nothing())
 }
 
 /// The first key or directory that clients have left in it. Follows 3.6's rule (`IsMetaStoreOnly`), which
@@ -136,8 +136,11 @@ fn first_below(mut node: &serde_json::Value) -> Option<String> {
 mod tests {
     use super::super::log::tests::{entry, field, frame, message};
     use super::super::log::{ENTRY, SNAPSHOT, STATE, SUM};
-    use super::super::request::of_entry;
     use super::*;
+
+    fn of_entry(entry: &[u8]) -> Result<Option<Request>> {
+        super::super::request::of_entry(decode(entry)?)
+    }
 
     /// In the form in which members propose it: an identifier, the method, the path.
     fn request(method: &str, path: &str) -> Vec<u8> {

@@ -2,13 +2,10 @@
 
 use std::io::Result;
 
-use super::protobuf::{bytes, number};
+use crate::etcd::records::{self, Entry, decode};
 
 /// The methods of requests to the old store.
 const METHODS: [&str; 7] = ["GET", "PUT", "POST", "DELETE", "QGET", "SYNC", "HEAD"];
-
-/// `InternalRaftRequest.cluster_version_set` in etcd's `raft_internal.proto`.
-const VERSION_SET: u64 = 1300;
 
 /// What a log entry requests, as far as it matters here.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,27 +21,26 @@ pub(super) enum Request {
 }
 
 /// The request in an entry.
-pub(super) fn of_entry(entry: &[u8]) -> Result<Option<Request>> {
-    let is_normal = number(entry, 1)? == 0;
-    let Some(data) = bytes(entry, 4)?.filter(|_| is_normal) else { return Ok(None) };
-    if let Some(set) = bytes(data, VERSION_SET)? {
-        return Ok(Some(Request::Version(text(bytes(set, 1)?))));
+pub(super) fn of_entry(entry: Entry) -> Result<Option<Request>> {
+    let Some(data) = entry.request.filter(|_| entry.kind == 0) else { return Ok(None) };
+    let mut request: records::Request = decode(&data)?;
+    if let Some(set) = request.version_set {
+        return Ok(Some(Request::Version(text(set.first))));
     }
-    // Other requests carry a message for the old store in this field; its own requests have their method
-    // here.
-    let Some(second) = bytes(data, 2)? else { return Ok(None) };
-    let is_bare = METHODS.iter().any(|method| method.as_bytes() == second);
-    let request = if is_bare { data } else { second };
-    let (method, path) = (text(bytes(request, 2)?), text(bytes(request, 3)?));
+    let Some(second) = &request.method else { return Ok(None) };
+    if !METHODS.iter().any(|method| method.as_bytes() == second) {
+        request = decode(second)?;
+    }
+    let (method, path) = (text(request.method), text(request.path));
     Ok(Some(match (method.as_str(), path.as_str()) {
-        ("PUT", "/0/version") => Request::OwnVersion(text(bytes(request, 4)?)),
+        ("PUT", "/0/version") => Request::OwnVersion(text(request.value)),
         ("PUT", path) if is_attributes(path) => Request::Own,
         _ => Request::Other(format!("{method} {path}")),
     }))
 }
 
-fn text(bytes: Option<&[u8]>) -> String {
-    String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned()
+fn text(bytes: Option<Vec<u8>>) -> String {
+    String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned()
 }
 
 fn is_attributes(path: &str) -> bool {

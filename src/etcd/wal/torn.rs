@@ -55,7 +55,6 @@ fn lacks_a_sector(record: &[u8], frame: u64) -> bool {
 mod tests {
     use super::super::log::tests::{frame, message};
     use super::super::log::{ENTRY, STATE, SUM};
-    use super::super::protobuf::varint;
     use super::*;
 
     const BYTES: usize = 4096;
@@ -66,7 +65,7 @@ mod tests {
         let mut start = frame(&mut sum, SUM, &[]);
         start.extend(frame(&mut sum, STATE, &message([3, 5, 7])));
         let mut entry = [message([0, 3, 8]), vec![4 << 3 | 2]].concat();
-        varint(&mut entry, 2000);
+        prost::encode_length_delimiter(2000, &mut entry).unwrap();
         entry.extend([7; 2000]);
         let mut whole = [start.clone(), frame(&mut sum, ENTRY, &entry)].concat();
         whole.resize(BYTES, 0);

@@ -82,6 +82,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         {
             Err(StepError::Failed("Juju now lists its unit".into()))
         }
+        Step::GiveWay(member) => {
+            let through = cluster(model, number, w)?;
+            model.servers.remove(through, *member).map_err(StepError::Failed)
+        }
         Step::RemoveMember { member, reason } => {
             let through = cluster(model, number, w)?;
             model.servers.remove(through, *member).map_err(StepError::Failed)?;
