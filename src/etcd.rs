@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod against_etcd;
 mod alone;
+mod capabilities;
 mod channel;
 pub mod cipher_suites;
 mod client;
@@ -31,12 +32,13 @@ mod version;
 mod wal;
 
 pub use alone::{loopback, replaced_by_start_alone, start_alone, start_private};
+pub use capabilities::{KEEPS_MEMBERS, WITHOUT_V2};
 pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
 pub use client::{Client, Credentials, Permission};
 pub use config::{
-    ClientTls, ClusterState, Compaction, ConfigError, OnDisk, Settings, default_snapshot_count,
-    knows_min_version, quota_bytes, read_config, same_at_run_time,
+    ClientTls, ClusterState, Compaction, ConfigError, OnDisk, Settings, quota_bytes, read_config,
+    same_at_run_time,
 };
 pub use damage::{damage, was_removed};
 #[cfg(test)]

@@ -24,10 +24,6 @@ use crate::world::room::{self, SPARE_BYTES};
 use crate::world::versions::{is_first_on, why_not_adopted};
 use crate::world::{OwnServer, Reading, World};
 
-/// From this version on, the member that is asked to set a password hashes it for all others, and the log
-/// contains only the hash. Earlier versions expect the password itself there, and would hash an empty one.
-/// Source: `UserAdd` in etcd's `v3_server.go` and `auth/store.go`.
-const SENDS_HASHES: Minor = Minor { major: 3, minor: 5 };
 /// How many snapshots are kept.
 const KEPT: usize = 3;
 /// The key that is deleted to add entries to the log; nobody ever writes it.
@@ -181,7 +177,8 @@ pub(super) async fn leave_for(to: Minor, save_first: bool, world: &World) -> Res
         restart::make_way(world).await?;
     }
     if let Some(own) = left_for(to, world) {
-        if own < SENDS_HASHES && observe::has_users(&world.host.place).await == Reading::Known(true) {
+        if !own.sends_password_hashes() && observe::has_users(&world.host.place).await == Reading::Known(true)
+        {
             tracing::warn!(
                 "etcd's users and roles are on: create no users and change no passwords until all units run {to}, since members on {own} would store an empty password"
             );

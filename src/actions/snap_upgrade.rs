@@ -19,7 +19,6 @@ use crate::act;
 use crate::clock;
 use crate::data::backup::stamp;
 use crate::decide::data::ownership;
-use crate::decide::versions::version_skew;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
 use crate::event::Event;
@@ -324,7 +323,7 @@ async fn check_version(world: &World, size: Size) -> Result<()> {
     let snap = world.installed_version().context("cannot tell the version of the snap")?;
     let (from, to) = (package.minor_version(), snap.minor_version());
     ensure!(
-        to == from || (to == from.next() && size == Size::One && !version_skew::needs_preparation(to)),
+        to == from || (to == from.next() && size == Size::One && !to.needs_v2_cleanup()),
         "the snap is etcd {snap} and the package {package}: set channel={} and run the action again",
         Channel::stable(from)
     );

@@ -13,8 +13,7 @@ use super::parameters::Parameters;
 use super::report::{HOME, Report, Results};
 use crate::clock;
 use crate::data::backup::{self, Progress, Saved, V2Source};
-use crate::data::restoring::versions;
-use crate::etcd::{Client, Credentials, Minor, OnDisk};
+use crate::etcd::{Client, Credentials, OnDisk};
 use crate::host::{self, Releases};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
@@ -22,8 +21,6 @@ use crate::paths::{COMMON, DATA};
 use crate::servers::{Servers, own_endpoints};
 use crate::world::OwnServer;
 
-/// The last minor version with a v2 store.
-const LAST_WITH_V2: Minor = Minor { major: 3, minor: 5 };
 /// What is saved without a quorum, when a snapshot may be needed most.
 const OWN_DATA: &str = "this is the data of this unit's member; other members may have newer data";
 
@@ -50,7 +47,7 @@ async fn database(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
     let saved = target.keep_if(telling(saving, &progress, tools).await)?;
     let Saved { path, bytes, sha256, snapshot } = saved;
     let mut results = archive_results(unit, &path, bytes, sha256);
-    let oldest = versions::oldest_for(snapshot.version.minor_version());
+    let oldest = snapshot.version.minor_version().oldest_to_restore();
     results.extend([
         ("snapshot.db-size-bytes".to_owned(), snapshot.bytes.to_string()),
         ("snapshot.version".to_owned(), snapshot.version.to_string()),
@@ -120,7 +117,7 @@ async fn v2_store(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
 /// Why there is no v2 store to save here.
 fn why_no_v2(look: &Local, config: &OnDisk) -> Option<String> {
     match &look.etcd.own_server {
-        OwnServer::Answering(status) if status.version.minor_version() > LAST_WITH_V2 => {
+        OwnServer::Answering(status) if !status.version.has_v2_store() => {
             Some(format!("etcd {} has no v2 store; accepted: v3", status.version))
         }
         OwnServer::Answering(status) if !status.learner => (!config.enable_v2).then(|| {

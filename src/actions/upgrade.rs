@@ -11,7 +11,6 @@ use super::report::{Report, Results, tell, tell_what_stands_now};
 use crate::decide::versions::downgrade;
 use crate::decide::versions::upgrade;
 use crate::decide::versions::v2_cleanup;
-use crate::decide::versions::version_skew;
 use crate::etcd::{Channel, Version};
 use crate::event::Event;
 use crate::host::Installed;
@@ -85,7 +84,7 @@ async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Res
     let minor = version.minor_version();
     install::check(installed, &version, downgrade::may_go_back(world, minor))?;
     let mut with_log = world.clone();
-    if version_skew::needs_preparation(minor) {
+    if minor.needs_v2_cleanup() {
         with_log.host.old_records = observe::old_records(world).await;
     }
     let first =

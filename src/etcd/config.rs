@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
-use super::version::{Minor, Version};
+use super::version::Version;
 use crate::yaml::{self, Mapping, Value};
 
 const HEADER: &str = "# Written by the charm; changes are overwritten.\n";
@@ -115,8 +115,8 @@ impl Settings {
     /// The file for a server of this version, starting with a comment. The same settings always give the same
     /// text.
     pub fn render(&self, version: &Version) -> String {
-        let has_v2 = version.minor_version() < Minor { major: 3, minor: 6 };
-        let min_version = self.tls_min_version.as_deref().filter(|_| knows_min_version(version));
+        let has_v2 = version.has_v2_store();
+        let min_version = self.tls_min_version.as_deref().filter(|_| version.knows_tls_min_version());
         // etcd refuses to start if a list is combined with TLS 1.3 only.
         let has_suites = !self.cipher_suites.is_empty() && min_version != Some("TLS1.3");
         let has_metrics = !self.listen_metrics_urls.is_empty();
@@ -170,16 +170,6 @@ impl Settings {
         // Text and numbers can always be written as YAML, and etcd does not start on an empty file.
         format!("{HEADER}{}", yaml::to_string(&keys).unwrap_or_default())
     }
-}
-
-/// etcd's own default for `snapshot-count`: the lower one takes less memory.
-pub fn default_snapshot_count(version: &Version) -> u64 {
-    if version.minor_version() < (Minor { major: 3, minor: 6 }) { 100_000 } else { 10_000 }
-}
-
-/// Older versions ignore `tls-min-version`.
-pub fn knows_min_version(version: &Version) -> bool {
-    *version >= Version { major: 3, minor: 4, patch: 25 }
 }
 
 /// A file that is not an etcd configuration: not YAML, or with a value whose type etcd would not accept.

@@ -9,16 +9,6 @@ use anyhow::{Context as _, Error, Result};
 
 use crate::etcd::{self, Minor, Version};
 
-/// The first version whose databases earlier ones refuse.
-const REFUSED: Minor = Minor { major: 3, minor: 7 };
-/// The first version without the v2 store.
-const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
-
-/// The oldest etcd that can restore a snapshot of this one.
-pub fn oldest_for(written_by: Minor) -> Minor {
-    if written_by >= REFUSED { written_by } else { Minor { major: 3, minor: 4 } }
-}
-
 /// Refuses a database on which the installed etcd, or a later upgrade of it, would not start, and says what
 /// to do.
 pub fn check(database: &Path, installed: Option<&Version>) -> Result<()> {
@@ -31,7 +21,7 @@ pub fn check(database: &Path, installed: Option<&Version>) -> Result<()> {
 
 fn why_not(written_for: Minor, installed: &Version) -> Option<String> {
     let before = written_for.previous()?;
-    (oldest_for(written_for) > installed.minor_version()).then(|| {
+    (written_for.oldest_to_restore() > installed.minor_version()).then(|| {
         format!(
             "the snapshot was written by etcd {written_for}, and etcd {installed} or its next upgrade would not start on it: restore it in an application with etcd {written_for}, or downgrade its cluster to {before} and save another"
         )
@@ -40,7 +30,7 @@ fn why_not(written_for: Minor, installed: &Version) -> Option<String> {
 
 /// Why this etcd cannot restore a backup of the v2 store.
 pub fn why_no_v2(installed: &Version) -> Option<String> {
-    (installed.minor_version() >= WITHOUT_V2).then(|| {
+    (!installed.has_v2_store()).then(|| {
         format!(
             "the archive contains a backup of v2 keys, and etcd {installed} has no v2 store: restore it in an application with etcd 3.5 and enable_v2=true, migrate the keys to v3 there, and save a snapshot; if it is a data directory and you only need its v3 keys, attach its file member/snap/db alone"
         )

@@ -11,8 +11,7 @@ use super::{addresses, starting};
 use crate::decide::versions::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::etcd::{
-    ClientTls, ClusterState, Compaction, Member, Settings, Version, cipher_suites, default_snapshot_count,
-    quota_bytes, url,
+    ClientTls, ClusterState, Compaction, Member, Settings, Version, cipher_suites, quota_bytes, url,
 };
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
@@ -168,7 +167,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         election_timeout_ms: options.election_timeout_ms,
         snapshot_count: v2_cleanup::snapshot_count(w, options)
             .or(options.snapshot_count)
-            .unwrap_or_else(|| default_snapshot_count(&version)),
+            .unwrap_or_else(|| version.default_snapshot_count()),
         quota_backend_bytes: quota::wanted(w, options.quota_backend_bytes),
         auto_compaction: options
             .auto_compaction
@@ -206,7 +205,7 @@ fn serves_v2(w: &World, options: &Options) -> bool {
 /// 1.3, with the charm's list of suites.
 pub(crate) fn why_too_old_for_tls(w: &World, options: &Options) -> Option<Reason> {
     let (version, wanted) = (w.installed_version()?, options.tls_min_version.as_deref()?);
-    let is_kept = wanted == "TLS1.2" || crate::etcd::knows_min_version(&version);
+    let is_kept = wanted == "TLS1.2" || version.knows_tls_min_version();
     (!is_kept).then(|| OptionReason::TooOldForTls { version }.into())
 }
 
@@ -222,7 +221,7 @@ pub(crate) fn why_quota_stays(w: &World, options: &Options) -> Option<Reason> {
 
 /// Requests to the old store crash etcd 3.6.
 pub(crate) fn why_not_v2(w: &World, options: &Options) -> Option<Reason> {
-    let is_due = options.enable_v2 == EnableV2::On && w.installed_minor()? < version_skew::WITHOUT_V2;
+    let is_due = options.enable_v2 == EnableV2::On && w.installed_version()?.has_v2_store();
     let (who, version) = version_skew::who_has_none(w).filter(|_| is_due)?;
     Some(OptionReason::NoV2Store { who, version }.into())
 }

@@ -1,8 +1,7 @@
 //! Downgrades by one minor version. etcd 3.6 and later can do this, but only after preparing all members,
 //! which the action `downgrade` requests. After that the units switch one by one, as for an upgrade.
 
-use super::version_skew::WITHOUT_V2;
-use crate::etcd::{Minor, Version};
+use crate::etcd::{Minor, Version, WITHOUT_V2};
 use crate::world::{World, versions};
 
 /// All members are prepared for this older version.

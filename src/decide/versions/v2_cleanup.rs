@@ -4,10 +4,10 @@
 //! its log. No member is upgraded before all have done so, since one that lags behind is sent another one's
 //! log.
 
-use super::version_skew::{self, WITHOUT_V2, needs_preparation};
+use super::version_skew;
 use super::{downgrade, goal};
 use crate::decide::Next;
-use crate::etcd::{Minor, OldRecords};
+use crate::etcd::{Minor, OldRecords, WITHOUT_V2};
 use crate::options::Options;
 use crate::reason::VersionReason;
 use crate::step::{Step, StepKind};
@@ -21,7 +21,7 @@ const SNAPSHOT_COUNT: u64 = 500;
 /// The version that the operator wants, if this member has to prepare for it and nothing else prevents it.
 pub fn goal(w: &World) -> Option<Minor> {
     let next = w.installed_minor()?.next();
-    let is_possible = needs_preparation(next) && version_skew::why_never(w, next).is_none();
+    let is_possible = next.needs_v2_cleanup() && version_skew::why_never(w, next).is_none();
     (is_possible && goal::leads_to(w, next)).then_some(next)
 }
 
@@ -134,7 +134,7 @@ pub fn why_not_yet(w: &World, named: &str, minor: Minor) -> Option<VersionReason
         return Some(VersionReason::Refused { named: named.to_owned(), why });
     }
     let installed = w.installed_minor()?;
-    if installed >= minor || !needs_preparation(minor) {
+    if installed >= minor || !minor.needs_v2_cleanup() {
         return None;
     }
     let who = who_is_not_ready(w, minor)?;

@@ -4,24 +4,12 @@
 
 use super::goal;
 use crate::decide::Next;
-use crate::etcd::{Channel, Minor, OldRecords, Track, Version};
+use crate::etcd::{Channel, KEEPS_MEMBERS, Minor, OldRecords, Track, Version, WITHOUT_V2};
 use crate::juju::UnitName;
 use crate::reason::{MembershipReason, Obstacle, Reason};
 use crate::step::Step;
 use crate::world::versions::{self, Other, member_of, others};
 use crate::world::{Data, Reading, Source, V2Store, World};
-
-/// The first minor version without the old store; it also reads its members from a different place than
-/// earlier versions.
-pub(crate) const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
-/// The first version before it that keeps its members correctly in both places. Source: etcd's upgrade guide
-/// to 3.6.
-const KEEPS_MEMBERS: Version = Version { major: 3, minor: 5, patch: 26 };
-
-/// Whether members have to prepare for this version. After 3.7 nothing of the old store is left.
-pub fn needs_preparation(minor: Minor) -> bool {
-    minor == WITHOUT_V2 || minor == WITHOUT_V2.next()
-}
 
 /// The first unit with a lower number whose member `is_behind`, going by its version: units switch in the
 /// order of their numbers. Those without a member, and departing ones, have nothing to switch; one whose
@@ -96,7 +84,7 @@ pub(crate) fn why_not_beside(w: &World, minor: Minor) -> Option<String> {
     }
     // The raft leader may send the new member its log from the first entry on.
     let is_older = |(_, version): &Other| version.as_ref().is_some_and(|one| one.minor_version() < minor);
-    if let Some((who, Some(version))) = others(w).find(is_older).filter(|_| needs_preparation(minor)) {
+    if let Some((who, Some(version))) = others(w).find(is_older).filter(|_| minor.needs_v2_cleanup()) {
         return Some(format!("{who} still runs {version}"));
     }
     let known: Option<Vec<Minor>> = others(w).map(|(_, version)| Some(version?.minor_version())).collect();
@@ -125,7 +113,7 @@ pub(crate) fn why_not_join(w: &World) -> Option<Reason> {
 
 /// A member without the old store: once it is in the cluster, nobody may serve that store.
 pub(crate) fn who_has_none(w: &World) -> Option<(String, Version)> {
-    let has_none = |version: &Version| version.minor_version() >= WITHOUT_V2;
+    let has_none = |version: &Version| !version.has_v2_store();
     others(w).find_map(|(who, version)| Some((who, version.filter(has_none)?)))
 }
 

@@ -1,0 +1,46 @@
+//! What each version of etcd can do.
+
+use super::version::{Minor, Version};
+
+/// The first minor version without the v2 store. It reads its members from the database instead, and is the
+/// first that can be downgraded.
+pub const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
+/// The first version before it that keeps its members correctly in both places. Source: etcd's upgrade guide
+/// to 3.6.
+pub const KEEPS_MEMBERS: Version = Version { major: 3, minor: 5, patch: 26 };
+
+impl Minor {
+    /// Whether members have to clear their logs of the v2 store for this version. After 3.7 nothing is left.
+    pub fn needs_v2_cleanup(self) -> bool {
+        self == WITHOUT_V2 || self == WITHOUT_V2.next()
+    }
+
+    /// Whether the member that is asked to set a password hashes it for all others, so that the log contains
+    /// only the hash. Earlier versions expect the password itself there, and would hash an empty one. Source:
+    /// `UserAdd` in etcd's `v3_server.go` and `auth/store.go`.
+    pub fn sends_password_hashes(self) -> bool {
+        self >= Minor { major: 3, minor: 5 }
+    }
+
+    /// The oldest etcd that can restore a snapshot of this one: 3.6 refuses the databases of later versions.
+    pub fn oldest_to_restore(self) -> Minor {
+        if self > WITHOUT_V2 { self } else { Minor { major: 3, minor: 4 } }
+    }
+}
+
+impl Version {
+    /// Whether it has the v2 store.
+    pub fn has_v2_store(&self) -> bool {
+        self.minor_version() < WITHOUT_V2
+    }
+
+    /// Its own default for `snapshot-count`: the lower one takes less memory.
+    pub fn default_snapshot_count(&self) -> u64 {
+        if self.has_v2_store() { 100_000 } else { 10_000 }
+    }
+
+    /// Older versions ignore `tls-min-version`.
+    pub fn knows_tls_min_version(&self) -> bool {
+        *self >= Version { major: 3, minor: 4, patch: 25 }
+    }
+}
