@@ -97,7 +97,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MoveData { from, to, settings, version } => {
             storage::move_data(from, to, (settings, version), world, tools).await
         }
-        Step::ReleaseStorage => Ok(storage::release().await?),
+        Step::UnmountStorage => Ok(storage::release().await?),
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
         Step::WriteConfig { settings, version, restart } => {
             Ok(files::write_config(settings, version, *restart, world)?)

@@ -31,8 +31,8 @@ use crate::etcd::Member;
 use crate::juju::Tools;
 use crate::servers::{Servers, own_endpoints};
 use crate::state::recovery::Recovery;
-use crate::world::generations::may_predate_recovery;
 use crate::world::history::{why_doubted, why_set_back};
+use crate::world::recoveries::may_predate_recovery;
 use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World, versions};
 
 /// This machine and its server, without asking Juju.

@@ -13,7 +13,7 @@ use crate::juju::{RelationId, Status, StatusKind, Tools};
 use crate::options::CertificateAuthority;
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::cluster::{INQUIRY, LOG, RECOVERY};
-use crate::state::recovery::Generation;
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::world::{Reading, World};
 
 /// The outcome.
@@ -80,9 +80,9 @@ fn with_trouble(reason: Reason, trouble: Reason) -> Reason {
 ///
 /// # Errors
 /// Juju does not accept it.
-pub async fn generation(world: &World, generation: &Generation, tools: &Tools) -> Result<()> {
+pub async fn mark(world: &World, mark: &RecoveryMark, tools: &Tools) -> Result<()> {
     let Some(relation) = &world.peers.relation else { return Ok(()) };
-    let change = [(RECOVERY.to_owned(), Some(generation.to_string()))].into();
+    let change = [(RECOVERY.to_owned(), Some(mark.to_string()))].into();
     let told = tools.relation_set(relation, &change).await;
     told.context("cannot notify the other units of the recovery")
 }

@@ -11,6 +11,7 @@ pub mod grafana;
 pub mod nrpe;
 pub mod prometheus;
 pub mod proxy;
+pub mod recovery_mark;
 pub mod requests;
 pub mod rollout;
 

@@ -7,7 +7,7 @@ pub use lock::ClusterLock;
 pub use own::own_endpoints;
 
 use crate::etcd::{self, Client, ClusterId, Credentials, Member};
-use crate::world::generations::followed;
+use crate::world::recoveries::followed;
 use crate::world::{Host, JujuFacts, Peer, World};
 
 /// The servers that can be asked.
@@ -124,7 +124,7 @@ mod tests {
         let mut w = settled(1, &three());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         assert!(asks(&w, 0) && asks(&w, 2), "no quorum was ever recovered");
-        w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.generation =
+        w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.mark =
             "1 etcd/0 65,66".parse().ok();
         assert!(asks(&w, 0) && !asks(&w, 2));
         w.etcd.membership = Membership::Confirmed(three());

@@ -144,7 +144,7 @@ pub enum Step {
         version: Version,
     },
     /// Unmount storage, leaving its content unchanged.
-    ReleaseStorage,
+    UnmountStorage,
     /// Write the monitoring agent's files.
     WriteChecks {
         /// Files that should exist: path and text.
@@ -245,8 +245,6 @@ pub enum Step {
     EndRecovery,
 }
 
-/// Defines [`StepKind`] and [`Step::kind`].
-
 /// Why a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Removal {
@@ -303,7 +301,7 @@ impl Step {
             Step::MountStorage { .. } => "Mounting the storage",
             Step::ClaimMachine(_) => "Recording the owner of this machine's etcd",
             Step::ClaimStorage(_) => "Recording the data's owner on the storage",
-            Step::ReleaseStorage => "Unmounting the storage",
+            Step::UnmountStorage => "Unmounting the storage",
             Step::WriteChecks { write, .. } if write.is_empty() => "Removing the checks for Nagios",
             Step::WriteChecks { .. } => "Writing the checks for Nagios",
             Step::WriteConfig { restart: true, .. } => "Writing etcd's configuration; a restart will follow",

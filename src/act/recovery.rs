@@ -19,8 +19,9 @@ use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alon
 use crate::host::{self, directory, files};
 use crate::juju::Tools;
 use crate::observe;
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::servers::own_endpoints;
-use crate::state::recovery::{Generation, Phase, Premises, Recovery};
+use crate::state::recovery::{Phase, Premises, Recovery};
 use crate::world::room::SPARE_BYTES;
 use crate::world::{ConfigFile, Host, World};
 
@@ -65,10 +66,10 @@ impl<'a> Rebuild<'a> {
     }
 
     /// Writes the mark, stops the server and copies its data. If it fails, everything is as before.
-    pub async fn begin(&self, generation: Generation, premises: Premises) -> Result<Recovery> {
+    pub async fn begin(&self, mark: RecoveryMark, premises: Premises) -> Result<Recovery> {
         self.check_space()?;
         let kept = backup::name_before("recovery", &self.data, clock::now_s())?;
-        let mut recovery = Recovery { premises, ..Recovery::of(&kept, generation) };
+        let mut recovery = Recovery { premises, ..Recovery::of(&kept, mark) };
         recovery.reach(Phase::Copying)?;
         self.tell("stopping etcd and keeping a copy of its data").await;
         if let Err(error) = keep(&recovery).await {

@@ -72,7 +72,7 @@ async fn rebuild(
     tools: &Tools,
 ) -> Result<PathBuf> {
     let rebuild = Rebuild::prepare(&world.host, tools)?;
-    let mut recovery = rebuild.begin(plan.generation, plan.premises.clone()).await?;
+    let mut recovery = rebuild.begin(plan.mark, plan.premises.clone()).await?;
     rebuild.serve_alone(&mut recovery, plan.premises.revision).await?;
     tell(tools, "asking the other members again").await;
     let why_not = match current_world(facts, tools).await {
@@ -96,14 +96,12 @@ async fn rebuild(
 /// discard what the action has written.
 async fn tell_others(
     kept: &Result<PathBuf>,
-    mark: Option<&Recovery>,
+    record: Option<&Recovery>,
     world: &World,
     tools: &Tools,
 ) -> Result<()> {
-    match (kept, mark) {
-        (Err(_), Some(mark)) if !mark.is_half_done() => {
-            publish::generation(world, &mark.generation, tools).await
-        }
+    match (kept, record) {
+        (Err(_), Some(record)) if !record.is_half_done() => publish::mark(world, &record.mark, tools).await,
         _ => Ok(()),
     }
 }
@@ -186,8 +184,8 @@ mod tests {
     use crate::state::recovery::Phase;
 
     fn recovery(phase: Phase) -> Recovery {
-        let generation = "1 etcd/0".parse().unwrap();
-        Recovery { phase, ..Recovery::of("member.before-recovery-1".as_ref(), generation) }
+        let mark = "1 etcd/0".parse().unwrap();
+        Recovery { phase, ..Recovery::of("member.before-recovery-1".as_ref(), mark) }
     }
 
     /// The run that ends a successful action would mistake its own write for something that Juju has stored.

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Changes;
 use crate::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
 use crate::juju::{Databag, UnitName};
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::relations::rollout::{AttachedRollout, Rollout};
-use crate::state::recovery::Generation;
 
 /// What one unit publishes in its own databag. Everything is missing until the unit is a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct UnitRecord {
     /// prevented that.
     pub prepared_for: Option<Minor>,
     /// `recovery`: the recovery of the quorum to which its member belongs, if there was one.
-    pub generation: Option<Generation>,
+    pub mark: Option<RecoveryMark>,
     /// `raft-log`: term and index of the last entry in its log, while it has no quorum.
     pub log: Option<LogEnd>,
     /// `log-inquiry`: the last inquiry into the logs that it has seen; its `raft-log` and `sees-quorum` are
@@ -85,7 +85,7 @@ impl UnitRecord {
             quota: text("quota-backend-bytes").and_then(|quota| quota.parse().ok()),
             serves_v2: text("v2-store").is_some(),
             prepared_for: text("prepared-for").and_then(|minor| minor.parse().ok()),
-            generation: text(RECOVERY).and_then(|generation| generation.parse().ok()),
+            mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
             log: text(LOG).and_then(|log| log.parse().ok()),
             inquiry: text(INQUIRY).and_then(|number| number.parse().ok()),
             sees_quorum: text("sees-quorum").is_some(),
@@ -121,7 +121,7 @@ impl UnitRecord {
             ("quota-backend-bytes".to_owned(), self.quota.map(|quota| quota.to_string())),
             ("v2-store".to_owned(), self.serves_v2.then(|| "served".to_owned())),
             ("prepared-for".to_owned(), self.prepared_for.map(|minor| minor.to_string())),
-            (RECOVERY.to_owned(), self.generation.as_ref().map(ToString::to_string)),
+            (RECOVERY.to_owned(), self.mark.as_ref().map(ToString::to_string)),
             (LOG.to_owned(), self.log.as_ref().map(ToString::to_string)),
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
@@ -144,7 +144,7 @@ pub struct ClusterRecord {
     /// `replaced-clusters`: the clusters that restores have replaced, separated by commas.
     pub replaced: BTreeSet<ClusterId>,
     /// `recovery`: the last recovery of the quorum.
-    pub generation: Option<Generation>,
+    pub mark: Option<RecoveryMark>,
     /// `upgrade`: the revision to which every unit should switch, in the channel that it follows.
     pub rollout: Option<Rollout>,
     /// The same for units with an attached snap.
@@ -172,7 +172,7 @@ impl ClusterRecord {
                 .flat_map(|ids| ids.split(','))
                 .filter_map(|id| id.parse().ok())
                 .collect(),
-            generation: text(RECOVERY).and_then(|generation| generation.parse().ok()),
+            mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
             rollout: text(ROLLOUT).and_then(|rollout| rollout.parse().ok()),
             attached: text(ROLLOUT).and_then(|attached| attached.parse().ok()),
         }
@@ -187,7 +187,7 @@ impl ClusterRecord {
             ("token", self.token.clone()),
             ("bootstrap-unit", self.bootstrap_unit.as_ref().map(ToString::to_string)),
             ("cluster-id", self.cluster.map(|id| id.to_string())),
-            (RECOVERY, self.generation.as_ref().map(ToString::to_string)),
+            (RECOVERY, self.mark.as_ref().map(ToString::to_string)),
             (ROLLOUT, rollout.or(self.attached.as_ref().map(ToString::to_string))),
         ];
         known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), Some(value?)))).collect()
@@ -232,7 +232,7 @@ mod tests {
             quota: Some(8 << 30),
             serves_v2: true,
             prepared_for: "3.6".parse().ok(),
-            generation: "1 etcd/0".parse().ok(),
+            mark: "1 etcd/0".parse().ok(),
             log: "3 4711".parse().ok(),
             inquiry: Some(2),
             sees_quorum: true,

@@ -3,16 +3,14 @@
 //! the previous data back, and never starts that member as if nothing had happened.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::{Component, Path, PathBuf};
-use std::str::FromStr;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::StateFile;
-use crate::etcd::MemberId;
 use crate::juju::UnitName;
+use crate::relations::recovery_mark::RecoveryMark;
 
 /// The progress of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,57 +30,6 @@ pub enum Phase {
 #[cfg(test)]
 pub(crate) const PHASES: [Phase; 4] = [Phase::Copying, Phase::Alone, Phase::GoingBack, Phase::Recovered];
 
-/// Which recovery a member belongs to: etcd itself cannot tell, since cluster and members keep their ids. As
-/// text it is `2 etcd/0 8211f1d0f64f3269,91bc3c398fb3c146`: number, unit and the replaced members.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
-pub struct Generation {
-    /// One higher than that of any earlier recovery.
-    pub number: u64,
-    /// Where the quorum was recovered.
-    pub unit: UnitName,
-    /// Earlier members that must not serve again: all that its unit knew of, except its own. Whoever joins
-    /// afterwards has a new id.
-    pub replaces: BTreeSet<MemberId>,
-}
-
-impl fmt::Display for Generation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let replaces: Vec<String> = self.replaces.iter().map(MemberId::to_string).collect();
-        let text = format!("{} {} {}", self.number, self.unit, replaces.join(","));
-        f.write_str(text.trim_end())
-    }
-}
-
-impl FromStr for Generation {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Generation> {
-        let (number, rest) = text.split_once(' ').context("a generation is a number and a unit")?;
-        let (unit, replaces) = rest.split_once(' ').unwrap_or((rest, ""));
-        let ids = replaces.split(',').filter(|id| !id.is_empty());
-        Ok(Generation {
-            number: number.parse()?,
-            unit: unit.parse()?,
-            replaces: ids.map(|id| Ok(id.parse()?)).collect::<Result<_>>()?,
-        })
-    }
-}
-
-impl From<Generation> for String {
-    fn from(generation: Generation) -> String {
-        generation.to_string()
-    }
-}
-
-impl TryFrom<String> for Generation {
-    type Error = anyhow::Error;
-
-    fn try_from(text: String) -> Result<Generation> {
-        text.parse()
-    }
-}
-
 /// A recovery of the quorum from this unit's member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
@@ -91,7 +38,8 @@ pub struct Recovery {
     /// Path in the data directory where the previous data is kept.
     pub kept: PathBuf,
     /// Which recovery it is.
-    pub generation: Generation,
+    #[serde(rename = "generation")]
+    pub mark: RecoveryMark,
     /// What the action knew when it began, for a hook that continues it. Format 2 did not record it.
     #[serde(default)]
     pub premises: Premises,
@@ -143,8 +91,8 @@ impl Recovery {
 
     /// A recovery of the member's data in this directory that has not changed anything yet. `kept` must be
     /// unused.
-    pub fn of(kept: &Path, generation: Generation) -> Recovery {
-        Recovery { phase: Phase::Copying, kept: kept.to_owned(), generation, premises: Premises::default() }
+    pub fn of(kept: &Path, mark: RecoveryMark) -> Recovery {
+        Recovery { phase: Phase::Copying, kept: kept.to_owned(), mark, premises: Premises::default() }
     }
 
     /// Records durably that it has reached this phase.
@@ -167,18 +115,19 @@ impl Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd::MemberId;
 
     #[test]
-    fn marks_and_generations_can_be_read_back() {
-        let generation: Generation = "2 etcd/0".parse().unwrap();
-        assert_eq!((generation.number, generation.to_string().as_str()), (2, "2 etcd/0"));
-        let replacing: Generation = "3 etcd/1 1f,20".parse().unwrap();
+    fn records_and_marks_can_be_read_back() {
+        let mark: RecoveryMark = "2 etcd/0".parse().unwrap();
+        assert_eq!((mark.number, mark.to_string().as_str()), (2, "2 etcd/0"));
+        let replacing: RecoveryMark = "3 etcd/1 1f,20".parse().unwrap();
         assert_eq!(replacing.replaces, [MemberId(0x1f), MemberId(0x20)].into());
-        assert_eq!(replacing.to_string().parse::<Generation>().unwrap(), replacing);
+        assert_eq!(replacing.to_string().parse::<RecoveryMark>().unwrap(), replacing);
         for odd in ["", "2", "etcd/0", "x etcd/0", "2 etcd", "2 etcd/0 member"] {
-            assert!(odd.parse::<Generation>().is_err(), "{odd}");
+            assert!(odd.parse::<RecoveryMark>().is_err(), "{odd}");
         }
-        let recovery = Recovery::of(Path::new("/d/member.before-recovery-1"), generation);
+        let recovery = Recovery::of(Path::new("/d/member.before-recovery-1"), mark);
         let text = serde_json::to_string(&recovery).unwrap();
         assert_eq!(serde_json::from_str::<Recovery>(&text).unwrap(), recovery);
         assert_eq!(recovery.member(), Path::new("/d/member"));

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use super::generations::followed;
+use super::recoveries::followed;
 use super::{Data, Host, JujuFacts, World};
 use crate::etcd::{Member, MemberId, Roster};
 use crate::juju::UnitName;
@@ -46,7 +46,7 @@ pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
     let published = published(juju, host);
     // Without other members it is the last copy, however old.
     published.iter().find(|(unit, _)| *unit != juju.unit)?;
-    if found.member != member && own.generation.is_some_and(|one| one.replaces.contains(&found.member)) {
+    if found.member != member && own.mark.is_some_and(|one| one.replaces.contains(&found.member)) {
         return Some("it is from before a recovery of the quorum".to_owned());
     }
     // A member of several may just have missed an addition, and raft will tell it.

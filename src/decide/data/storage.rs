@@ -47,7 +47,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         Err(why) if needs_it(w) => Some(Next::done(why)),
         // A member whose data was never moved there must not depend on unusable storage.
         Err(_) if is_set_up(w) && w.host.volume.mounted.is_none() && !w.host.place.is_on_storage() => {
-            Next::unless_failed(w, Step::ReleaseStorage)
+            Next::unless_failed(w, Step::UnmountStorage)
         }
         Err(_) => None,
     }
@@ -134,8 +134,8 @@ pub(crate) fn storage_blocker(w: &World) -> Option<DataReason> {
 
 /// A departing unit that has stopped releases its storage with the data on it.
 pub(crate) fn leave(w: &World) -> Option<Next> {
-    match w.attempts.failed(StepKind::ReleaseStorage) {
-        None => is_set_up(w).then_some(Next::Do(Step::ReleaseStorage)),
+    match w.attempts.failed(StepKind::UnmountStorage) {
+        None => is_set_up(w).then_some(Next::Do(Step::UnmountStorage)),
         Some(error) => w.host.volume.mounted.as_ref().map(|_| Next::Done(detaching::still_in_use(error))),
     }
 }
@@ -211,12 +211,12 @@ fn device(w: &World) -> Use {
 }
 
 fn nothing_attached(w: &World) -> Use {
-    let is_set_up = is_set_up(w) && w.attempts.failed(StepKind::ReleaseStorage).is_none();
+    let is_set_up = is_set_up(w) && w.attempts.failed(StepKind::UnmountStorage).is_none();
     match (w.host.place.is_on_storage(), &w.host.volume.mounted) {
         (true, None) => Err(DataReason::NotAttached { unit: w.unit.clone() }),
         // Left by a hook that could not unmount it and was skipped. Or only its rules are left, which would
         // prevent etcd from starting where its data is.
-        (false, _) if is_set_up => Ok(Some(Step::ReleaseStorage)),
+        (false, _) if is_set_up => Ok(Some(Step::UnmountStorage)),
         _ => Ok(None),
     }
 }

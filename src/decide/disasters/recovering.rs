@@ -48,7 +48,7 @@ fn go_on(w: &World, step: Step) -> Option<Next> {
 /// If the others have come back meanwhile, or another unit was recovered, this member gets its previous data
 /// back.
 fn step(w: &World, recovery: &Recovery) -> Option<Step> {
-    let is_told = w.own_record().generation.as_ref() == Some(&recovery.generation);
+    let is_told = w.own_record().mark.as_ref() == Some(&recovery.mark);
     let is_overtaken = recovery_marks::later_unit(w).is_some() || recovery_marks::rivals(w).is_some();
     match recovery.phase {
         Phase::Copying | Phase::GoingBack => Some(Step::UndoRecovery(recovery.clone())),
@@ -91,7 +91,7 @@ mod tests {
             premises: Default::default(),
             phase,
             kept: "/var/snap/etcd/current/member.before-recovery-1".into(),
-            generation: "1 etcd/0".parse().unwrap(),
+            mark: "1 etcd/0".parse().unwrap(),
         });
         w
     }
@@ -127,7 +127,7 @@ mod tests {
         let overtaken = |phase| {
             let mut w = cut_off(phase);
             let other = w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap();
-            other.record.generation = "1 etcd/1 64,66".parse().ok();
+            other.record.mark = "1 etcd/1 64,66".parse().ok();
             w.host.config = w.host.config.map(|config| ConfigFile::new(start_alone(config.text()).unwrap()));
             next(&w)
         };

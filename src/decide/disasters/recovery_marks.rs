@@ -13,20 +13,20 @@
 
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};
-use crate::state::recovery::Generation;
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::world::World;
-use crate::world::generations::{may_predate_recovery, member_id, newest, only, own, recovered};
+use crate::world::recoveries::{may_predate_recovery, member_id, newest, only, own, recovered};
 
-/// The generation that a recovery on this unit starts.
-pub fn next_generation(w: &World) -> Generation {
+/// The mark that a recovery on this unit starts.
+pub fn next_mark(w: &World) -> RecoveryMark {
     let earlier = newest(&w.peers, &w.host);
-    let number = earlier.first().map_or(1, |generation| generation.number.saturating_add(1));
+    let number = earlier.first().map_or(1, |mark| mark.number.saturating_add(1));
     let told = w.peers.all().filter_map(|peer| peer.record.member);
     let known = told.chain(w.last_known().iter().map(|member| member.id));
-    let known = known.chain(earlier.into_iter().flat_map(|generation| generation.replaces));
+    let known = known.chain(earlier.into_iter().flat_map(|mark| mark.replaces));
     let own = [member_id(&w.peers, &w.host), w.own_status().map(|own| own.member)];
     let replaces = known.filter(|id| !own.contains(&Some(*id))).collect();
-    Generation { number, unit: w.unit.clone(), replaces }
+    RecoveryMark { number, unit: w.unit.clone(), replaces }
 }
 
 /// Like [`may_predate_recovery`], unless a quorum lists this unit's member.
@@ -39,22 +39,22 @@ fn is_listed(w: &World) -> bool {
     w.members().is_some_and(|members| members.iter().any(|member| Some(member.id) == own))
 }
 
-/// What a voting unit publishes: a unit listed by a quorum of the newest generation has joined it.
-pub(crate) fn of_voter(w: &World) -> Option<Generation> {
+/// What a voting unit publishes: a unit listed by a quorum of the newest mark has joined it.
+pub(crate) fn of_voter(w: &World) -> Option<RecoveryMark> {
     let joined = is_listed(w).then(|| only(&newest(&w.peers, &w.host))).flatten();
     recovered(&w.host).or(joined).or_else(|| own(&w.peers, &w.host))
 }
 
 /// What the leader records in case no unit of the recovered cluster is left.
-pub(crate) fn agreed(w: &World) -> Option<Generation> {
-    only(&newest(&w.peers, &w.host)).or_else(|| w.peers.cluster.generation.clone())
+pub(crate) fn agreed(w: &World) -> Option<RecoveryMark> {
+    only(&newest(&w.peers, &w.host)).or_else(|| w.peers.cluster.mark.clone())
 }
 
 /// A unit with a later recovery than this one, according to itself or to the application's databag.
-pub fn later_unit(w: &World) -> Option<(&UnitName, Generation)> {
+pub fn later_unit(w: &World) -> Option<(&UnitName, RecoveryMark)> {
     let number = own(&w.peers, &w.host).map_or(0, |own| own.number);
-    let said = w.peers.visible().filter_map(|(unit, peer)| Some((unit, peer.record.generation.clone()?)));
-    let agreed = w.peers.cluster.generation.iter().map(|agreed| (&agreed.unit, agreed.clone()));
+    let said = w.peers.visible().filter_map(|(unit, peer)| Some((unit, peer.record.mark.clone()?)));
+    let agreed = w.peers.cluster.mark.iter().map(|agreed| (&agreed.unit, agreed.clone()));
     let later = said.chain(agreed).filter(|(unit, one)| w.peers.may_exist(unit) && one.number > number);
     later.max_by_key(|(_, one)| one.number)
 }
@@ -76,9 +76,7 @@ pub(crate) fn why_down(w: &World) -> Reason {
         return reason;
     }
     match later_unit(w) {
-        Some((unit, generation)) => {
-            HealthReason::PredatesRecovery { on: generation.unit, unit: unit.clone() }.into()
-        }
+        Some((unit, mark)) => HealthReason::PredatesRecovery { on: mark.unit, unit: unit.clone() }.into(),
         None => HealthReason::PredatesLostRecovery.into(),
     }
 }
@@ -93,10 +91,10 @@ mod tests {
     use crate::juju::StatusKind;
     use crate::relations::cluster::UnitRecord;
     use crate::step::Step;
-    use crate::world::generations::{Followed, followed};
+    use crate::world::recoveries::{Followed, followed};
     use crate::world::{Leadership, Membership, OwnServer, Service};
 
-    fn generation(text: &str) -> Option<Generation> {
+    fn mark(text: &str) -> Option<RecoveryMark> {
         text.parse().ok()
     }
 
@@ -111,8 +109,7 @@ mod tests {
         let own = peer_of(&w.unit).record;
         publish(&mut w, &own);
         w.host.identity = Some(Identity { member: MemberId(101), cluster: CLUSTER });
-        w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.generation =
-            generation("1 etcd/0 65,66");
+        w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.mark = mark("1 etcd/0 65,66");
         w.etcd.own_server = OwnServer::Silent("it was not asked".into());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         w
@@ -137,7 +134,7 @@ mod tests {
         w.etcd.own_server = OwnServer::Answering(Box::new(joined));
         w.etcd.membership =
             Membership::Confirmed(vec![member(0, false), Member { id: MemberId(7), ..member(1, false) }]);
-        assert_eq!(of_voter(&w), generation("1 etcd/0 65,66"));
+        assert_eq!(of_voter(&w), mark("1 etcd/0 65,66"));
         // It published its new member before it learned of the recovery.
         let told = UnitRecord { member: Some(MemberId(7)), ..peer_of(&w.unit).record };
         publish(&mut w, &told);
@@ -183,7 +180,7 @@ mod tests {
         assert_eq!(followed(&w.peers, &w.host), Followed::Anybody);
         assert!(!may_predate_recovery(&w.peers, &w.host));
         assert_eq!(of_voter(&w), None);
-        let first = next_generation(&w);
+        let first = next_mark(&w);
         assert_eq!(first.to_string(), "1 etcd/1 64,66", "all known members except its own");
     }
 
@@ -191,18 +188,18 @@ mod tests {
     fn the_application_remembers_a_recovery_after_its_units_are_gone() {
         let mut w = settled(0, &three());
         w.leadership = Leadership::Leader;
-        w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.generation = generation("2 etcd/2");
-        assert_eq!(agreed(&w), generation("2 etcd/2"));
+        w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.mark = mark("2 etcd/2");
+        assert_eq!(agreed(&w), mark("2 etcd/2"));
         w = back_again();
         let gone: UnitName = "etcd/0".parse().unwrap();
         w.peers.units.remove(&gone);
-        w.peers.cluster.generation = generation("1 etcd/0 65,66");
+        w.peers.cluster.mark = mark("1 etcd/0 65,66");
         w.host.service = Service::Stopped;
         assert!(predates_recovery(&w));
         assert!(why_down(&w).to_string().contains("bring etcd/0 back"), "Juju still knows it");
         w.peers.expected.as_mut().unwrap().remove(&gone);
         assert!(why_down(&w).to_string().ends_with("otherwise run the action recover-quorum here"));
-        let second = next_generation(&w);
+        let second = next_mark(&w);
         assert_eq!(
             second.to_string(),
             "2 etcd/1 66",
@@ -222,16 +219,16 @@ mod tests {
             assert_eq!(told.kind, StatusKind::Blocked);
             // Their marks alone show it too.
             w.etcd.rivals.clear();
-            let record = UnitRecord { generation: generation(&format!("1 {unit}")), ..peer_of(&unit).record };
+            let record = UnitRecord { mark: mark(&format!("1 {unit}")), ..peer_of(&unit).record };
             publish(&mut w, &record);
             let mut peer = peer_of(&other);
-            peer.record.generation = generation(&format!("1 {other}"));
+            peer.record.mark = mark(&format!("1 {other}"));
             w.peers.units.insert(other, peer);
             assert_eq!(done(next(&w)), told);
             assert_eq!(followed(&w.peers, &w.host), Followed::Of(format!("1 {unit}").parse().unwrap()));
         }
         let mut w = back_again();
-        w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.generation = generation("1 etcd/2");
+        w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.mark = mark("1 etcd/2");
         assert_eq!(followed(&w.peers, &w.host), Followed::Nobody);
         w.host.service = Service::Stopped;
         assert!(done(next(&w)).message.starts_with("etcd/0 and etcd/2 each serve"));

@@ -18,7 +18,8 @@ use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, leaving};
 use crate::decide::wording;
 use crate::juju::UnitName;
-use crate::state::recovery::{Generation, Premises};
+use crate::relations::recovery_mark::RecoveryMark;
+use crate::state::recovery::Premises;
 use crate::world::{Data, Heard, World, history};
 
 /// What the operator has agreed to.
@@ -34,7 +35,7 @@ pub struct Consent {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     /// Its mark.
-    pub generation: Generation,
+    pub mark: RecoveryMark,
     /// What is recorded with it.
     pub premises: Premises,
 }
@@ -67,7 +68,7 @@ pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, Str
         revision,
     );
     let gone = survey.gone.iter().map(UnitName::number).collect();
-    Ok(Plan { generation: recovery_marks::next_generation(world), premises: Premises { revision, gone } })
+    Ok(Plan { mark: recovery_marks::next_mark(world), premises: Premises { revision, gone } })
 }
 
 /// The second look, while the member serves alone and out of everybody's reach: why its previous data has to
@@ -154,10 +155,10 @@ fn why_not_lost(
     if let Some(rivals) = recovery_marks::rivals(world) {
         return Some(format!("nothing was changed: {rivals}"));
     }
-    if let Some((unit, generation)) = recovery_marks::later_unit(world) {
+    if let Some((unit, mark)) = recovery_marks::later_unit(world) {
         return Some(format!(
             "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; if it is lost for good, remove it (juju remove-unit {unit} --force), then run this action again",
-            generation.unit
+            mark.unit
         ));
     }
     if present > voters / 2 && voters > 0 {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::etcd::{LogEnd, MemberStatus};
 use crate::juju::UnitName;
-use crate::state::recovery::Generation;
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::world::{Heard, Peer, Reading, World};
 
 /// What is known about a survivor's log.
@@ -101,13 +101,12 @@ impl Survey {
 
 /// Data from before a restore, or from before a recovery that this unit has followed, does not count.
 fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
-    let number = |generation: &Option<Generation>| generation.as_ref().map_or(0, |one| one.number);
+    let number = |mark: &Option<RecoveryMark>| mark.as_ref().map_or(0, |one| one.number);
     let exists = world.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
     let claims = peer.record.member.is_some() || peer.record.address.is_some();
     let is_replaced =
         peer.record.cluster.is_some_and(|theirs| world.peers.cluster.replaced.contains(&theirs));
-    let is_of_ours =
-        !is_replaced && number(&peer.record.generation) >= number(&world.own_record().generation);
+    let is_of_ours = !is_replaced && number(&peer.record.mark) >= number(&world.own_record().mark);
     exists && (peer.unread.is_some() || (claims && is_of_ours))
 }
 

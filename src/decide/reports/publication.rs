@@ -26,7 +26,7 @@ use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
-use crate::world::{Consumer, Data, Reading, V2Store, World, generations, history, quota_restart, versions};
+use crate::world::{Consumer, Data, Reading, V2Store, World, history, quota_restart, recoveries, versions};
 
 /// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
 /// patience, since their hooks may have begun earlier.
@@ -93,7 +93,7 @@ fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
     let wanted = if owes_its_member(w) {
         own_record(w).write(&w.own_record())
     } else {
-        let recovered = generations::recovered(&w.host).filter(|_| !w.had_another_owner())?;
+        let recovered = recoveries::recovered(&w.host).filter(|_| !w.had_another_owner())?;
         [(RECOVERY.to_owned(), Some(recovered.to_string()))].into()
     };
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &wanted))).filter(|(_, news)| !news.is_empty())
@@ -151,7 +151,7 @@ fn own_record(w: &World) -> UnitRecord {
     let Some(status) = w.own_voter() else {
         let record = last_record(w);
         return UnitRecord {
-            generation: generations::recovered(&w.host).or(record.generation.clone()),
+            mark: recoveries::recovered(&w.host).or(record.mark.clone()),
             log: log_end(w, &record),
             inquiry: inquiry(w, &record),
             sees_quorum: false,
@@ -169,7 +169,7 @@ fn own_record(w: &World) -> UnitRecord {
         quota: quota_restart::quota(w),
         serves_v2: w.etcd.v2_store != V2Store::Off,
         prepared_for: v2_cleanup::ready_for(w),
-        generation: recovery_marks::of_voter(w),
+        mark: recovery_marks::of_voter(w),
         log: log_end(w, &w.own_record()),
         inquiry: inquiry(w, &w.own_record()),
         sees_quorum: sees_quorum(w),
@@ -284,7 +284,7 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
         return Some(ClusterRecord {
             cluster: Some(cluster),
             replaced: restoring::replaced(w, cluster),
-            generation: recovery_marks::agreed(w),
+            mark: recovery_marks::agreed(w),
             rollout: upgrade_window::rollout(w).or_else(|| agreed.rollout.clone()),
             token: restored.or_else(|| agreed.token.clone()),
             ..agreed.clone()

@@ -77,7 +77,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::AdoptStorage { device, uuid, .. } => data::check_adopt(w, device, uuid),
         Step::ClaimMachine(owner) => data::check_machine(w, owner),
         Step::FormatStorage { id, device } => data::check_format(w, id, device),
-        Step::ReleaseStorage => data::check_unmount(w),
+        Step::UnmountStorage => data::check_unmount(w),
         Step::ClaimStorage(owner) => data::check_claim(w, owner),
         Step::UndoRestore(_) | Step::AcceptRestore { .. } | Step::EndRestore => {
             demand(w.host.restore.is_some(), "no restore is under way")

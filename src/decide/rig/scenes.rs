@@ -17,7 +17,7 @@ use crate::decide::{Next, next};
 use crate::state::recovery::Recovery;
 use crate::step::StepKind;
 use crate::world::World;
-use crate::world::generations::may_predate_recovery;
+use crate::world::recoveries::may_predate_recovery;
 
 impl Scene {
     /// Unit `own` of a settled cluster with these others.
@@ -76,7 +76,7 @@ const STEPS: [StepKind; 19] = [
     StepKind::FinishRecovery,
     StepKind::UndoRecovery,
     StepKind::MoveData,
-    StepKind::ReleaseStorage,
+    StepKind::UnmountStorage,
     StepKind::FormatStorage,
     StepKind::MountStorage,
     StepKind::Promote,

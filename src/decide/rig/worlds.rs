@@ -259,7 +259,7 @@ pub(crate) fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             address: Some(address.clone()),
             serves_v2: false,
             prepared_for: None,
-            generation: None,
+            mark: None,
             log: None,
             inquiry: None,
             sees_quorum: false,

@@ -119,11 +119,11 @@ pub(super) fn still_in_use(error: &str) -> Reason {
 }
 
 fn give_up_rules(w: &World) -> Option<Next> {
-    if let Some(error) = w.attempts.failed(StepKind::ReleaseStorage) {
+    if let Some(error) = w.attempts.failed(StepKind::UnmountStorage) {
         return Some(Next::Done(still_in_use(error)));
     }
     if is_set_up(w) {
-        return Some(Next::Do(Step::ReleaseStorage));
+        return Some(Next::Do(Step::UnmountStorage));
     }
     let stranded = w.host.place.is_on_storage() && w.host.config.is_some();
     let why = w.attempts.failed(StepKind::MoveData).map(|error| format!(" ({error})")).unwrap_or_default();

@@ -146,7 +146,7 @@ fn a_running_member_continues_beside_an_unusable_device_and_says_so() {
     w.etcd.own_server = OwnServer::Down;
     assert_eq!(next(&w), Next::Do(Step::StartService), "its data is elsewhere");
     w.host.volume.rules = Some(RULES.into());
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage), "the old rules would keep etcd from starting");
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "the old rules would keep etcd from starting");
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn detaching_storage_leaves_the_member_running() {
     assert_eq!(next(&back), aside(SetAside::ElsewhereNow, paths::STORAGE_DATA));
     mount(&mut back, Data::Empty, owner("etcd/0", 3));
     back.storage = None;
-    assert_eq!(next(&back), Next::Do(Step::ReleaseStorage));
+    assert_eq!(next(&back), Next::Do(Step::UnmountStorage));
     back.host.volume = Volume::default();
     converge_files(&mut back);
     assert_eq!(told(&back), "active Healthy with 3 known peers");
@@ -287,7 +287,7 @@ fn detaching_storage_leaves_the_member_running() {
     assert_eq!(next(&w), Next::Do(Step::StopService));
     w.host.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage));
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage));
     w.host.volume = Volume::default();
     assert!(
         told(&w).starts_with("blocked etcd's data is on storage that was detached (no space)"),
@@ -312,7 +312,7 @@ fn the_storage_records_the_number_of_voters_and_is_unmounted_last() {
     w.host.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     w.etcd.membership = Membership::NobodyToAsk;
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage));
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage));
 }
 
 #[test]
@@ -358,11 +358,11 @@ fn a_killed_move_back_starts_etcd_first() {
     w.host.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService));
     w.attempts.failed.insert(StepKind::StartService, "it ends".into());
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage), "the others can do without it");
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "the others can do without it");
     let mut w = gets_data_of_another(3);
     w.event = Event::Detaching("data-storage-detaching".into());
     w.storage = None;
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage), "another member's data is not started");
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "another member's data is not started");
 }
 
 #[test]
@@ -385,14 +385,14 @@ fn the_hook_fails_while_the_storage_is_in_use() {
     w.event = Event::Detaching("data-storage-detaching".into());
     mount(&mut w, Data::Empty, owner("etcd/0", 3));
     w.storage = None;
-    w.attempts.failed.insert(StepKind::ReleaseStorage, "target is busy".into());
+    w.attempts.failed.insert(StepKind::UnmountStorage, "target is busy".into());
     assert!(
         fails(&w).unwrap().contains("target is busy; stop the program that uses it (fuser -vm /media/etcd")
     );
     w.event = Event::Look("config-changed".into());
     assert_eq!(fails(&w), None, "any other hook");
     w.attempts.failed.clear();
-    assert_eq!(next(&w), Next::Do(Step::ReleaseStorage), "it is tried again");
+    assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "it is tried again");
     w.host.volume.unit = None;
     w.event = Event::Detaching("data-storage-detaching".into());
     w.host.volume.rules = None;

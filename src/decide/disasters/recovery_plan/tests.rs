@@ -49,7 +49,7 @@ fn only_the_survivor_with_the_latest_log_is_recovered_and_only_with_consent() {
 fn no_second_quorum_is_recovered_while_the_unit_of_the_first_exists() {
     let mut w = survivor();
     let other: UnitName = "etcd/1".parse().unwrap();
-    w.peers.units.get_mut(&other).unwrap().record.generation = "1 etcd/1 64".parse().ok();
+    w.peers.units.get_mut(&other).unwrap().record.mark = "1 etcd/1 64".parse().ok();
     let told = refused(&w, true, &["etcd/1"]).unwrap();
     assert!(told.contains("already been recovered on etcd/1: bring etcd/1 back"), "{told}");
     w.peers.expected.as_mut().unwrap().remove(&other);
@@ -60,9 +60,8 @@ fn no_second_quorum_is_recovered_while_the_unit_of_the_first_exists() {
 fn a_recovery_that_was_just_finished_does_not_count_as_unfinished() {
     let mut w = settled(0, &three()[..1]);
     assert_eq!(why_not_here(&w), None);
-    let (kept, generation) = ("member.before-recovery-1".into(), "1 etcd/0".parse().unwrap());
-    w.host.recovery =
-        Some(Recovery { phase: Phase::Recovered, kept, generation, premises: Premises::default() });
+    let (kept, mark) = ("member.before-recovery-1".into(), "1 etcd/0".parse().unwrap());
+    w.host.recovery = Some(Recovery { phase: Phase::Recovered, kept, mark, premises: Premises::default() });
     let told = why_not_here(&w).unwrap();
     assert!(told.starts_with("the interrupted recovery is finished"), "{told}");
     w.etcd.membership = Membership::NobodyToAsk;

@@ -96,7 +96,7 @@ fn data_that_explains_every_published_member_was_not_set_back() {
     w.peers.units.values_mut().for_each(|peer| peer.record.cluster = Some(ClusterId(0xb0)));
     assert!(!is_set_back(&w), "they have not followed its restore yet");
     let mut w = founder();
-    publish(&mut w, &UnitRecord { generation: "1 etcd/0".parse().ok(), ..peer_of(&unit(0)).record });
+    publish(&mut w, &UnitRecord { mark: "1 etcd/0".parse().ok(), ..peer_of(&unit(0)).record });
     assert!(!is_set_back(&w), "they have not followed its recovery yet");
     let mut w = founder();
     w.host.roster = Reading::Unknown("I/O error".into());
@@ -125,9 +125,9 @@ fn the_data_of_an_earlier_member_makes_way_for_a_new_one() {
     w.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
     assert!(is_set_aside(&w));
     // With another member that a recovery has replaced, it would have a quorum.
-    let generation = "1 etcd/0 7,8".parse().ok();
-    w.peers.units.values_mut().for_each(|peer| peer.record.generation.clone_from(&generation));
-    publish(&mut w, &UnitRecord { generation, ..peer_of(&unit(1)).record });
+    let mark = "1 etcd/0 7,8".parse().ok();
+    w.peers.units.values_mut().for_each(|peer| peer.record.mark.clone_from(&mark));
+    publish(&mut w, &UnitRecord { mark, ..peer_of(&unit(1)).record });
     (w.host.service, w.etcd.membership) = (Service::Running, founder().etcd.membership);
     assert_eq!(next(&w), STOP);
 }

@@ -63,11 +63,11 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
     demand(confirmed(w).is_err(), "a quorum answers")?;
     let others = w.peers.units.iter().filter(|(unit, _)| w.peers.may_exist(unit) && !without.contains(unit));
     let own = w.own_record();
-    let same = others
-        .filter(|(_, peer)| (peer.record.cluster, &peer.record.generation) == (own.cluster, &own.generation));
+    let same =
+        others.filter(|(_, peer)| (peer.record.cluster, &peer.record.mark) == (own.cluster, &own.mark));
     let up =
         same.filter(|(unit, peer)| peer.record.member.is_some() && heard.there.contains(unit)).count() + 1;
-    let is_latest = w.peers.cluster.generation.is_none() || w.peers.cluster.generation == own.generation;
+    let is_latest = w.peers.cluster.mark.is_none() || w.peers.cluster.mark == own.mark;
     let voters = w.last_known().iter().filter(|member| !member.learner).count();
     let stored = w.host.roster.known().map_or(0, |roster| roster.voters.len());
     let voters = if voters > 0 { voters } else { stored.max(w.peers.all().count() + 1) };

@@ -128,7 +128,7 @@ fn check_unit_is_gone(w: &World, member: &Member) -> Verdict {
 pub(super) fn is_set_back(w: &World) -> bool {
     let (Some(found), own) = (w.host.identity, w.own_record()) else { return false };
     let is_replaced = own.member.is_some_and(|id| id != found.member)
-        && (own.generation.is_some_and(|one| one.replaces.contains(&found.member))
+        && (own.mark.is_some_and(|one| one.replaces.contains(&found.member))
             || (own.cluster != Some(found.cluster) && own.cluster == w.peers.cluster.cluster)
             || confirmed(w).is_ok_and(|all| all.iter().all(|one| one.id != found.member)));
     let is_unheard_of = w.host.roster.known().is_some_and(|roster| {
@@ -152,8 +152,8 @@ pub(super) fn check_stop(w: &World) -> Verdict {
         return Ok(());
     }
     // The quorum was recovered elsewhere, with a higher number than this unit's.
-    let number = |record: &UnitRecord| record.generation.as_ref().map_or(0, |one| one.number);
-    let agreed = w.peers.cluster.generation.as_ref().map_or(0, |one| one.number);
+    let number = |record: &UnitRecord| record.mark.as_ref().map_or(0, |one| one.number);
+    let agreed = w.peers.cluster.mark.as_ref().map_or(0, |one| one.number);
     let others = w.peers.all().map(|peer| number(&peer.record));
     let is_later = others.chain([agreed]).any(|other| other > number(&w.own_record()));
     let recorded = w.own_record().member;

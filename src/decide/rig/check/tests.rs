@@ -282,7 +282,7 @@ fn only_empty_devices_are_formatted_and_only_unused_storage_is_unmounted() {
     let w = ready(0);
     let format = Step::FormatStorage { id: "data/0".into(), device: "/dev/sdb".into() };
     assert!(refused(&w, format).contains("not attached"));
-    assert!(refused(&on_storage("etcd/0"), Step::ReleaseStorage).contains("etcd is running on it"));
+    assert!(refused(&on_storage("etcd/0"), Step::UnmountStorage).contains("etcd is running on it"));
     let claim = Owner { unit: "etcd/0".into(), model: "m".into(), ..Owner::default() };
     assert!(refused(&on_storage("etcd/8"), Step::ClaimStorage(claim)).contains("the last copy"));
     let stranger = Owner { unit: "etcd/8".into(), model: "m".into(), ..Owner::default() };

@@ -13,8 +13,8 @@ use crate::juju::{Databag, UnitName};
 use crate::options::Options;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
-use crate::state::recovery::Generation;
-use crate::world::generations::followed;
+use crate::relations::recovery_mark::RecoveryMark;
+use crate::world::recoveries::followed;
 use crate::world::{
     AuthorityReply, Health, Leadership, Membership, OwnServer, Peer, Reading, V2Store, World,
 };
@@ -229,10 +229,10 @@ impl Other {
         let record = self.published.record(&self.unit(), self.version);
         let replaces =
             three().into_iter().map(|member| member.id).filter(|id| id.0 != u64::from(100 + self.number));
-        let recovered = || Generation { number: 1, unit: self.unit(), replaces: replaces.collect() };
-        let generation = self.is_recovered.then(recovered);
+        let recovered = || RecoveryMark { number: 1, unit: self.unit(), replaces: replaces.collect() };
+        let mark = self.is_recovered.then(recovered);
         Peer {
-            record: UnitRecord { generation, ..record },
+            record: UnitRecord { mark, ..record },
             trust: if self.has_other_trust { UnitTrust::default() } else { trust },
             ..peer_of(&self.unit())
         }

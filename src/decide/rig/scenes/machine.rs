@@ -14,8 +14,9 @@ use crate::etcd::{ClusterId, ClusterState, Identity, MemberId};
 use crate::host::{Installed, Release};
 use crate::options::Options;
 use crate::paths::{self, DATA};
+use crate::relations::recovery_mark::RecoveryMark;
 use crate::state::installation::Installation;
-use crate::state::recovery::{self, Generation, Recovery};
+use crate::state::recovery::{self, Recovery};
 use crate::state::restore::Journal;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::world::{
@@ -134,7 +135,7 @@ impl Machine {
             premises: Default::default(),
             phase,
             kept,
-            generation: Generation { number: 1, unit: w.unit.clone(), replaces: BTreeSet::new() },
+            mark: RecoveryMark { number: 1, unit: w.unit.clone(), replaces: BTreeSet::new() },
         })
     }
 

@@ -89,7 +89,7 @@ pub(super) const TOLD: [Twist; 27] = [
         w.peers.settings.insert("token".into(), "t".into());
     }),
     twist("a quorum was recovered on a unit that is gone", |w| {
-        w.peers.cluster.generation = "2 etcd/9 64,65,66,67,68".parse().ok();
+        w.peers.cluster.mark = "2 etcd/9 64,65,66,67,68".parse().ok();
     }),
     twist("a patch is to be installed", |w| {
         w.peers.cluster.rollout = "3.4/stable 231 3.4.30 1".parse().ok();
@@ -321,8 +321,8 @@ fn keep_data_in(w: &mut World, place: Place) {
 /// There is data, and nothing says that it belongs to another cluster or predates a recovery of the quorum.
 fn knows_its_member(w: &mut World) -> bool {
     let is_ours = |cluster: Option<ClusterId>| cluster.is_none_or(|cluster| cluster == CLUSTER);
-    let predates_recovery = w.peers.units.values().any(|peer| peer.record.generation.is_some())
-        || w.peers.cluster.generation.is_some();
+    let predates_recovery =
+        w.peers.units.values().any(|peer| peer.record.mark.is_some()) || w.peers.cluster.mark.is_some();
     let has_data = w.host.data != Data::Empty && w.host.identity.is_none();
     let serving = own_status(w).map(|own| own.cluster);
     has_data && !predates_recovery && is_ours(w.own_record().cluster) && is_ours(serving)

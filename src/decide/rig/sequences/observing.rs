@@ -10,8 +10,8 @@ use crate::host::Offer;
 use crate::juju::{Databag, UnitName};
 use crate::options::WantedChannel;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
-use crate::world::generations::{Followed, followed, may_predate_recovery};
 use crate::world::history::{why_doubted, why_set_back};
+use crate::world::recoveries::{Followed, followed, may_predate_recovery};
 use crate::world::{
     Addresses, AuthorityReply, Data, Etcd, Health, Heard, Host, JujuFacts, Leadership, Membership, OwnServer,
     Peer, Peers, Reading, Service, TrackedChannel, World,

@@ -57,10 +57,8 @@ impl Model {
             return None;
         };
         let kept = PathBuf::from(format!("{}/member.before-recovery-{}", w.host.place.data, self.now_s));
-        self.units.get_mut(&number)?.host.recovery = Some(Recovery {
-            premises: plan.premises.clone(),
-            ..Recovery::of(&kept, plan.generation.clone())
-        });
+        self.units.get_mut(&number)?.host.recovery =
+            Some(Recovery { premises: plan.premises.clone(), ..Recovery::of(&kept, plan.mark.clone()) });
         Some(Agreed { plan, heard, without: consent.without })
     }
 

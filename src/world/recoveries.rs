@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{Data, Host, Peers};
 use crate::etcd::MemberId;
 use crate::relations::cluster::UnitRecord;
-use crate::state::recovery::Generation;
+use crate::relations::recovery_mark::RecoveryMark;
 
 /// Whose answers count, according to what the units have published.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub enum Followed {
     /// No quorum was ever recovered.
     Anybody,
     /// Those that belong to this recovery.
-    Of(Generation),
+    Of(RecoveryMark),
     /// Nobody: there are several recoveries, and this unit belongs to none of them.
     Nobody,
 }
@@ -24,7 +24,7 @@ impl Followed {
     pub fn counts(&self, record: &UnitRecord) -> bool {
         match self {
             Followed::Anybody => true,
-            Followed::Of(generation) => record.generation.as_ref() == Some(generation),
+            Followed::Of(mark) => record.mark.as_ref() == Some(mark),
             Followed::Nobody => false,
         }
     }
@@ -35,37 +35,37 @@ pub fn followed(peers: &Peers, host: &Host) -> Followed {
     let newest = newest(peers, host);
     let own = own(peers, host).filter(|own| newest.contains(own));
     match own.or_else(|| only(&newest)) {
-        Some(generation) => Followed::Of(generation),
+        Some(mark) => Followed::Of(mark),
         None if newest.is_empty() => Followed::Anybody,
         None => Followed::Nobody,
     }
 }
 
 /// All recoveries with the highest number. The application's databag counts if none of their units is left.
-pub fn newest(peers: &Peers, host: &Host) -> BTreeSet<Generation> {
+pub fn newest(peers: &Peers, host: &Host) -> BTreeSet<RecoveryMark> {
     let existing = peers.visible().filter(|(unit, _)| peers.may_exist(unit));
-    let others = existing.filter_map(|(_, peer)| peer.record.generation.clone());
-    let told: BTreeSet<Generation> = others.chain(own(peers, host)).collect();
+    let others = existing.filter_map(|(_, peer)| peer.record.mark.clone());
+    let told: BTreeSet<RecoveryMark> = others.chain(own(peers, host)).collect();
     let highest = told.iter().map(|one| one.number).max().unwrap_or(0);
-    match &peers.cluster.generation {
+    match &peers.cluster.mark {
         Some(agreed) if agreed.number > highest => [agreed.clone()].into(),
         _ => told.into_iter().filter(|one| one.number == highest).collect(),
     }
 }
 
 /// The one recovery among these, unless there are none or several.
-pub fn only(all: &BTreeSet<Generation>) -> Option<Generation> {
+pub fn only(all: &BTreeSet<RecoveryMark>) -> Option<RecoveryMark> {
     all.first().filter(|_| all.len() == 1).cloned()
 }
 
-/// The generation of this unit's member: what was recovered here, or what was published for it.
-pub fn own(peers: &Peers, host: &Host) -> Option<Generation> {
-    recovered(host).or_else(|| UnitRecord::read(&peers.own).generation)
+/// The mark of this unit's member: what was recovered here, or what was published for it.
+pub fn own(peers: &Peers, host: &Host) -> Option<RecoveryMark> {
+    recovered(host).or_else(|| UnitRecord::read(&peers.own).mark)
 }
 
 /// What was recovered here, as long as its mark exists.
-pub fn recovered(host: &Host) -> Option<Generation> {
-    host.recovery.as_ref().filter(|one| !one.is_half_done()).map(|one| one.generation.clone())
+pub fn recovered(host: &Host) -> Option<RecoveryMark> {
+    host.recovery.as_ref().filter(|one| !one.is_half_done()).map(|one| one.mark.clone())
 }
 
 /// A later recovery has replaced this unit's member, as far as its data and databag identify it.
@@ -74,7 +74,7 @@ pub fn may_predate_recovery(peers: &Peers, host: &Host) -> bool {
     let member = member_id(peers, host);
     // Units of the earlier charm publish only an address.
     let has_voted = UnitRecord::read(&peers.own).address.is_some();
-    let replaces = |later: &Generation| member.map_or(has_voted, |id| later.replaces.contains(&id));
+    let replaces = |later: &RecoveryMark| member.map_or(has_voted, |id| later.replaces.contains(&id));
     host.data != Data::Empty && newest(peers, host).iter().any(|one| one.number > number && replaces(one))
 }
 
