@@ -6,7 +6,9 @@ pub mod ca_trust;
 pub mod certificates;
 pub mod cluster;
 pub mod csr;
+mod databag;
 pub mod db;
+mod description;
 pub mod grafana;
 pub mod nrpe;
 pub mod prometheus;
@@ -15,92 +17,53 @@ pub mod recovery_mark;
 pub mod requests;
 pub mod rollout;
 
-pub use crate::juju::Changes;
-use crate::juju::Databag;
+pub use databag::changes;
+pub use description::{Description, PairIn, Part, Role};
 
-/// An endpoint that this charm provides.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub use crate::juju::Changes;
+
+use strum::VariantArray;
+
+/// Every endpoint but the peer relation's; each is described in its own file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
+#[allow(missing_docs, reason = "see each one's file")]
 pub enum Endpoint {
-    /// Clients.
     Db,
-    /// Clients that start from the members' peer URLs.
     Proxy,
-    /// The monitoring agent on this machine.
     Nrpe,
-    /// Prometheus.
     Prometheus,
-    /// Grafana.
     Grafana,
+    Certificates,
 }
 
 impl Endpoint {
     /// All of them.
-    pub const ALL: [Endpoint; 5] =
-        [Endpoint::Db, Endpoint::Proxy, Endpoint::Nrpe, Endpoint::Prometheus, Endpoint::Grafana];
+    pub const ALL: &[Endpoint] = Endpoint::VARIANTS;
+
+    /// What its file says about it.
+    pub fn description(self) -> &'static Description {
+        match self {
+            Endpoint::Db => &db::ENDPOINT,
+            Endpoint::Proxy => &proxy::ENDPOINT,
+            Endpoint::Nrpe => &nrpe::ENDPOINT,
+            Endpoint::Prometheus => &prometheus::ENDPOINT,
+            Endpoint::Grafana => &grafana::ENDPOINT,
+            Endpoint::Certificates => &certificates::ENDPOINT,
+        }
+    }
+
+    /// The one with this name.
+    pub fn named(name: &str) -> Option<Endpoint> {
+        Endpoint::ALL.iter().copied().find(|endpoint| endpoint.name() == name)
+    }
 
     /// Its name in `metadata.yaml`.
     pub fn name(self) -> &'static str {
-        match self {
-            Endpoint::Db => "db",
-            Endpoint::Proxy => "proxy",
-            Endpoint::Nrpe => "nrpe-external-master",
-            Endpoint::Prometheus => "prometheus",
-            Endpoint::Grafana => "grafana",
-        }
+        self.description().name
     }
 
     /// Whether the other side connects to etcd with credentials from here.
     pub fn takes_credentials(self) -> bool {
-        match self {
-            Endpoint::Db | Endpoint::Proxy | Endpoint::Prometheus => true,
-            Endpoint::Nrpe | Endpoint::Grafana => false,
-        }
-    }
-
-    /// Whether the other side's data matters.
-    pub fn listens(self) -> bool {
-        match self {
-            Endpoint::Db | Endpoint::Proxy => false,
-            Endpoint::Nrpe | Endpoint::Prometheus | Endpoint::Grafana => true,
-        }
-    }
-}
-
-/// PEM with exactly one newline at the end, as consumers that append to it need.
-fn ended(pem: &str) -> String {
-    format!("{}\n", pem.trim_end())
-}
-
-/// The changes that make the keys of `wanted` in `current` correct. Other keys belong to somebody else
-/// (including Juju's own addresses) and stay.
-pub fn changes(current: &Databag, wanted: &Changes) -> Changes {
-    let differs = |key: &String, value: &Option<String>| {
-        // Juju keeps no empty values: setting one deletes the key.
-        let value = value.as_deref().filter(|text| !text.is_empty());
-        current.get(key).map(String::as_str) != value
-    };
-    wanted.iter().filter(|(key, value)| differs(key, value)).map(|(k, v)| (k.clone(), v.clone())).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_differences_are_written_and_foreign_keys_stay() {
-        let current = Databag::from([
-            ("same".to_owned(), "1".to_owned()),
-            ("old".to_owned(), "1".to_owned()),
-            ("gone".to_owned(), "1".to_owned()),
-            ("ingress-address".to_owned(), "10.0.0.1".to_owned()),
-        ]);
-        let wanted = Changes::from([
-            ("same".to_owned(), Some("1".to_owned())),
-            ("old".to_owned(), Some("2".to_owned())),
-            ("gone".to_owned(), None),
-            ("never".to_owned(), Some(String::new())),
-        ]);
-        let expected = Changes::from([("old".to_owned(), Some("2".to_owned())), ("gone".to_owned(), None)]);
-        assert_eq!(changes(&current, &wanted), expected);
+        self.description().credentials.is_some()
     }
 }

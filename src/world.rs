@@ -116,9 +116,9 @@ pub struct JujuFacts {
     pub addresses: Addresses,
     /// The other units, and the application's own data.
     pub peers: Peers,
-    /// Everyone related to an endpoint that this charm provides.
-    pub consumers: Vec<Consumer>,
-    /// The authority's and consumers' relations that cannot be read; they appear nowhere else.
+    /// The related applications, except the certificate authority, which is in [`World::authority`].
+    pub related: Vec<Related>,
+    /// The relations that cannot be read; they appear nowhere else.
     pub unread: Vec<Unread>,
     /// UUID of the model; empty if Juju does not say.
     pub model: String,
@@ -198,9 +198,9 @@ impl Peer {
     }
 }
 
-/// An application related to an endpoint that this charm provides.
+/// A related application, as far as the description of its endpoint has it read.
 #[derive(Debug, Clone)]
-pub struct Consumer {
+pub struct Related {
     /// Its endpoint in this charm.
     pub endpoint: Endpoint,
     /// The relation.
@@ -213,8 +213,10 @@ pub struct Consumer {
     pub published: Databag,
     /// This application's current databag on it, if that is used. Only the leader may read it.
     pub shared: Option<Databag>,
-    /// What its units publish, if that matters.
+    /// What its units publish.
     pub said: Vec<Databag>,
+    /// What it publishes as a whole.
+    pub said_by_application: Reading<Databag>,
 }
 
 /// etcd, as far as it answers.
@@ -355,7 +357,7 @@ impl World {
     /// Whether anybody connects with credentials from here. A relation that cannot be read may have them.
     pub fn has_clients(&self) -> bool {
         let unread = self.unread.iter().filter_map(Unread::endpoint);
-        let mut all = self.consumers.iter().map(|one| one.endpoint).chain(unread);
+        let mut all = self.related.iter().map(|one| one.endpoint).chain(unread);
         all.any(Endpoint::takes_credentials)
     }
 

@@ -1,6 +1,7 @@
 //! What Juju knows, read once per run and in parallel, since every call starts a process.
 
 mod addresses;
+mod relations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{LegacyReply, Request};
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
-use crate::world::{Consumer, JujuFacts, Leadership, Peer, Peers, Reading, SnapdSays, Source, Unread, World};
+use crate::world::{JujuFacts, Leadership, Peer, Peers, Reading, Related, SnapdSays, Source, Unread, World};
 
 /// Everything read from Juju in this run.
 #[derive(Debug, Clone)]
@@ -57,25 +58,23 @@ impl Facts {
 /// this run could fix, Juju has to retry the hook.
 pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Facts> {
     let unit = &context.unit;
-    let (leader, config, addresses, peers, authority, consumers, storage, goal) = tokio::join!(
+    let (leader, config, addresses, peers, related, storage, goal) = tokio::join!(
         tools.is_leader(),
         tools.config(),
         addresses::read(tools),
         peers(context, tools),
-        authority(context, tools),
-        consumers(context, tools),
+        relations::read(context, tools),
         storage(tools),
         tools.goal_state(),
     );
     let goal = usable_goal(goal, unit);
     let leadership = leadership(leader.context("cannot ask Juju who is leader")?);
     let options = Options::parse(&config.context("cannot read the options")?);
-    let (mut consumers, mut unread) = consumers?;
+    let (mut related, mut unread) = related?;
     if leadership == Leadership::Leader {
-        unread.extend(read_shared(&mut consumers, context, tools).await);
+        unread.extend(relations::read_shared(&mut related, unit, tools).await);
     }
-    let mut authority = authority?;
-    unread.extend(authority.unread.take());
+    let authority = authority(&mut related, &unread, unit);
     for one in &unread {
         tracing::warn!("{one}");
     }
@@ -83,7 +82,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     if let Some(goal) = &goal {
         compare(&mut peers, goal, unit, tools).await;
     }
-    let (addresses, unknown) = addresses?.choose(&UnitRecord::read(&peers.own), &consumers);
+    let (addresses, unknown) = addresses?.choose(&UnitRecord::read(&peers.own), &related);
     let request = addresses::request(unit, &addresses, unknown.as_deref(), options.as_ref().ok());
     peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
     let event = if peers.leaving.contains(unit) { event.while_leaving() } else { event };
@@ -104,7 +103,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         proxies: context.proxies.clone(),
         addresses,
         peers,
-        consumers,
+        related,
         unread,
         model: context.model_uuid.clone().unwrap_or_default(),
     };
@@ -187,7 +186,7 @@ fn dying(goal: &GoalState) -> BTreeSet<UnitName> {
 }
 
 async fn peers(context: &Context, tools: &Tools) -> Result<Peers> {
-    let ids = listed(context, tools, "cluster").await.context("cannot list the peer relation")?;
+    let ids = relations::listed(context, tools, "cluster").await.context("cannot list the peer relation")?;
     let Some(relation) = ids.into_iter().next() else { return Ok(Peers::default()) };
     let (own, application, units) = tokio::join!(
         tools.relation_get_own(&relation, &context.unit),
@@ -230,18 +229,6 @@ fn peer(bag: &Databag) -> Peer {
     }
 }
 
-/// The databags of remote units. An unreadable one, whose unit may be leaving, counts as empty.
-async fn bags(tools: &Tools, relation: &RelationId, units: Vec<UnitName>) -> Vec<Databag> {
-    let read = units.into_iter().map(|unit| async move {
-        let bag = tools.relation_get(relation, &unit).await.unwrap_or_else(|error| {
-            tracing::warn!(unit = %unit, error = %error, "cannot read a databag");
-            Databag::new()
-        });
-        (unit, bag)
-    });
-    join_all(read).await.into_iter().collect::<BTreeMap<_, _>>().into_values().collect()
-}
-
 /// The relation to the certificate authority.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AuthorityBags {
@@ -255,140 +242,34 @@ pub(super) struct AuthorityBags {
     pub(super) signed: CsrReplies,
     /// What was refused.
     pub(super) refusals: Refusals,
-    unread: Option<Unread>,
 }
 
-/// If it cannot be read, nothing is known about it and nothing is written to it. An earlier readable relation
-/// does not replace it, since what the latest one has signed may be in use.
-async fn authority(context: &Context, tools: &Tools) -> Result<AuthorityBags> {
-    let ids = alive(context, tools, "certificates").await.context("cannot list the certificates relation")?;
-    // While two are related, the newer one replaces the older. Juju sorts ids as text.
-    let Some(relation) = ids.into_iter().max_by_key(RelationId::number) else {
-        return Ok(AuthorityBags::default());
+/// Takes the authority out of `related`. If its relation cannot be read, nothing is known about it and nothing
+/// is written to it.
+fn authority(related: &mut Vec<Related>, unread: &[Unread], unit: &UnitName) -> AuthorityBags {
+    const UNNAMED: &str = "the certificate authority";
+    let Some(one) = related.extract_if(.., |one| one.endpoint == Endpoint::Certificates).next() else {
+        let unread = unread.iter().find(|one| one.endpoint() == Some(Endpoint::Certificates));
+        return unread.map_or_else(AuthorityBags::default, |one| AuthorityBags {
+            relation: Some((one.relation.clone(), UNNAMED.to_owned())),
+            signed: CsrReplies::Unreadable(one.why.clone()),
+            ..AuthorityBags::default()
+        });
     };
-    let (published, units, application) = tokio::join!(
-        tools.relation_get_own(&relation, &context.unit),
-        tools.relation_units(&relation),
-        tools.relation_app(&relation),
-    );
-    let read = published.and_then(|published| Ok((published, units?, application?)));
-    let (published, units, name) = match read {
-        Ok(read) => read,
-        Err(error) => {
-            return Ok(AuthorityBags {
-                signed: CsrReplies::Unreadable(error.to_string()),
-                relation: Some((relation.clone(), UNNAMED.to_owned())),
-                unread: Some(unread(relation, &error)),
-                ..AuthorityBags::default()
-            });
-        }
-    };
-    let (units, application) = tokio::join!(bags(tools, &relation, units), async {
-        match &name {
-            Some(name) => tools.relation_get_app(&relation, name).await,
-            None => Ok(Databag::new()),
-        }
-    });
-    Ok(AuthorityBags {
-        published,
-        answers: LegacyReply::read_all(&context.unit, &units),
-        refusals: application.as_ref().map(Refusals::read).unwrap_or_default(),
-        // Its application may be leaving; the certificates in place stay.
-        signed: application.map_or_else(
-            |error| CsrReplies::Unreadable(format!("its databag cannot be read: {error}")),
-            |bag| CsrReplies::read(&bag),
-        ),
-        relation: Some((relation, name.unwrap_or_else(|| UNNAMED.to_owned()))),
-        unread: None,
-    })
-}
-
-/// An authority whose name Juju does not report.
-const UNNAMED: &str = "the certificate authority";
-
-fn unread(relation: RelationId, error: &ToolError) -> Unread {
-    Unread { relation, why: error.reason() }
-}
-
-/// Those that can be read, and those that cannot.
-async fn consumers(context: &Context, tools: &Tools) -> Result<(Vec<Consumer>, Vec<Unread>)> {
-    let all = Endpoint::ALL.into_iter().map(|endpoint| consumers_of(endpoint, context, tools));
-    let read: Result<Vec<_>> = join_all(all).await.into_iter().collect();
-    let (mut consumers, mut unread) = (Vec::new(), Vec::new());
-    for one in read?.into_iter().flatten() {
-        match one {
-            Ok(consumer) => consumers.push(consumer),
-            Err(one) => unread.push(one),
-        }
+    AuthorityBags {
+        relation: Some((
+            one.relation,
+            if one.application.is_empty() { UNNAMED.to_owned() } else { one.application },
+        )),
+        published: one.published,
+        answers: LegacyReply::read_all(unit, &one.said),
+        refusals: one.said_by_application.known().map(Refusals::read).unwrap_or_default(),
+        signed: match &one.said_by_application {
+            Reading::Known(bag) => CsrReplies::read(bag),
+            // Its application may be leaving; the certificates in place stay.
+            Reading::Unknown(why) => CsrReplies::Unreadable(format!("its databag cannot be read: {why}")),
+        },
     }
-    Ok((consumers, unread))
-}
-
-/// The application's databags, where used; only the leader may read them. Unreadable ones stay unchanged.
-async fn read_shared(consumers: &mut [Consumer], context: &Context, tools: &Tools) -> Vec<Unread> {
-    let mut failed = Vec::new();
-    for one in consumers.iter_mut().filter(|one| one.endpoint == Endpoint::Prometheus) {
-        match tools.relation_get_app(&one.relation, context.unit.application()).await {
-            Ok(bag) => one.shared = Some(bag),
-            // Leadership was lost since it was checked.
-            Err(error) if error.is_permission_denied() => {}
-            Err(error) => failed.push(unread(one.relation.clone(), &error)),
-        }
-    }
-    failed
-}
-
-async fn consumers_of(
-    endpoint: Endpoint,
-    context: &Context,
-    tools: &Tools,
-) -> Result<Vec<Result<Consumer, Unread>>> {
-    let name = endpoint.name();
-    let ids = alive(context, tools, name).await;
-    let ids = ids.with_context(|| format!("cannot list who is related to {name}"))?;
-    let read = ids.into_iter().map(|relation| async move {
-        let read = consumer(endpoint, relation.clone(), context, tools).await;
-        read.map_err(|error| unread(relation, &error))
-    });
-    Ok(join_all(read).await)
-}
-
-async fn consumer(
-    endpoint: Endpoint,
-    relation: RelationId,
-    context: &Context,
-    tools: &Tools,
-) -> Result<Consumer, ToolError> {
-    let (published, application, ingress) = tokio::join!(
-        tools.relation_get_own(&relation, &context.unit),
-        tools.relation_app(&relation),
-        addresses::ingress(tools, endpoint, &relation),
-    );
-    let units = if endpoint.listens() { tools.relation_units(&relation).await? } else { Vec::new() };
-    Ok(Consumer {
-        endpoint,
-        published: published?,
-        shared: None,
-        said: bags(tools, &relation, units).await,
-        application: application?.unwrap_or_default(),
-        ingress,
-        relation,
-    })
-}
-
-/// The relations of an endpoint, except the one that this hook ends, which may still be listed.
-async fn alive(context: &Context, tools: &Tools, endpoint: &str) -> Result<Vec<RelationId>, ToolError> {
-    let ids = listed(context, tools, endpoint).await?;
-    let ending = context.relation.as_ref().filter(|_| context.hook.ends_with("-relation-broken"));
-    Ok(ids.into_iter().filter(|id| ending.is_none_or(|relation| relation.id != *id)).collect())
-}
-
-/// A unit that is being installed has no relations yet.
-async fn listed(context: &Context, tools: &Tools, endpoint: &str) -> Result<Vec<RelationId>, ToolError> {
-    if context.hook == "hooks/install" {
-        return Ok(Vec::new());
-    }
-    tools.relation_ids(endpoint).await
 }
 
 #[cfg(test)]

@@ -8,9 +8,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Changes, ended};
+use super::Changes;
+use super::databag::ended;
+use super::description::{Description, Part, Role};
 use crate::juju::{Databag, UnitName};
 use crate::tls::shows_only;
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "certificates",
+    role: Role::Requires,
+    reads: &[Part::TheirUnits, Part::TheirApplication],
+    credentials: None,
+};
 
 /// In the requirer's databag: further client certificates, as JSON `{"<common name>": {"sans": []}}`.
 const CLIENT_REQUESTS: &str = "client_cert_requests";

@@ -3,8 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use super::{Changes, ended};
+use super::Changes;
+use super::databag::ended;
+use super::description::{Description, PairIn, Part, Role};
 use crate::etcd::Version;
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "db",
+    role: Role::Provides,
+    reads: &[Part::Ingress],
+    credentials: Some(PairIn::Keys),
+};
 
 /// A complete set of client data. There is no incomplete one, because consumers misinterpret a partial set.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,11 @@
 
 use serde_json::{Map, Value};
 
+use super::description::{Description, Part, Role};
 use super::prometheus::Origin;
+
+pub(super) const ENDPOINT: Description =
+    Description { name: "grafana", role: Role::Provides, reads: &[Part::TheirUnits], credentials: None };
 
 const TEMPLATE: &str = include_str!("../../templates/grafana-dashboard.json");
 

@@ -6,9 +6,17 @@
 use serde_json::{Map, Value, json};
 
 use super::Changes;
+use super::description::{Description, Part, Role};
 use crate::juju::Databag;
 use crate::paths::{NRPE_COMMANDS, NRPE_PLUGINS};
 use crate::yaml;
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "nrpe-external-master",
+    role: Role::Provides,
+    reads: &[Part::TheirUnits],
+    credentials: None,
+};
 
 /// A check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,9 +8,18 @@
 
 use serde_json::{Map, Value, json};
 
+use super::Changes;
 use super::certificates::Pair;
+use super::databag::ended;
 use super::db::{ClientData, sorted};
-use super::{Changes, ended};
+use super::description::{Description, PairIn, Part, Role};
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "prometheus",
+    role: Role::Provides,
+    reads: &[Part::TheirUnits, Part::OwnApplication],
+    credentials: Some(PairIn::Request),
+};
 
 /// Replaced by the other side.
 const PLACEHOLDER: &str = "to-be-replaced";

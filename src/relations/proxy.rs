@@ -1,8 +1,17 @@
 //! Endpoint `proxy`, interface `etcd-proxy`: the members in the format of etcd's own `initial-cluster`, and
 //! client credentials. Flat strings in each unit's own databag, the same on all units, complete or missing.
 
+use super::Changes;
+use super::databag::ended;
 use super::db::ClientData;
-use super::{Changes, ended};
+use super::description::{Description, PairIn, Part, Role};
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "proxy",
+    role: Role::Provides,
+    reads: &[Part::Ingress],
+    credentials: Some(PairIn::Keys),
+};
 
 /// To this unit's databag.
 pub fn publish(data: &ClientData) -> Changes {

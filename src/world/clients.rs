@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Consumer, World};
+use super::{Related, World};
 use crate::tls::COMMON_NAME_CHARACTERS;
 
-impl Consumer {
+impl Related {
     /// What its client certificate is for: `my-app-db-7`.
     pub fn common_name(&self) -> String {
         let tag = self.relation.tag();
@@ -18,7 +18,7 @@ impl Consumer {
 impl World {
     /// Common names of everyone who connects, by the relation's tag.
     pub fn client_names(&self) -> BTreeMap<String, String> {
-        let clients = self.consumers.iter().filter(|one| one.endpoint.takes_credentials());
+        let clients = self.related.iter().filter(|one| one.endpoint.takes_credentials());
         clients.map(|one| (one.relation.tag(), one.common_name())).collect()
     }
 

@@ -19,9 +19,9 @@ pub struct Unread {
 }
 
 impl Unread {
-    /// Its endpoint, if it is one that this charm provides.
+    /// Its endpoint, unless it is the peer relation.
     pub fn endpoint(&self) -> Option<Endpoint> {
-        Endpoint::ALL.into_iter().find(|endpoint| endpoint.name() == self.relation.endpoint())
+        Endpoint::named(self.relation.endpoint())
     }
 }
 

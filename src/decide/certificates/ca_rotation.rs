@@ -18,7 +18,7 @@ use crate::relations::ca_trust::UnitTrust;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
 use crate::world::naming::called;
-use crate::world::{AuthorityReply, Consumer, Credentials, Data, InstalledCertificates, Peer, World};
+use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, Related, World};
 
 /// Clients learn of the new CA in their own hooks, and nothing reports when those have run. This is the time
 /// they get, in seconds.
@@ -148,7 +148,7 @@ fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Of
     if let Some((unit, _)) = earlier(w).find(|(_, peer)| !needs_only(peer, authorities)) {
         return Some(Next::done(CertificateReason::AwaitsUse { name: unit.member_name() }));
     }
-    let has_bundle = |one: &Consumer| {
+    let has_bundle = |one: &Related| {
         let told = Bundle::parse(one.published.get("client_ca")?).ok()?;
         Some(told.contains_all(authorities))
     };
@@ -167,7 +167,7 @@ fn drop_the_rest(w: &World, wanted: &Bundle, needed: &Bundle) -> Option<Next> {
     if let Some(name) = who_does_not(w, |peer| needs_only(peer, wanted)) {
         return Some(Next::done(CertificateReason::AwaitsUse { name }));
     }
-    let stays_trusted = |one: &Consumer| {
+    let stays_trusted = |one: &Related| {
         let issuers = tls::issuers(one.published.get("client_cert")?, needed);
         Some(!issuers.certificates().is_empty())
     };
@@ -180,9 +180,9 @@ fn drop_the_rest(w: &World, wanted: &Bundle, needed: &Bundle) -> Option<Next> {
 /// Whether an earlier hook has told clients what they need from now on; `knows` says so for one of them, if
 /// it was told anything. Several members wait for each other between the phases, and publish meanwhile. A
 /// single member could go through all phases in one hook, and Juju passes nothing on before that ends.
-fn are_clients_told(w: &World, knows: impl Fn(&Consumer) -> Option<bool>) -> bool {
+fn are_clients_told(w: &World, knows: impl Fn(&Related) -> Option<bool>) -> bool {
     let is_alone = w.members().is_some_and(|members| members.len() == 1);
-    !is_alone || w.consumers.iter().filter_map(knows).all(|knows| knows)
+    !is_alone || w.related.iter().filter_map(knows).all(|knows| knows)
 }
 
 fn trusts(peer: &Peer, authorities: &Bundle) -> bool {

@@ -14,18 +14,18 @@ use super::{ca_rotation, related_authority};
 use crate::decide::members::healing;
 use crate::decide::reports::monitoring;
 use crate::reason::Warning;
-use crate::relations::Endpoint;
+use crate::relations::PairIn;
 use crate::relations::authority::{AuthorityRecord, Client};
 use crate::relations::certificates::{Pair, clients_asked_for};
 use crate::relations::csr::CsrReplies;
 use crate::tls::{self, Bundle, Certificate};
 use crate::world::renewal::PairState;
-use crate::world::{AuthorityReply, Consumer, World};
+use crate::world::{AuthorityReply, Related, World};
 
 /// The pair for this consumer: its own, if that comes from the same authority as this unit's certificates,
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
 /// long as that condition holds for it.
-pub(crate) fn pair(w: &World, one: &Consumer) -> Option<Pair> {
+pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
     let shared = w.host.credentials.as_ref()?;
     let record = &w.peers.authority;
     let before = published(w, one);
@@ -42,12 +42,12 @@ pub(crate) fn pair(w: &World, one: &Consumer) -> Option<Pair> {
     Some(Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() })
 }
 
-fn published(w: &World, one: &Consumer) -> Option<Pair> {
-    if one.endpoint == Endpoint::Prometheus {
-        return monitoring::handed(w, one);
+fn published(w: &World, one: &Related) -> Option<Pair> {
+    let key = |name| one.published.get(name).cloned();
+    match one.endpoint.description().credentials? {
+        PairIn::Keys => Some(Pair { certificate: key("client_cert")?, key: key("client_key")? }),
+        PairIn::Request => monitoring::handed(w, one),
     }
-    let (certificate, key) = (one.published.get("client_cert")?, one.published.get("client_key")?);
-    Some(Pair { certificate: certificate.clone(), key: key.clone() })
 }
 
 /// Whether a client can use the pair now. Certificates change only when every member trusts the new ones' CA,
@@ -188,7 +188,7 @@ pub fn look_again_s(w: &World) -> Option<u64> {
     let renews = w.authority.is_internal() || matches!(w.authority.signed, CsrReplies::Said(_));
     let all = record.client.iter().chain(record.consumers.values()).filter(|_| renews && w.leads());
     let due = all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok());
-    let own = w.consumers.iter().filter_map(|one| record.consumers.get(&one.relation.tag()));
+    let own = w.related.iter().filter_map(|one| record.consumers.get(&one.relation.tag()));
     let late = own.filter(|pair| serves(w, pair)).filter_map(overdue_s);
     due.chain(late).chain(healing::note_ends_s(w)).min()
 }

@@ -253,7 +253,7 @@ mod tests {
     fn applications_get_their_own_requests_once_the_authority_understands_requests() {
         let (mut w, authority) = (fresh(Leadership::Leader), authority());
         let member = settled(0, &three());
-        (w.etcd, w.consumers) = (member.etcd, vec![consumer("db:7"), consumer("db:8")]);
+        (w.etcd, w.related) = (member.etcd, vec![consumer("db:7"), consumer("db:8")]);
         assert_eq!(settle(&mut w), [StepKind::MakeRequest, StepKind::RenewClientRequests]);
         assert_eq!(requests(&w).len(), 2, "it may only support the older protocol");
         answer(&mut w, &authority);
@@ -265,7 +265,7 @@ mod tests {
         let pair = client(&w, &db_7).to_share().unwrap();
         w.peers.authority.client = shared(&w);
         w.peers.authority.consumers.insert("db-7".to_owned(), pair.clone());
-        w.consumers.pop();
+        w.related.pop();
         assert_eq!(settle(&mut w), [StepKind::RenewClientRequests], "one is gone");
         assert_eq!((requests(&w).len(), w.host.request.as_ref().unwrap().consumers.len()), (3, 1));
         // The next leader keeps what is good and requests nothing; this one keeps its requests.
@@ -274,7 +274,7 @@ mod tests {
         let mut next = fresh(Leadership::Leader);
         next.leadership = Leadership::Leader;
         (next.peers, next.authority.signed) = (w.peers.clone(), w.authority.signed.clone());
-        next.consumers = w.consumers.clone();
+        next.related = w.related.clone();
         assert_eq!(settle(&mut next), [StepKind::MakeRequest]);
         w.peers.authority.consumers.clear();
         assert_eq!(requests(&w).len(), 2, "another pair is in use");

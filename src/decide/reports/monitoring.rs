@@ -15,37 +15,41 @@ use crate::relations::certificates::Pair;
 use crate::relations::db::ClientData;
 use crate::relations::prometheus::Origin;
 use crate::relations::requests::{self, RequestId};
-use crate::relations::{Changes, Endpoint, changes, grafana, prometheus};
-use crate::world::{Consumer, World};
+use crate::relations::{Changes, Endpoint, grafana, prometheus};
+use crate::world::{Related, World};
 
 /// How much of another charm's message fits in a status.
 const REASON_BYTES: usize = 120;
 
-/// For this unit's databag, with what a client of etcd needs; `None` leaves the current content, since
-/// nothing better is known.
-pub(crate) fn wanted(w: &World, one: &Consumer, data: Option<&ClientData>) -> Option<Changes> {
-    let withdrawn = requests::withdraw(&one.published);
+/// For this unit's databag and the application's; the latter belongs to whoever is leader, so it is never
+/// withdrawn. `None` leaves the current content, since nothing better is known.
+pub(crate) fn for_prometheus(
+    w: &World,
+    one: &Related,
+    data: Option<&ClientData>,
+) -> (Option<Changes>, Option<Changes>) {
     if !w.leads() {
-        return Some(withdrawn);
+        return (Some(requests::withdraw(&one.published)), None);
     }
-    let request = match one.endpoint {
-        Endpoint::Prometheus => prometheus::request(data?, origin(w)),
-        Endpoint::Grafana => match watcher(w) {
-            Some(watcher) if watcher.application.is_empty() => return None,
-            Some(watcher) => grafana::request(origin(w), &watcher.application)?,
-            None if w.why_unread(Endpoint::Prometheus.name()).is_some() => return None,
-            None => return Some(withdrawn),
-        },
-        Endpoint::Db | Endpoint::Proxy | Endpoint::Nrpe => return None,
-    };
-    Some(requests::ask(&one.published, id(w, one), request))
+    let request = data.map(|data| prometheus::request(data, origin(w)));
+    (
+        request.clone().map(|request| requests::ask(&one.published, id(w, one), request)),
+        request.map(prometheus::job),
+    )
 }
 
-/// For the application's databag, if that can be read. It belongs to whoever is leader, so it is never
-/// withdrawn.
-pub(crate) fn shared(w: &World, one: &Consumer, data: Option<&ClientData>) -> Option<Changes> {
-    let published = one.shared.as_ref().filter(|_| w.leads())?;
-    Some(changes(published, &prometheus::job(prometheus::request(data?, origin(w)))))
+/// For this unit's databag, likewise.
+pub(crate) fn for_grafana(w: &World, one: &Related) -> Option<Changes> {
+    match watcher(w).filter(|_| w.leads()) {
+        Some(watcher) if watcher.application.is_empty() => None,
+        Some(watcher) => Some(requests::ask(
+            &one.published,
+            id(w, one),
+            grafana::request(origin(w), &watcher.application)?,
+        )),
+        None if w.leads() && w.why_unread(Endpoint::Prometheus.name()).is_some() => None,
+        None => Some(requests::withdraw(&one.published)),
+    }
 }
 
 /// Whether this unit has made requests for the application, which it must withdraw when it is no longer
@@ -63,21 +67,21 @@ pub(crate) fn refused(w: &World) -> Option<Warning> {
 }
 
 /// The client pair that this unit has given to Prometheus.
-pub(crate) fn handed(w: &World, one: &Consumer) -> Option<Pair> {
+pub(crate) fn handed(w: &World, one: &Related) -> Option<Pair> {
     prometheus::pair(&requests::asked(&one.published, id(w, one))?)
 }
 
-fn askable(w: &World) -> impl Iterator<Item = &Consumer> {
-    w.consumers.iter().filter(|one| matches!(one.endpoint, Endpoint::Prometheus | Endpoint::Grafana))
+fn askable(w: &World) -> impl Iterator<Item = &Related> {
+    w.related.iter().filter(|one| matches!(one.endpoint, Endpoint::Prometheus | Endpoint::Grafana))
 }
 
-fn id(w: &World, one: &Consumer) -> RequestId {
+fn id(w: &World, one: &Related) -> RequestId {
     requests::id(&w.model, w.unit.application(), &one.relation)
 }
 
 /// The Prometheus that the dashboard shows: if there are several, the one related first.
-fn watcher(w: &World) -> Option<&Consumer> {
-    let all = w.consumers.iter().filter(|one| one.endpoint == Endpoint::Prometheus);
+fn watcher(w: &World) -> Option<&Related> {
+    let all = w.related.iter().filter(|one| one.endpoint == Endpoint::Prometheus);
     all.min_by_key(|one| one.relation.number())
 }
 

@@ -13,7 +13,7 @@ use crate::paths::{COMMON, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES};
 use crate::relations::Endpoint;
 use crate::relations::nrpe::{Check, host_name, plugin};
 use crate::step::Step;
-use crate::world::{Checks, Consumer, World};
+use crate::world::{Checks, Related, World};
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     let have = &w.host.checks;
@@ -30,13 +30,13 @@ fn wanted(w: &World) -> Option<BTreeMap<String, String>> {
     if w.event.is_leaving() {
         return Some(BTreeMap::new());
     }
-    match w.consumers.iter().find(|one| one.endpoint == Endpoint::Nrpe) {
+    match w.related.iter().find(|one| one.endpoint == Endpoint::Nrpe) {
         Some(agent) => Some(files(w, w.options.as_ref().ok()?, agent)),
         None => w.why_unread(Endpoint::Nrpe.name()).is_none().then(BTreeMap::new),
     }
 }
 
-fn files(w: &World, options: &Options, agent: &Consumer) -> BTreeMap<String, String> {
+fn files(w: &World, options: &Options, agent: &Related) -> BTreeMap<String, String> {
     let Checks { takes_commands, takes_services, .. } = w.host.checks;
     let unit = w.unit.to_string().replace('/', "-");
     let host = agent.said.first().and_then(host_name);

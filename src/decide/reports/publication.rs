@@ -26,7 +26,7 @@ use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
-use crate::world::{Consumer, Data, Reading, V2Store, World, history, quota_restart, recoveries, versions};
+use crate::world::{Data, Reading, Related, V2Store, World, history, quota_restart, recoveries, versions};
 
 /// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
 /// patience, since their hooks may have begun earlier.
@@ -65,13 +65,20 @@ pub fn publication(w: &World, token: &str) -> Publication {
     let member = own_record(w).write(&w.own_record()).into_iter();
     let own = member.chain([request]).chain(slow_restart(w)).chain(ca_rotation::own(w).write()).collect();
     let cluster = w.peers.relation.clone().map(|id| (id, changes(&w.peers.own, &own)));
-    let request = certificate_request(w);
-    let unit =
-        cluster.into_iter().chain(request).chain(consumers(w)).filter(|(_, changes)| !changes.is_empty());
+    let mut unit: Vec<_> = cluster.into_iter().chain(certificate_request(w)).collect();
+    let mut shared = Vec::new();
+    for one in &w.related {
+        let (own, for_all) = wanted(w, one);
+        let differing = |(current, wanted)| (one.relation.clone(), changes(current, wanted));
+        unit.extend(Some(&one.published).zip(own.as_ref()).map(differing));
+        shared.extend(one.shared.as_ref().zip(for_all.as_ref()).map(differing));
+    }
+    unit.retain(|(_, changes)| !changes.is_empty());
+    shared.retain(|(_, changes)| !changes.is_empty());
     Publication {
-        unit: unit.collect(),
+        unit,
         application: application(w, token),
-        shared: shared(w),
+        shared,
         settings: settings(w).unwrap_or_default(),
         ports: open_ports(w),
         version: oldest_version(w).or_else(|| w.installed_version()).map(|version| version.to_string()),
@@ -124,26 +131,18 @@ fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
     Some((relation, changes(&w.authority.published, &wanted)))
 }
 
-/// Every unit gives a consumer the same data. While the data is uncertain, consumers keep what they have,
-/// since an older set is better than none.
-fn consumers(w: &World) -> Vec<(RelationId, Changes)> {
-    let wanted = |one: &Consumer| match one.endpoint {
-        Endpoint::Db => client_data(w, one).as_ref().map(db::publish),
-        Endpoint::Proxy => client_data(w, one).as_ref().map(proxy::publish),
-        Endpoint::Nrpe => Some(nrpe::publish(&one.published)),
-        Endpoint::Prometheus | Endpoint::Grafana => monitoring::wanted(w, one, client_data(w, one).as_ref()),
-    };
-    let told = |one: &Consumer| Some((one.relation.clone(), changes(&one.published, &wanted(one)?)));
-    w.consumers.iter().filter_map(told).collect()
-}
-
-/// What the leader publishes for the whole application on the consumers' relations.
-fn shared(w: &World) -> Vec<(RelationId, Changes)> {
-    let read = w.consumers.iter().filter(|one| one.shared.is_some());
-    let told = read.filter_map(|one| {
-        Some((one.relation.clone(), monitoring::shared(w, one, client_data(w, one).as_ref())?))
-    });
-    told.filter(|(_, changes)| !changes.is_empty()).collect()
+/// What a related application gets: in this unit's databag, and in the application's. `None` leaves what is
+/// there: while the data is uncertain, an older set is better than none.
+fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
+    match one.endpoint {
+        Endpoint::Db => (client_data(w, one).as_ref().map(db::publish), None),
+        Endpoint::Proxy => (client_data(w, one).as_ref().map(proxy::publish), None),
+        Endpoint::Nrpe => (Some(nrpe::publish(&one.published)), None),
+        Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
+        Endpoint::Grafana => (monitoring::for_grafana(w, one), None),
+        // See `certificate_request`.
+        Endpoint::Certificates => (None, None),
+    }
 }
 
 /// A unit publishes its member once it votes; a member that is briefly down is still a member.
@@ -235,11 +234,11 @@ pub fn own_inquiry(w: &World) -> u64 {
 fn reached_at(w: &World) -> BTreeMap<String, String> {
     let before = w.own_record().reached_at;
     let is_other = |address: &String| w.addresses.client.as_ref() != Some(address) && is_named(w, address);
-    let address = |one: &Consumer| match &one.ingress {
+    let address = |one: &Related| match &one.ingress {
         Reading::Known(address) => address.clone().filter(is_other),
         Reading::Unknown(_) => before.get(&one.relation.tag()).cloned(),
     };
-    let read = w.consumers.iter().filter_map(|one| Some((one.relation.tag(), address(one)?)));
+    let read = w.related.iter().filter_map(|one| Some((one.relation.tag(), address(one)?)));
     let unread = w.unread.iter().filter_map(|one| before.get_key_value(&one.relation.tag()));
     read.chain(unread.map(|(tag, address)| (tag.clone(), address.clone()))).collect()
 }
@@ -322,7 +321,7 @@ fn peer_urls<'a>(members: impl Iterator<Item = &'a Member>) -> BTreeMap<String, 
 }
 
 /// What this consumer needs, with a client certificate of its own, if a quorum has confirmed the members.
-fn client_data(w: &World, one: &Consumer) -> Option<ClientData> {
+fn client_data(w: &World, one: &Related) -> Option<ClientData> {
     let serving: Vec<&Member> = w.members()?.iter().filter(|member| serves(w, member)).collect();
     let endpoints = endpoints(w, one, &serving);
     if endpoints.is_empty() {
@@ -341,7 +340,7 @@ fn client_data(w: &World, one: &Consumer) -> Option<ClientData> {
 
 /// Where this consumer reaches each member: as published by the member's unit for this relation, otherwise as
 /// listed by the cluster.
-fn endpoints(w: &World, one: &Consumer, members: &[&Member]) -> Vec<String> {
+fn endpoints(w: &World, one: &Related, members: &[&Member]) -> Vec<String> {
     let tag = one.relation.tag();
     let own = reached_at(w);
     let address = |member: &Member| {

@@ -155,7 +155,7 @@ proptest! {
 
     #[test]
     fn consumers_never_get_learners_or_foreign_members(mut w in worlds()) {
-        w.consumers = vec![consumer("db:7")];
+        w.related = vec![consumer("db:7")];
         let offered = publication(&w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "db:7");
         if let Some((_, bag)) = offered {
             let members = w.members().unwrap();

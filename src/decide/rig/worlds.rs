@@ -67,7 +67,7 @@ pub(crate) fn first_hook(number: u32) -> World {
             expected: Some(BTreeSet::from([unit.clone()])),
             ..Peers::default()
         },
-        consumers: vec![],
+        related: vec![],
         unread: vec![],
         model: "m".into(),
     };
@@ -335,15 +335,16 @@ pub(crate) fn reason_of(next: Next) -> Reason {
 }
 
 /// The application `client`, related by `relation` (`db:7`), which has received nothing yet.
-pub(crate) fn consumer(relation: &str) -> Consumer {
+pub(crate) fn consumer(relation: &str) -> Related {
     let relation: crate::juju::RelationId = relation.parse().unwrap();
-    Consumer {
-        endpoint: Endpoint::ALL.into_iter().find(|one| one.name() == relation.endpoint()).unwrap(),
+    Related {
+        endpoint: Endpoint::named(relation.endpoint()).unwrap(),
         relation,
         application: "client".to_owned(),
         ingress: Reading::Known(None),
         published: Databag::new(),
         shared: None,
         said: vec![],
+        said_by_application: Reading::Known(Databag::new()),
     }
 }

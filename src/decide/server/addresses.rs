@@ -189,7 +189,7 @@ mod tests {
         };
         let mut w = settled(0, &[own]);
         in_two_spaces(&mut w);
-        w.consumers = vec![consumer("db:7")];
+        w.related = vec![consumer("db:7")];
         let told = publication::publication(&w, "token").unit;
         let said = |endpoint: &str, key: &str| {
             let (_, changes) = told.iter().find(|(relation, _)| relation.endpoint() == endpoint).unwrap();

@@ -93,7 +93,7 @@ fn everybody_knows(w: &World, wanted: u16) -> bool {
         return true;
     }
     if others.is_empty() {
-        let given = w.consumers.iter().filter_map(|one| one.published.get("connection_string"));
+        let given = w.related.iter().filter_map(|one| one.published.get("connection_string"));
         return given.flat_map(|urls| urls.split(',')).all(is_new);
     }
     others.iter().all(|peer| peer.record.client_url.as_deref().is_some_and(is_new))
@@ -166,7 +166,7 @@ mod tests {
     use crate::decide::next;
     use crate::decide::rig::worlds::{done, member, settled};
     use crate::etcd::Settings;
-    use crate::world::{ConfigFile, Consumer, Membership, Peer, RestartDue};
+    use crate::world::{ConfigFile, Membership, Peer, Related, RestartDue};
 
     /// Unit 0 of three, told to listen elsewhere.
     fn told(port: u16, management_port: u16) -> World {
@@ -190,7 +190,7 @@ mod tests {
 
     fn consumer(w: &mut World) {
         let published = [("connection_string".to_owned(), "https://10.0.0.1:2379".to_owned())].into();
-        w.consumers = vec![Consumer { published, ..crate::decide::rig::worlds::consumer("db:7") }];
+        w.related = vec![Related { published, ..crate::decide::rig::worlds::consumer("db:7") }];
     }
 
     #[test]
@@ -219,7 +219,7 @@ mod tests {
         w.options.as_mut().unwrap().port = 3379;
         consumer(&mut w);
         assert_eq!(follow(&mut w).listen_client_urls.len(), 2);
-        w.consumers[0].published.insert("connection_string".into(), "https://10.0.0.1:3379".into());
+        w.related[0].published.insert("connection_string".into(), "https://10.0.0.1:3379".into());
         assert_eq!(follow(&mut w).listen_client_urls, ["https://0.0.0.0:3379"]);
     }
 

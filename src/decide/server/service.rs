@@ -324,7 +324,7 @@ mod tests {
         // A consumer that has not received the new port yet.
         w.host.config = Some(ConfigFile::new(w.host.config_text().unwrap().replace(":2379", ":4001")));
         w.peers.units.values_mut().for_each(|peer| peer.record.client_url = None);
-        w.consumers = vec![crate::decide::rig::worlds::consumer("db:7")];
+        w.related = vec![crate::decide::rig::worlds::consumer("db:7")];
         assert_eq!(listened(&w, &options), ["https://0.0.0.0:2379", "https://0.0.0.0:4001"]);
     }
 

@@ -1,4 +1,4 @@
-//! Juju secrets (3.0 and later), found by label. Content never appears in an argument: the agent opens the
+//! Juju secrets (3.0 and later), found by label or id. Content never appears in an argument: the agent opens the
 //! file that it is given, so the content goes into a file that only this user can read and that is deleted
 //! when the call ends.
 
@@ -21,10 +21,12 @@ impl Tools {
         self.write_secret("secret-set", &[id], content).await
     }
 
-    /// The newest content, which this unit tracks from now on; `None` if there is no secret with that label.
+    /// The newest content, which this unit tracks from now on, by label or by id (`secret:…`); `None` if there
+    /// is no such secret.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-get/>
-    pub async fn secret_get(&self, label: &str) -> Result<Option<Databag>, ToolError> {
-        found(self.ask("secret-get", ["--label", label, "--refresh"], parse::strings).await)
+    pub async fn secret_get(&self, name: &str) -> Result<Option<Databag>, ToolError> {
+        let by_label = (!name.starts_with("secret:")).then_some("--label");
+        found(self.ask("secret-get", by_label.into_iter().chain([name, "--refresh"]), parse::strings).await)
     }
 
     /// The id of an owned secret, including `secret:`; `None` if there is none with that label.
@@ -98,6 +100,9 @@ mod tests {
         let tools = fake.tools();
         assert_eq!(tools.secret_get("ca").await.unwrap().unwrap()["ca-key"], "k");
         assert_eq!(tools.secret_get("old").await.unwrap(), None);
+        tools.secret_get("secret:cg8s5nt3c7ic76ba6lu0").await.unwrap().unwrap();
+        let labelled: Vec<bool> = fake.calls().iter().map(|call| call.contains("--label")).collect();
+        assert_eq!(labelled, [true, true, false], "an id is not a label");
         assert_eq!(tools.secret_id("ca").await.unwrap().unwrap(), "secret:cg8s5nt3c7ic76ba6lu0");
     }
 }

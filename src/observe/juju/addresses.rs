@@ -17,10 +17,9 @@ use crate::etcd::host_of;
 use crate::host::files;
 use crate::juju::{Host as JujuHost, Network, RelationId, ToolError, Tools, UnitName};
 use crate::options::Options;
-use crate::relations::Endpoint;
 use crate::relations::certificates::Request;
 use crate::relations::cluster::UnitRecord;
-use crate::world::{Addresses, Consumer, Reading};
+use crate::world::{Addresses, Reading, Related};
 
 /// What Juju reports for the bindings of `cluster` and `db`.
 pub(super) struct Bindings {
@@ -44,27 +43,20 @@ fn readable<T>(read: Result<T, ToolError>, what: &str) -> Reading<T> {
 
 /// Where the other side of one relation reaches this unit: across models that may differ from the binding's
 /// address.
-pub(super) async fn ingress(
-    tools: &Tools,
-    endpoint: Endpoint,
-    relation: &RelationId,
-) -> Reading<Option<String>> {
-    if !matches!(endpoint, Endpoint::Db | Endpoint::Proxy) {
-        return Reading::Known(None);
-    }
-    let network = tools.network(endpoint.name(), Some(relation)).await;
+pub(super) async fn ingress(tools: &Tools, relation: &RelationId) -> Reading<Option<String>> {
+    let network = tools.network(relation.endpoint(), Some(relation)).await;
     readable(network.map(|network| network.reached_at(None)), &relation.to_string())
 }
 
 impl Bindings {
     /// `known`: the address by which others know this unit. Also returns why some addresses could not be
     /// read.
-    pub(super) fn choose(self, known: &UnitRecord, consumers: &[Consumer]) -> (Addresses, Option<String>) {
-        let told = consumers.iter().filter_map(|one| one.ingress.why_unknown());
+    pub(super) fn choose(self, known: &UnitRecord, related: &[Related]) -> (Addresses, Option<String>) {
+        let told = related.iter().filter_map(|one| one.ingress.why_unknown());
         let unknown = self.cluster.why_unknown().or(self.db.why_unknown()).or_else(|| told.min());
         let unknown = unknown.map(ToOwned::to_owned);
         let [cluster, db] = [self.cluster, self.db].map(|one| one.known().cloned().unwrap_or_default());
-        let told = consumers.iter().filter_map(|one| one.ingress.known()?.clone());
+        let told = related.iter().filter_map(|one| one.ingress.known()?.clone());
         let all = [&cluster, &db].into_iter().flat_map(every_address).chain(told).collect();
         let peer = cluster.reached_at(known.peer_url.as_deref().map(host_of));
         let client = db.reached_at(known.client_url.as_deref().map(host_of).or(known.address.as_deref()));
@@ -173,7 +165,7 @@ mod tests {
     fn the_certificate_covers_the_address_for_another_model() {
         let seen_at = |ingress: Reading<Option<String>>| {
             let bindings = Bindings { cluster: cluster(), db: db(), hostname: String::new() };
-            let elsewhere = Consumer { ingress, ..crate::decide::rig::worlds::consumer("db:7") };
+            let elsewhere = Related { ingress, ..crate::decide::rig::worlds::consumer("db:7") };
             bindings.choose(&UnitRecord::default(), &[elsewhere])
         };
         let (addresses, unknown) = seen_at(Reading::Known(Some("192.0.2.7".to_owned())));

@@ -30,16 +30,18 @@ fn tools_that_read_one() -> FakeTools {
 #[tokio::test]
 async fn an_unreadable_relation_affects_only_itself() {
     let fake = tools_that_read_one();
-    let (consumers, unread) = consumers(&context(), &fake.tools()).await.unwrap();
+    let (mut consumers, unread) = relations::read(&context(), &fake.tools()).await.unwrap();
     assert_eq!(consumers.len(), 1);
     assert_eq!(consumers[0].published["version"], "3.5.16");
     let named: Vec<String> = unread.iter().map(|one| format!("{} {}", one.relation, one.why)).collect();
-    assert_eq!(named, ["db:7 permission denied", "prometheus:9 permission denied"]);
+    assert_eq!(
+        named,
+        ["db:7 permission denied", "prometheus:9 permission denied", "certificates:1 permission denied"]
+    );
 
-    let authority = authority(&context(), &fake.tools()).await.unwrap();
+    let authority = authority(&mut consumers, &unread, &unit("etcd/0"));
     assert_eq!(authority.relation.unwrap().0.to_string(), "certificates:1", "it is there");
     assert!(matches!(authority.signed, CsrReplies::Unreadable(_)));
-    assert_eq!(authority.unread.unwrap().why, "permission denied");
 }
 
 fn goal(answer: &str) -> FakeTools {

@@ -159,7 +159,7 @@ fn clients_get_the_bundle_before_the_first_new_certificate() {
     w.host.certificates.as_mut().unwrap().trusted = both.clone();
     w.peers.units.values_mut().for_each(|peer| peer.trust.trusted = Some(both.clone()));
     assert!(matches!(next(&w), Some(Next::Do(Step::WriteCredentials(_)))), "there are none");
-    w.consumers = vec![consumer("db:7")];
+    w.related = vec![consumer("db:7")];
     assert_eq!(next(&w), Some(Next::Wait(Waiting::Clients)));
     w.attempts.run_age_s = CLIENTS_S;
     assert!(matches!(next(&w), Some(Next::Do(Step::WriteCredentials(_)))));
@@ -292,10 +292,10 @@ fn a_single_member_tells_its_clients_in_an_earlier_hook() {
     w.attempts.run_age_s = CLIENTS_S;
     w.authority.answer = AuthorityReply::Usable(new.clone());
     install(&mut w, &old, &both);
-    w.consumers = vec![consumer("db:7")];
+    w.related = vec![consumer("db:7")];
     let tell = |w: &mut World, ca: &Bundle, files: &Credentials| {
         let told = [("client_ca", ca.to_pem()), ("client_cert", files.client_certificate.clone())];
-        w.consumers[0].published = told.map(|(key, text)| (key.to_owned(), text)).into();
+        w.related[0].published = told.map(|(key, text)| (key.to_owned(), text)).into();
     };
     tell(&mut w, &before, &old);
     assert_eq!(next(&w), None, "clients would reject the new certificate");

@@ -49,7 +49,7 @@ fn world(kind: CertificateAuthority, authority: &Authority) -> (World, Pair) {
     let mut w = settled(0, &three());
     w.leadership = Leadership::Leader;
     w.authority.kind = kind;
-    w.consumers = vec![consumer("db:7")];
+    w.related = vec![consumer("db:7")];
     let shared = use_it(&mut w, authority);
     w.authority.answer = AuthorityReply::Usable(w.host.credentials.clone().unwrap());
     (w, shared)
@@ -61,12 +61,12 @@ fn record(w: &mut World, pair: &Pair) {
 
 fn publish(w: &mut World, pair: &Pair) {
     for (key, text) in [("client_cert", &pair.certificate), ("client_key", &pair.key)] {
-        w.consumers[0].published.insert(key.to_owned(), text.clone());
+        w.related[0].published.insert(key.to_owned(), text.clone());
     }
 }
 
 fn given(w: &World) -> Option<Pair> {
-    pair(w, &w.consumers[0])
+    pair(w, &w.related[0])
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn during_a_change_of_the_authority_clients_keep_a_trusted_certificate() {
         record(&mut w, &next);
         w.peers.authority.certificate = Some(new.certificate_pem.clone());
         assert_eq!(given(&w), Some(own.clone()), "members may not trust the new one yet");
-        w.consumers[0].published.clear();
+        w.related[0].published.clear();
         assert_eq!(given(&w), Some(shared), "a new consumer does not wait for the rotation");
         publish(&mut w, &own);
         use_it(&mut w, &new);
@@ -120,7 +120,7 @@ fn during_a_change_of_the_authority_clients_keep_a_trusted_certificate() {
 fn prometheus_keeps_its_certificate_and_gets_the_new_bundle() {
     let (old, new) = (authority(), authority());
     let (mut w, _) = world(CertificateAuthority::Internal, &old);
-    w.consumers = vec![consumer("prometheus:7")];
+    w.related = vec![consumer("prometheus:7")];
     let own = pair_of(&old, "client-prometheus-7");
     let asked = |w: &World| {
         let all = publication(w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "prometheus:7");
@@ -129,7 +129,7 @@ fn prometheus_keeps_its_certificate_and_gets_the_new_bundle() {
     w.peers.authority.certificate = Some(old.certificate_pem.clone());
     assert!(asked(&w).is_empty(), "no authority is ready for it");
     w.peers.authority.consumers.insert("prometheus-7".to_owned(), own.clone());
-    w.consumers[0].published = asked(&w).into_iter().filter_map(|(key, text)| Some((key, text?))).collect();
+    w.related[0].published = asked(&w).into_iter().filter_map(|(key, text)| Some((key, text?))).collect();
     w.peers.authority.consumers.insert("prometheus-7".to_owned(), pair_of(&new, "client-prometheus-7"));
     w.peers.authority.certificate = Some(new.certificate_pem.clone());
     assert_eq!(given(&w), Some(own));
@@ -199,7 +199,7 @@ fn a_client_certificate_is_dropped_with_its_relation_or_its_trust_but_never_in_d
     assert!(to_share(&w).unwrap().client.is_some());
     w.authority.relation = None;
     assert_eq!(shared_by(&w), Some(own));
-    w.consumers.clear();
+    w.related.clear();
     assert_eq!(shared_by(&w), None);
     assert!(asks_for(&w).is_empty());
 }
@@ -274,9 +274,9 @@ fn an_unusable_client_certificate_is_reported() {
 #[test]
 fn common_names_identify_the_client_and_fit_the_limit() {
     let mut w = settled(0, &three());
-    let long = Consumer { application: "a".repeat(90), ..consumer("proxy:12") };
-    let unknown = Consumer { application: String::new(), ..consumer("db:8") };
-    w.consumers = vec![consumer("db:7"), long, unknown, consumer("nrpe-external-master:9")];
+    let long = Related { application: "a".repeat(90), ..consumer("proxy:12") };
+    let unknown = Related { application: String::new(), ..consumer("db:8") };
+    w.related = vec![consumer("db:7"), long, unknown, consumer("nrpe-external-master:9")];
     let names = w.client_names();
     assert_eq!(names["db-7"], "client-db-7");
     assert_eq!(names["db-8"], "db-8");
@@ -295,7 +295,7 @@ fn an_unreadable_relation_keeps_its_certificate_and_is_reported() {
             CertificateAuthority::Internal => internal_authority::to_issue(w).map(|issue| issue.record),
             CertificateAuthority::Relation => to_share(w),
         };
-        w.consumers.clear();
+        w.related.clear();
         assert!(!shares(&w).unwrap().consumers.contains_key("db-7"), "{kind:?}: the relation has ended");
         assert!(!w.has_clients());
         w.unread = vec![Unread { relation: "db:7".parse().unwrap(), why: "permission denied".to_owned() }];

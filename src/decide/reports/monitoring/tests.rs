@@ -13,7 +13,7 @@ use crate::world::{Leadership, Membership, Unread};
 fn watched(own: u32, leadership: Leadership) -> World {
     let mut w = settled(own, &three());
     w.leadership = leadership;
-    w.consumers = vec![consumer("grafana:4"), consumer("prometheus:9"), consumer("prometheus:7")];
+    w.related = vec![consumer("grafana:4"), consumer("prometheus:9"), consumer("prometheus:7")];
     w
 }
 
@@ -33,7 +33,7 @@ fn request(w: &World, relation: &str) -> (String, Value) {
 
 fn publish(w: &mut World) {
     for (relation, changes) in publication(w, "t").unit {
-        let Some(one) = w.consumers.iter_mut().find(|one| one.relation == relation) else { continue };
+        let Some(one) = w.related.iter_mut().find(|one| one.relation == relation) else { continue };
         for (key, value) in changes {
             match value {
                 Some(value) => one.published.insert(key, value),
@@ -62,7 +62,7 @@ fn every_leader_makes_the_same_request() {
 fn a_job_is_also_in_the_applications_databag() {
     let mut w = watched(1, Leadership::Leader);
     assert_eq!(publication(&w, "t").shared, vec![], "it cannot be read");
-    w.consumers[2].shared = Some(Databag::new());
+    w.related[2].shared = Some(Databag::new());
     let told = publication(&w, "t").shared;
     assert_eq!((told.len(), told[0].0.to_string().as_str()), (1, "prometheus:7"));
     let text = told[0].1["job_etcd"].clone().unwrap();
@@ -70,9 +70,9 @@ fn a_job_is_also_in_the_applications_databag() {
         (serde_json::from_str(&text).unwrap(), request(&w, "prometheus:7"));
     job["request_id"] = asked["request_id"].clone();
     assert_eq!(job, asked);
-    w.consumers[2].shared = Some(Databag::from([("job_etcd".to_owned(), text)]));
+    w.related[2].shared = Some(Databag::from([("job_etcd".to_owned(), text)]));
     assert_eq!(publication(&w, "t").shared, vec![], "once is enough");
-    w.consumers[2].shared = Some(Databag::new());
+    w.related[2].shared = Some(Databag::new());
     w.leadership = Leadership::Follower;
     assert_eq!(publication(&w, "t").shared, vec![]);
 }
@@ -80,24 +80,24 @@ fn a_job_is_also_in_the_applications_databag() {
 #[test]
 fn earlier_requests_are_withdrawn_by_the_next_one_or_a_former_leader() {
     let mut w = watched(0, Leadership::Leader);
-    w.consumers[2].published = Databag::from([("request_of-old".to_owned(), "{}".to_owned())]);
+    w.related[2].published = Databag::from([("request_of-old".to_owned(), "{}".to_owned())]);
     let membership = w.etcd.membership.clone();
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
     assert_eq!(told(&w, "prometheus:7"), Changes::new(), "an older request is better than none");
     w.etcd.membership = membership;
     assert_eq!(told(&w, "prometheus:7")["request_of-old"], None);
     publish(&mut w);
-    assert_eq!(w.consumers[2].published.len(), 1);
+    assert_eq!(w.related[2].published.len(), 1);
     assert_eq!(told(&w, "prometheus:7"), Changes::new(), "once is enough");
     w.leadership = Leadership::Follower;
     publish(&mut w);
-    assert!(w.consumers.iter().all(|one| one.published.is_empty()), "{:?}", w.consumers);
+    assert!(w.related.iter().all(|one| one.published.is_empty()), "{:?}", w.related);
 }
 
 #[test]
 fn the_dashboard_uses_the_first_prometheus_and_is_removed_with_it() {
     let mut w = watched(0, Leadership::Leader);
-    w.consumers[2].application = "first".into();
+    w.related[2].application = "first".into();
     let (_, asked) = request(&w, "grafana:4");
     let text = asked["dashboard"].to_string();
     let (_, job) = request(&w, "prometheus:7");
@@ -105,18 +105,18 @@ fn the_dashboard_uses_the_first_prometheus_and_is_removed_with_it() {
     assert!(text.contains("juju_model_uuid=\\\"m\\\""), "{text}");
     assert_eq!(job["job_data"]["static_configs"][0]["labels"]["juju_model_uuid"], "m");
     publish(&mut w);
-    w.consumers[2].application.clear();
+    w.related[2].application.clear();
     assert_eq!(told(&w, "grafana:4"), Changes::new(), "its application is unknown: the old request stays");
-    w.consumers.truncate(1);
+    w.related.truncate(1);
     assert_eq!(told(&w, "grafana:4").into_values().collect::<Vec<_>>(), [None]);
 }
 
 #[test]
 fn the_leader_reports_a_rejected_request() {
     let mut w = watched(0, Leadership::Leader);
-    let response = format!("response_{}", id(&w, &w.consumers[1]));
+    let response = format!("response_{}", id(&w, &w.related[1]));
     let refusal = r#"{"success": false, "reason": "no\nroom"}"#.to_owned();
-    w.consumers[1].said = vec![Databag::from([(response, refusal)])];
+    w.related[1].said = vec![Databag::from([(response, refusal)])];
     let message = done(decide::next(&w)).message;
     assert_eq!(message, "Healthy with 3 known peers (client rejected the prometheus request: no room)");
     w.leadership = Leadership::Follower;
@@ -127,12 +127,12 @@ fn the_leader_reports_a_rejected_request() {
 fn the_dashboard_stays_while_prometheus_is_unreadable() {
     let mut w = watched(0, Leadership::Leader);
     publish(&mut w);
-    let watchers = w.consumers.split_off(1).into_iter();
+    let watchers = w.related.split_off(1).into_iter();
     assert!(
         told(&w, "grafana:4").values().any(Option::is_none),
         "Prometheus is gone: the request is withdrawn"
     );
-    let unread = |one: Consumer| Unread { relation: one.relation, why: "permission denied".to_owned() };
+    let unread = |one: Related| Unread { relation: one.relation, why: "permission denied".to_owned() };
     w.unread = watchers.map(unread).collect();
     assert_eq!(told(&w, "grafana:4"), Changes::new());
 }

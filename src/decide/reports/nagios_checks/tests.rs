@@ -12,7 +12,7 @@ use crate::step::StepKind;
 fn watched(said: &[(&str, &str)]) -> World {
     let mut w = settled(0, &three());
     let said: Databag = said.iter().map(|(key, text)| ((*key).to_owned(), (*text).to_owned())).collect();
-    w.consumers = vec![Consumer { said: vec![said], ..consumer("nrpe-external-master:9") }];
+    w.related = vec![Related { said: vec![said], ..consumer("nrpe-external-master:9") }];
     w.host.checks = Checks { takes_commands: true, takes_services: true, ..Checks::default() };
     w
 }
@@ -69,7 +69,7 @@ fn checks_are_removed_with_the_agent_or_the_unit() {
     let mut leaving = w.clone();
     leaving.event = Event::Leaving("stop".into());
     assert_eq!(gone(&leaving), (0, 9));
-    w.consumers.clear();
+    w.related.clear();
     assert_eq!(gone(&w), (0, 9));
     let mut renamed = watched(&[("nagios_hostname", "other")]);
     renamed.host.checks.files = w.host.checks.files;
@@ -91,7 +91,7 @@ fn invalid_options_and_failed_writes_change_nothing() {
 fn checks_stay_while_the_agents_relation_is_unreadable() {
     let mut w = watched(&[]);
     w.host.checks.files = written(&w);
-    w.consumers.clear();
+    w.related.clear();
     let Next::Do(Step::WriteChecks { remove, .. }) = next(&w) else { panic!("{:?}", next(&w)) };
     assert_eq!(remove.len(), 9, "the relation has ended");
     let relation = "nrpe-external-master:9".parse().unwrap();

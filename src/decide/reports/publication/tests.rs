@@ -16,7 +16,7 @@ use crate::world::*;
 fn a_proxy_gets_the_list_of_members() {
     let told = |own: u32| {
         let mut w = settled(own, &three());
-        w.consumers = vec![consumer("proxy:8")];
+        w.related = vec![consumer("proxy:8")];
         publication(&w, "t").unit.into_iter().find(|(id, _)| id.to_string() == "proxy:8").unwrap().1
     };
     let cluster = "etcd0=https://10.0.0.1:2380,etcd1=https://10.0.0.2:2380,etcd2=https://10.0.0.3:2380";
@@ -29,7 +29,7 @@ fn a_proxy_gets_the_list_of_members() {
 fn all_units_publish_the_same_to_consumers() {
     let told = |own: u32| {
         let mut w = settled(own, &three());
-        w.consumers = vec![consumer("db:7")];
+        w.related = vec![consumer("db:7")];
         let all = publication(&w, "t").unit;
         all.into_iter().find(|(id, _)| id.to_string() == "db:7").unwrap().1
     };
@@ -42,7 +42,7 @@ fn all_units_publish_the_same_to_consumers() {
 #[test]
 fn consumers_keep_their_data_while_there_is_no_quorum() {
     let mut w = settled(0, &three());
-    w.consumers = vec![consumer("db:7")];
+    w.related = vec![consumer("db:7")];
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
     assert!(publication(&w, "t").unit.iter().all(|(id, _)| id.to_string() != "db:7"));
 }
@@ -52,7 +52,7 @@ fn consumers_do_not_get_learners() {
     let mut members = three();
     members[2].learner = true;
     let mut w = settled(0, &members);
-    w.consumers = vec![consumer("db:7")];
+    w.related = vec![consumer("db:7")];
     let all = publication(&w, "t").unit;
     let string = all.iter().find(|(id, _)| id.to_string() == "db:7").unwrap().1["connection_string"].clone();
     assert_eq!(string.as_deref(), Some("https://10.0.0.1:2379,https://10.0.0.2:2379"));
@@ -97,7 +97,7 @@ fn seen_from_elsewhere(own: u32, named: bool) -> World {
     let credentials = w.host.credentials.as_mut().unwrap();
     credentials.server_certificate = authority.sign_member(&asked.csr_pem, "etcd", &sans, validity).unwrap();
     (credentials.server_key, credentials.ca) = (asked.key_pem, authority.certificate_pem);
-    w.consumers = vec![Consumer { ingress: Reading::Known(Some(address)), ..consumer("db:7") }];
+    w.related = vec![Related { ingress: Reading::Known(Some(address)), ..consumer("db:7") }];
     w
 }
 
@@ -120,7 +120,7 @@ fn a_consumer_in_another_model_gets_reachable_addresses() {
     peer.record.reached_at.insert("db-7".to_owned(), "192.0.2.2".to_owned());
     let string = told(&w, "db:7")["connection_string"].clone().unwrap();
     assert_eq!(string, "https://10.0.0.3:2379,https://192.0.2.1:2379,https://192.0.2.2:2379");
-    w.consumers.push(consumer("db:8"));
+    w.related.push(consumer("db:8"));
     let string = told(&w, "db:8")["connection_string"].clone().unwrap();
     assert_eq!(string, "https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379");
 }
@@ -132,7 +132,7 @@ fn an_address_is_published_only_once_the_certificate_covers_it() {
     assert!(told(&w, "db:7")["connection_string"].as_ref().unwrap().starts_with("https://10.0.0.1:2379,"));
     w.peers.own.insert("client-address-db-7".to_owned(), "192.0.2.1".to_owned());
     assert_eq!(told(&w, "cluster:0")["client-address-db-7"], None, "it is withdrawn");
-    w.consumers[0].ingress = Reading::Unknown("relation 7 not found".to_owned());
+    w.related[0].ingress = Reading::Unknown("relation 7 not found".to_owned());
     assert_eq!(told(&w, "cluster:0").get("client-address-db-7"), None, "it stays");
 }
 

@@ -141,7 +141,7 @@ impl Juju {
             w.authority.answer = AuthorityReply::Nothing;
         }
         if self.has_consumer {
-            w.consumers = vec![consumer("db:7")];
+            w.related = vec![consumer("db:7")];
         }
         if !self.has_address {
             (w.addresses.peer, w.addresses.client) = (None, None);

@@ -128,7 +128,7 @@ pub(super) const TOLD: [Twist; 27] = [
     twist("a client's relation cannot be read", |w| w.unread = vec![unread("db:7")]),
     twist("all kinds of clients", |w| {
         let all = ["db:7", "proxy:8", "nrpe-external-master:9", "prometheus:10", "grafana:11"];
-        w.consumers = all.map(consumer).into();
+        w.related = all.map(consumer).into();
     }),
     twist("the clock is an hour ahead", |w| w.now_s += 3600),
     twist("the clock is an hour behind", |w| w.now_s -= 3600),
@@ -292,7 +292,7 @@ fn without_relation(w: &mut World) {
         if w.event.is_leaving() { Event::Leaving("stop".into()) } else { Event::Look("install".into()) };
     let (expected, leaving) = (w.peers.expected.take(), std::mem::take(&mut w.peers.leaving));
     (w.event, w.peers) = (hook, Peers { expected, leaving, ..Peers::default() });
-    w.consumers.clear();
+    w.related.clear();
     (w.authority.relation, w.authority.answer) = (None, AuthorityReply::Nothing);
     if own_status(w).is_none() {
         w.etcd.membership = Membership::NobodyToAsk;
