@@ -55,6 +55,7 @@ check: export PROPTEST_RNG_SEED := 1
 check: export PROPTEST_CASES := 30
 check: lint ## run lint, unit tests and house rules; under a minute once built
 	@cargo test --locked --quiet --workspace --lib --test tidy -- --skip against_etcd
+	@cargo test --locked --quiet --workspace --test it -- are_those_of_
 
 # Broken links are errors; private items are documented too.
 doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links

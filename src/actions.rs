@@ -4,6 +4,7 @@
 #[cfg(test)]
 mod against_etcd;
 mod alarms;
+mod call;
 mod cluster;
 mod compact;
 mod debug;
@@ -13,7 +14,6 @@ mod health;
 mod install;
 mod maintain;
 mod package_credentials;
-mod parameters;
 mod recover_quorum;
 mod redact;
 mod remove_old_data;
@@ -23,84 +23,191 @@ mod snap_upgrade;
 mod snapshot;
 mod upgrade;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use self::parameters::Parameters;
-use self::report::{Report, Results, tell_what_stands_now};
+use self::call::{Call, Seen};
+use self::report::{Report, Results};
 use crate::decide::data::ownership;
-use crate::event::Event;
 use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::reconcile::remembered;
 use crate::state;
+
+/// Every action, by its name in `actions.yaml`, with its parameters.
+#[derive(Debug, Serialize, Deserialize, strum::EnumString)]
+#[cfg_attr(test, derive(strum::EnumIter, strum::EnumMessage))]
+#[serde(tag = "action")]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Action {
+    AlarmDisarm,
+    AlarmList,
+    Compact(compact::Parameters),
+    Debug,
+    Defrag,
+    Downgrade(downgrade::Parameters),
+    Health,
+    Install,
+    Maintain,
+    #[strum(serialize = "package-client-credentials", serialize = "package-client-certificates")]
+    #[strum(serialize = "generate-client-certificates")]
+    PackageClientCredentials,
+    RecoverQuorum(recover_quorum::Parameters),
+    RemoveOldData(remove_old_data::Parameters),
+    Restore(restore::Parameters),
+    SnapUpgrade(snap_upgrade::Parameters),
+    Snapshot(snapshot::Parameters),
+    Upgrade(upgrade::Parameters),
+}
+
+/// What follows from an action for the unit's status and relation data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Follows {
+    /// They stay true, or the action updates them where it changes them.
+    Nothing,
+    /// They may be outdated: after a success they are updated as by a hook.
+    Hook,
+    /// They may be outdated, and the action does a hook's work itself, since its outcome depends on that.
+    OwnHook,
+}
+
+impl Action {
+    fn follows(&self) -> Follows {
+        use Action::*;
+        match self {
+            AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_) => {
+                Follows::Hook
+            }
+            Restore(_) => Follows::OwnHook,
+            AlarmList
+            | Compact(_)
+            | Debug
+            | Defrag
+            | Downgrade(_)
+            | Health
+            | PackageClientCredentials
+            | Snapshot(_)
+            | Upgrade(_) => Follows::Nothing,
+        }
+    }
+
+    /// Each arm shows what its action needs: only this `machine`, which works while Juju does not answer; the
+    /// whole `world`; or that as the `leader`.
+    async fn perform(self, call: Call<'_>) -> Result<Report> {
+        let Call { context, tools, .. } = call;
+        if self.follows() != Follows::Nothing {
+            remembered::forget()?;
+        }
+        let moved = state::move_in();
+        let world = match self {
+            // It must work whatever is wrong.
+            Action::Debug => Err(anyhow!("Juju was not asked")),
+            _ => moved.map(|()| unless_foreign(call))?.await?,
+        };
+        let (unit, machine) = (&context.unit, observe::local);
+        match self.with_parameters(tools).await? {
+            Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
+            Action::AlarmList => alarms::list(&machine().await?).await,
+            Action::Compact(given) => compact::run(unit, &machine().await?, &given).await,
+            Action::Debug => debug::run(context, &machine().await).await,
+            Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
+            Action::Downgrade(given) => {
+                let leader = call.on_leader(world?, "downgrade the cluster", given.check)?;
+                downgrade::run(&leader, &given, tools).await
+            }
+            Action::Health => health::run().await,
+            Action::Install => install::run(&world?, tools).await,
+            Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
+            Action::PackageClientCredentials => package_credentials::run(unit, &machine().await?),
+            Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
+            Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
+            Action::Restore(given) => restore::run(call, world?.world, &given).await,
+            Action::SnapUpgrade(given) => snap_upgrade::run(call, world?, &given).await,
+            Action::Snapshot(given) => snapshot::run(unit, &machine().await?, &given, tools).await,
+            Action::Upgrade(given) => {
+                upgrade::run(call, &call.on_leader(world?, "upgrade all units", given.check)?, &given).await
+            }
+        }
+    }
+
+    /// Juju is asked only if there are any.
+    async fn with_parameters(self, tools: &Tools) -> Result<Action> {
+        if serde_json::to_value(&self)?.as_object().is_some_and(|all| all.len() == 1) {
+            return Ok(self);
+        }
+        let read = async { self.with(tools.action_parameters().await?) };
+        read.await.context("cannot read the action's parameters")
+    }
+
+    /// Blanks around a text do not count, and an empty one means the default.
+    fn with(&self, given: Map<String, Value>) -> Result<Action> {
+        let mut all = serde_json::to_value(self)?;
+        for (name, value) in given {
+            let value = value.as_str().map(|text| Value::from(text.trim())).unwrap_or(value);
+            if !value.is_null() && value != "" && name != "action" {
+                all[name] = value;
+            }
+        }
+        Ok(serde_json::from_value(all)?)
+    }
+}
 
 /// Runs the action `name` and reports to Juju.
 ///
 /// # Errors
 /// Only if Juju itself cannot be reached; every other failure is reported to the operator.
 pub async fn run(name: &str, context: &Context, tools: &Tools) -> Result<()> {
-    let outcome = perform(name, context, tools).await;
+    let call = Call { name, context, tools };
+    let action = name.parse::<Action>().ok().with_context(|| format!("there is no action {name}"));
+    let follows = action.as_ref().map_or(Follows::Nothing, Action::follows);
+    let outcome = async { action?.perform(call).await }.await;
     let report = outcome.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
     tools.action_set(&report.results).await.context("cannot set the action's results")?;
     match report.failure {
         Some(failure) => tools.action_fail(&failure).await.context("cannot report that the action failed")?,
-        None if changes_the_unit(name) => tell_what_stands_now(name, context, tools).await,
+        None if follows == Follows::Hook => call.tell_what_stands_now().await,
         None => {}
     }
     Ok(())
 }
 
-/// Whether the action can make the unit's status or relation data outdated.
-fn changes_the_unit(name: &str) -> bool {
-    matches!(
-        name,
-        "alarm-disarm" | "maintain" | "install" | "snap-upgrade" | "recover-quorum" | "remove-old-data"
+/// Another application's etcd on this machine is none of this unit's business. The inner error: Juju does not
+/// answer, which stops only those actions that need the world.
+async fn unless_foreign(call: Call<'_>) -> Result<Result<Seen>> {
+    let seen = match call.facts().await {
+        Ok(facts) => Seen::of(facts, call.tools).await?,
+        Err(error) => return Ok(Err(error)),
+    };
+    let Some(whose) = ownership::foreign(&seen.world) else { return Ok(Ok(seen)) };
+    bail!(
+        "the etcd on this machine does not belong to this unit: {} holds data of {whose}",
+        seen.world.host.place
     )
 }
 
-async fn perform(name: &str, context: &Context, tools: &Tools) -> Result<Report> {
-    let unit = &context.unit;
-    if changes_the_unit(name) || name == "restore" {
-        remembered::forget()?;
-    }
-    let moved = state::move_in();
-    // `debug` must work whatever is wrong.
-    if name != "debug" {
-        moved?;
-        refuse_foreign(context, tools).await?;
-    }
-    match name {
-        "health" => health::run().await,
-        "package-client-credentials" | "package-client-certificates" | "generate-client-certificates" => {
-            package_credentials::run(unit, &observe::local().await?)
-        }
-        "snapshot" => {
-            snapshot::run(unit, &observe::local().await?, &Parameters::read(tools).await?, tools).await
-        }
-        "restore" => restore::run(context, &Parameters::read(tools).await?, tools).await,
-        "alarm-list" => alarms::list(&observe::local().await?).await,
-        "alarm-disarm" => alarms::disarm(&observe::local().await?).await,
-        "compact" => compact::run(unit, &observe::local().await?, &Parameters::read(tools).await?).await,
-        "defrag" => defrag::run(unit, &observe::local().await?, tools).await,
-        "maintain" => maintain::run(unit, &observe::local().await?, tools).await,
-        "install" => install::run(context, tools).await,
-        "upgrade" => upgrade::run(context, &Parameters::read(tools).await?, tools).await,
-        "downgrade" => downgrade::run(context, &Parameters::read(tools).await?, tools).await,
-        "snap-upgrade" => snap_upgrade::run(context, &Parameters::read(tools).await?, tools).await,
-        "recover-quorum" => recover_quorum::run(context, &Parameters::read(tools).await?, tools).await,
-        "remove-old-data" => remove_old_data::run(context, &Parameters::read(tools).await?, tools).await,
-        "debug" => debug::run(context, &observe::local().await).await,
-        _ => bail!("there is no action {name}"),
-    }
-}
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
 
-/// Another application's etcd on this machine is none of this unit's business. If Juju does not answer, the
-/// action itself finds out what it needs.
-async fn refuse_foreign(context: &Context, tools: &Tools) -> Result<()> {
-    let Ok(facts) = observe::facts(context, Event::Look("action".to_owned()), tools).await else {
-        return Ok(());
-    };
-    let world = cluster::current_world(&facts, tools).await?;
-    let Some(whose) = ownership::foreign(&world) else { return Ok(()) };
-    bail!("the etcd on this machine does not belong to this unit: {} holds data of {whose}", world.host.place)
+    use super::*;
+
+    fn snapshot(given: Value) -> Result<Value> {
+        let action = "snapshot".parse::<Action>()?.with(given.as_object().unwrap().clone())?;
+        Ok(serde_json::to_value(action)?)
+    }
+
+    #[test]
+    fn missing_and_empty_parameters_have_their_defaults() {
+        for given in [json!({}), json!({"target": null}), json!({"target": " "})] {
+            assert_eq!(snapshot(given).unwrap()["target"], "/home/ubuntu/etcd-snapshots");
+        }
+        assert_eq!(snapshot(json!({"target": " /srv "})).unwrap()["target"], "/srv");
+    }
+
+    #[test]
+    fn a_value_of_the_wrong_type_is_refused() {
+        let error = snapshot(json!({"target": 1})).unwrap_err().to_string();
+        assert_eq!(error, "invalid type: integer `1`, expected a string");
+    }
 }

@@ -39,6 +39,8 @@ pub mod actions;
 pub mod clock;
 pub mod data;
 pub mod decide;
+#[cfg(test)]
+mod declared;
 pub mod etcd;
 pub mod event;
 pub mod host;

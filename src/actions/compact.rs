@@ -1,16 +1,29 @@
 //! `compact`: drops the history of all keys before a revision. Repeating it changes nothing.
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::parameters::Parameters;
 use super::report::{Report, Results};
 use crate::etcd::{Error, patience};
 use crate::juju::UnitName;
 use crate::observe::Local;
 
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    revision: Value,
+    physical: bool,
+}
+
+impl Default for Parameters {
+    fn default() -> Parameters {
+        Parameters { revision: "".into(), physical: false }
+    }
+}
+
 pub(super) async fn run(unit: &UnitName, look: &Local, parameters: &Parameters) -> Result<Report> {
-    let (revision, physical) = (parameters.positive("revision")?, parameters.flag("physical")?);
+    let (revision, physical) = (revision(&parameters.revision)?, parameters.physical);
     let cluster = Cluster::reach(look).await?;
     let exclusive = cluster.exclusively(unit).await?;
     let compacted = match revision {
@@ -25,6 +38,21 @@ pub(super) async fn run(unit: &UnitName, look: &Local, parameters: &Parameters) 
         ("already-compacted".to_owned(), compacted.already.to_string()),
         ("output".to_owned(), format!("compacted revision {}", compacted.revision)),
     ])))
+}
+
+/// A whole number above 0, as a number or as text; `None` for the current one.
+fn revision(given: &Value) -> Result<Option<i64>> {
+    let number = match given {
+        Value::String(text) if text.is_empty() => return Ok(None),
+        Value::String(text) => text.parse().ok(),
+        // Juju may pass whole numbers as floating point: `5.0`, or `1e+06` as text.
+        _ => given.as_i64().or_else(|| {
+            let whole = given.as_f64().filter(|number| number.fract() == 0.0)?;
+            format!("{whole:.0}").parse().ok()
+        }),
+    };
+    let number = number.filter(|number| *number > 0);
+    number.map(Some).with_context(|| format!("revision: {given} is not a whole number above 0"))
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -57,5 +85,26 @@ pub(super) async fn compact(cluster: &Cluster, revision: i64, physical: bool) ->
             limit.as_secs()
         )),
         Err(error) => Err(error).context("cannot compact"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_revision_is_accepted_in_every_form_that_juju_uses() {
+        assert_eq!(revision(&json!("")).unwrap(), None);
+        for value in [json!(1_000_000), json!("1000000"), json!(1e6)] {
+            assert_eq!(revision(&value).unwrap(), Some(1_000_000));
+        }
+        for value in
+            [json!(0), json!(-5), json!(1.5), json!("five"), json!(true), json!("99999999999999999999")]
+        {
+            let error = revision(&value).unwrap_err().to_string();
+            assert_eq!(error, format!("revision: {value} is not a whole number above 0"));
+        }
     }
 }

@@ -4,15 +4,15 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use serde::{Deserialize, Serialize};
 
 use super::cluster::{insist, own_client};
-use super::parameters::Parameters;
 use super::report::{Report, Results, tell};
 use super::upgrade;
 use crate::act;
 use crate::decide::versions::downgrade;
 use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
-use crate::juju::{Context, Tools};
+use crate::juju::Tools;
 use crate::world::World;
 
 /// etcd checks every few seconds whether all members have agreed.
@@ -20,24 +20,29 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// After an upgrade or a cancelled downgrade, etcd refuses until the cluster has adopted its members' version.
 const ADOPTED_BY: Duration = Duration::from_secs(15);
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    pub check: bool,
+    cancel: bool,
+}
+
+pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -> Result<Report> {
     let (only_look, cancel) = wishes(parameters)?;
-    let world = upgrade::world("downgrade", "downgrade the cluster", only_look, (context, tools)).await?;
     let output = |text: String| Ok(Report::of(Results::from([("output".to_owned(), text)])));
     if cancel {
-        client(&world).await?.downgrade(Downgrade::Cancel).await.context("cannot cancel the downgrade")?;
+        client(world).await?.downgrade(Downgrade::Cancel).await.context("cannot cancel the downgrade")?;
         return output("the cluster keeps its version".to_owned());
     }
-    let to = downgrade::target(&world).map_err(|why| anyhow!(why))?;
-    if !downgrade::is_prepared(&world, to) {
-        let client = client(&world).await?;
+    let to = downgrade::target(world).map_err(|why| anyhow!(why))?;
+    if !downgrade::is_prepared(world, to) {
+        let client = client(world).await?;
         let is_new = is_new(&client, to, world.installed_version()).await?;
         if only_look {
             return output(format!("all members can be downgraded to {to}"));
         }
         if is_new {
             tell(tools, "saving a snapshot").await;
-            if let Err(error) = act::save_snapshot(&world).await {
+            if let Err(error) = act::save_snapshot(world).await {
                 bail!("{error}; nothing was changed");
             }
             client.downgrade(Downgrade::Prepare(to)).await.with_context(|| refuses(to))?;
@@ -50,17 +55,17 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         }
     }
     if !only_look {
-        upgrade::withdraw(&world, tools).await?;
+        upgrade::withdraw(world, tools).await?;
     }
     output(format!(
         "the members are prepared for {to}: {}; to keep the current version, run this with cancel=true",
-        next(&world, to)
+        next(world, to)
     ))
 }
 
 /// Whether only to check, and whether to undo the preparation; not both, since undoing it changes something.
 fn wishes(parameters: &Parameters) -> Result<(bool, bool)> {
-    let wishes = (parameters.flag("check")?, parameters.flag("cancel")?);
+    let wishes = (parameters.check, parameters.cancel);
     ensure!(wishes != (true, true), "check, cancel: only one of them can be true");
     Ok(wishes)
 }
@@ -117,9 +122,7 @@ mod tests {
 
     #[test]
     fn a_check_cancels_nothing() {
-        let wished = |check: bool, cancel: bool| {
-            wishes(&Parameters::of(serde_json::json!({"check": check, "cancel": cancel})))
-        };
+        let wished = |check: bool, cancel: bool| wishes(&Parameters { check, cancel });
         assert_eq!(wished(true, false).unwrap(), (true, false));
         assert_eq!(wished(false, true).unwrap(), (false, true));
         assert!(wished(true, true).is_err());

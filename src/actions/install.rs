@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, bail};
 
+use super::call::Seen;
 use super::cluster::current_world;
 use super::report::{Report, Results, tell};
 use crate::act;
@@ -9,33 +10,29 @@ use crate::decide::members::etcd_users;
 use crate::decide::versions::downgrade;
 use crate::decide::versions::v2_cleanup;
 use crate::etcd::Version;
-use crate::event::Event;
 use crate::host::Installed;
-use crate::juju::{Context, Tools};
+use crate::juju::Tools;
 use crate::observe;
 use crate::reason::VersionReason;
 use crate::reconcile::fast_path;
 use crate::world::{Data, Reading, Service, World};
 
-pub(super) async fn run(context: &Context, tools: &Tools) -> Result<Report> {
-    let facts = observe::facts(context, Event::Look("install".to_owned()), tools).await?;
-    let look = async || current_world(&facts, tools).await;
-    let world = look().await?;
+pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<Report> {
     if let Some(release) = &world.host.releases.current {
         bail!(
             "this unit runs etcd {} from bin-source, not the snap; set another bin-source",
             release.version
         );
     }
-    let before = installed_snap(&world)?.clone();
-    let attached = observe::attached_snap(context.unit.application(), tools).await?;
-    check_member(&world, &before, &attached.version)?;
-    if let Some(why) = why_not(&world) {
+    let before = installed_snap(world)?.clone();
+    let attached = observe::attached_snap(world.unit.application(), tools).await?;
+    check_member(world, &before, &attached.version)?;
+    if let Some(why) = why_not(world) {
         bail!("nothing was changed: {why}");
     }
     tell(tools, &format!("installing etcd {} over {}", attached.version, before.version)).await;
     fast_path::forget().context("cannot request a full check for the next hook")?;
-    let after = act::reinstall(&attached, look).await?;
+    let after = act::reinstall(&attached, async || current_world(facts, tools).await).await?;
     let results = [
         ("version", after.version),
         ("revision", after.revision),

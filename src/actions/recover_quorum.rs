@@ -7,34 +7,42 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use serde::{Deserialize, Serialize};
 
+use super::call::{Call, Seen};
 use super::cluster::current_world;
-use super::parameters::Parameters;
 use super::report::{Report, Results, tell};
 use crate::act::Rebuild;
 use crate::decide::disasters::recovery_plan::{self, Consent, Plan};
 use crate::decide::disasters::survey::{Log, Survey};
-use crate::event::Event;
-use crate::juju::{Context, Tools, UnitName};
+use crate::juju::{Tools, UnitName};
 use crate::observe::{self, Facts};
 use crate::publish;
-use crate::reconcile;
 use crate::state::recovery::Recovery;
 use crate::world::{Heard, OwnServer, World};
 
 /// How long servers that have just been started may be silent.
 const PATIENCE: Duration = Duration::from_secs(12);
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    let consent =
-        Consent { is_confirmed: parameters.flag("confirm")?, without: without(parameters, &context.unit)? };
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    confirm: bool,
+    without: String,
+}
+
+pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters) -> Result<Report> {
+    let tools = call.tools;
+    let consent = Consent {
+        is_confirmed: parameters.confirm,
+        without: without(&parameters.without, &seen.world.unit)?,
+    };
     let cut_off = Recovery::read()?;
     if cut_off.is_some() {
         tell(tools, "finishing or undoing an interrupted recovery").await;
-        reconcile::run(context, Event::Look("recover-quorum".to_owned()), tools).await?;
+        call.reconcile().await?;
+        seen = call.look_again().await?;
     }
-    let facts = observe::facts(context, Event::Action("recover-quorum".to_owned()), tools).await?;
-    let world = look(&facts, tools).await?;
+    let Seen { facts, world } = once_answering(seen, tools).await?;
     let is_alone =
         world.members().is_some_and(|members| members.len() == 1) && world.host.half_done().is_none();
     if is_alone && cut_off.is_some_and(|recovery| recovery.kept.try_exists().unwrap_or(false)) {
@@ -108,20 +116,17 @@ async fn tell_others(
 
 /// Retries for a while until this unit's server answers: servers that have all just been started need some
 /// seconds to elect a raft leader, and that is not a lost quorum.
-async fn look(facts: &Facts, tools: &Tools) -> Result<World> {
+async fn once_answering(mut seen: Seen, tools: &Tools) -> Result<Seen> {
     let deadline = Instant::now() + PATIENCE;
-    loop {
-        let world = current_world(facts, tools).await?;
-        if !matches!(world.etcd.own_server, OwnServer::Silent(_)) || Instant::now() > deadline {
-            return Ok(world);
-        }
+    while matches!(seen.world.etcd.own_server, OwnServer::Silent(_)) && Instant::now() <= deadline {
         tokio::time::sleep(Duration::from_millis(500)).await;
+        seen = Seen::of(seen.facts, tools).await?;
     }
+    Ok(seen)
 }
 
 /// Units whose data the operator gives up.
-fn without(parameters: &Parameters, own: &UnitName) -> Result<BTreeSet<UnitName>> {
-    let named = parameters.text("without")?.unwrap_or_default();
+fn without(named: &str, own: &UnitName) -> Result<BTreeSet<UnitName>> {
     let units = named.split([',', ' ']).filter(|name| !name.is_empty()).map(|name| {
         let unit = name.parse::<UnitName>().ok().filter(|unit| own.has_sibling(name) && unit != own);
         unit.with_context(|| {

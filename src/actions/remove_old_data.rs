@@ -4,30 +4,30 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use serde::{Deserialize, Serialize};
 
-use super::cluster::current_world;
-use super::parameters::Parameters;
+use super::call::Seen;
 use super::report::{Report, Results};
 use crate::etcd::Version;
-use crate::event::Event;
 use crate::host::directory;
-use crate::juju::{Context, Tools};
-use crate::observe::{self, Local};
+use crate::observe::Local;
 use crate::world::Membership;
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    let mut look = observe::local().await?;
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    confirm: bool,
+}
+
+pub(super) fn run(mut look: Local, seen: Result<Seen>, parameters: &Parameters) -> Result<Report> {
     // The copies may be what keeps this unit's member from starting or joining, so the other members are asked.
     if !look.host.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
-        let facts = observe::facts(context, Event::Look("remove-old-data".to_owned()), tools).await?;
-        let world = current_world(&facts, tools).await?;
+        let world = seen?.world;
         look = Local { host: world.host, etcd: world.etcd };
     }
     remove(&look, parameters)
 }
 
 fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
-    let confirmed = parameters.flag("confirm")?;
     let kept = &look.host.kept;
     let mut results =
         Results::from([("copies".to_owned(), kept.paths()), ("mib".to_owned(), kept.mib().to_string())]);
@@ -37,7 +37,7 @@ fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
     if let Some(why) = why_needed(look) {
         return Ok(Report { results, failure: Some(format!("nothing was removed: {why}")) });
     }
-    if !confirmed {
+    if !parameters.confirm {
         let failure = "nothing was removed: to delete the listed copies for good, run the action again with confirm=true";
         return Ok(Report { results, failure: Some(failure.to_owned()) });
     }
@@ -95,7 +95,7 @@ mod tests {
         let report = remove(&look, &Parameters::default()).unwrap();
         assert!(report.failure.unwrap().ends_with("run the action again with confirm=true"));
         assert_eq!((report.results["mib"].as_str(), copy.exists()), ("5", true));
-        let confirm = Parameters::of(serde_json::json!({"confirm": true}));
+        let confirm = Parameters { confirm: true };
         look.etcd.membership = Membership::NobodyToAsk;
         assert!(remove(&look, &confirm).unwrap().failure.unwrap().contains("no quorum serves"));
         assert!(copy.exists());

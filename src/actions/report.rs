@@ -1,13 +1,12 @@
 //! What an action reports: its progress, its results, and why it failed.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
-use crate::event::Event;
 use crate::host::files;
-use crate::juju::{Context, Tools};
-use crate::reconcile;
+use crate::juju::Tools;
 
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;
@@ -34,12 +33,14 @@ impl Report {
 /// Where files for operators go, since `juju scp` starts there.
 pub(super) const HOME: &str = "/home/ubuntu";
 
-/// Updates the status as after a hook: an operator who has just fixed something should not wait for the next
-/// one.
-pub(super) async fn tell_what_stands_now(name: &str, context: &Context, tools: &Tools) {
-    if let Err(error) = reconcile::run(context, Event::Look(name.to_owned()), tools).await {
-        tracing::warn!(error = format!("{error:#}"), "could not update the status; the next hook will");
-    }
+/// The parameter `target`, which must name an existing directory.
+pub(super) fn target(given: &str) -> Result<PathBuf> {
+    let path = PathBuf::from(given);
+    ensure!(
+        path.is_absolute() && path.is_dir(),
+        "target: {given} is not a directory on this unit; accepted: one such as {HOME}"
+    );
+    Ok(path)
 }
 
 /// Shows a line to whoever waits for the action. If Juju has no such tool, the action continues without it.

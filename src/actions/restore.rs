@@ -11,25 +11,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
 
 use self::attached::Attached;
-use super::cluster::{current_world, insist, own_client};
-use super::parameters::Parameters;
-use super::report::{HOME, Report, tell, tell_what_stands_now};
+use super::call::Call;
+use super::cluster::{insist, own_client};
+use super::report::{HOME, Report, target, tell};
 use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
-use crate::event::Event;
 use crate::host::{self, files};
-use crate::juju::{Context, Tools};
+use crate::juju::Tools;
 use crate::observe;
 use crate::paths;
-use crate::reconcile;
 use crate::servers::ClusterLock;
-use crate::state::recovery::Recovery;
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Host, World};
 
@@ -38,21 +36,36 @@ const SLOWEST: u64 = 1 << 20;
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    if parameters.flag("check")? {
-        return check::run(&look(context, tools).await?, parameters, tools).await;
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Parameters {
+    check: bool,
+    target: String,
+    skip_backup: bool,
+    skip_hash_check: bool,
+}
+
+impl Default for Parameters {
+    fn default() -> Parameters {
+        Parameters { check: false, target: HOME.to_owned(), skip_backup: true, skip_hash_check: false }
     }
-    finish_interrupted(context, tools).await?;
-    let world = look(context, tools).await?;
+}
+
+pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -> Result<Report> {
+    let tools = call.tools;
+    if parameters.check {
+        return check::run(&world, parameters.skip_hash_check, tools).await;
+    }
+    let world = finish_interrupted(call, world).await?;
     if let Some(why) = restore_plan::why_not_here(&world) {
         bail!(why);
     }
-    let resource = attached::resource(context.unit.application(), tools).await?;
+    let resource = attached::resource(world.unit.application(), tools).await?;
     if let Some(why) = restore_plan::why_not(&world) {
         bail!(why);
     }
-    let target = backup_target(parameters)?;
-    let attached = Attached::unpack(resource, &world, parameters).await?;
+    let target = (!parameters.skip_backup).then(|| target(&parameters.target)).transpose()?;
+    let attached = Attached::unpack(resource, &world, parameters.skip_hash_check).await?;
     let plan = attached.plan(&world).await?;
     if let Fence::Impossible(why) = plan.fence {
         tell(tools, &unfenced(why)).await;
@@ -66,7 +79,7 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         None => None,
     };
 
-    let world = look(context, tools).await?;
+    let world = call.look_again().await?.world;
     let kept = backup::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
     let Swap { journal, fence } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
@@ -83,11 +96,11 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
     drop(attached);
     if exchanged.is_err() {
         // That lifts the fence.
-        tell_what_stands_now("restore", context, tools).await;
+        call.tell_what_stands_now().await;
     }
     warnings.extend(exchanged?);
     drop_restart_lock(&world).await;
-    tell_others(context, tools).await?;
+    tell_others(call).await?;
     let optional = [
         ("restore.old-data", (!journal.from_nothing).then(|| journal.kept.display().to_string())),
         ("restore.backup", saved.map(|saved| saved.display().to_string())),
@@ -97,34 +110,30 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
     Ok(Report::of(results))
 }
 
-/// Juju is asked again each time: leadership and the units may change while a large snapshot is read.
-async fn look(context: &Context, tools: &Tools) -> Result<World> {
-    current_world(&observe::facts(context, Event::Action("restore".to_owned()), tools).await?, tools).await
-}
-
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only
 /// learns of it when this action ends; until then its mark must stay, since it alone identifies the data.
-async fn finish_interrupted(context: &Context, tools: &Tools) -> Result<()> {
-    let is_open = || Ok::<_, anyhow::Error>(Journal::read()?.is_some() || Recovery::read()?.is_some());
-    if !is_open()? {
-        return Ok(());
+async fn finish_interrupted(call: Call<'_>, world: World) -> Result<World> {
+    let is_open = |world: &World| world.host.restore.is_some() || world.host.recovery.is_some();
+    if !is_open(&world) {
+        return Ok(world);
     }
-    tell(tools, "finishing or undoing an interrupted operation").await;
-    reconcile::run(context, Event::Look("restore".to_owned()), tools).await?;
+    tell(call.tools, "finishing or undoing an interrupted operation").await;
+    call.reconcile().await?;
+    let world = call.look_again().await?.world;
     ensure!(
-        !is_open()?,
+        !is_open(&world),
         "an interrupted restore or recovery had to be finished first: check this unit's status and data, then run restore again if you still need it"
     );
-    Ok(())
+    Ok(world)
 }
 
 /// The restored data is in effect, unless this unit has stopped being the leader or is being removed: then it
 /// cannot tell the others, so this run has put the previous data back, or the next hook will.
-async fn tell_others(context: &Context, tools: &Tools) -> Result<()> {
-    reconcile::run(context, Event::Look("restore".to_owned()), tools)
+async fn tell_others(call: Call<'_>) -> Result<()> {
+    call.reconcile()
         .await
         .context("the data is restored, but the other units could not be notified: they rejoin after this unit's next hook")?;
-    let leads = tools.is_leader().await.context("cannot ask Juju who is leader")?;
+    let leads = call.tools.is_leader().await.context("cannot ask Juju who is leader")?;
     check_in_effect(Journal::read()?.as_ref(), leads)
 }
 
@@ -164,11 +173,6 @@ async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> 
         "the backup of v2 keys was taken from this cluster, and etcd 3.5 cannot give it a new identity: deploy a new application with enable_v2=true and restore it there"
     );
     Ok((data, built))
-}
-
-/// `skip-backup=false`: where a snapshot of the data that is about to be replaced is saved first.
-fn backup_target(parameters: &Parameters) -> Result<Option<PathBuf>> {
-    (!parameters.flag_or("skip-backup", true)?).then(|| parameters.directory("target", HOME)).transpose()
 }
 
 async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<PathBuf> {

@@ -11,19 +11,19 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
 
+use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
-use super::parameters::Parameters;
-use super::report::{HOME, Report, Results, tell, tell_what_stands_now};
+use super::report::{HOME, Report, Results, target, tell};
 use crate::act;
 use crate::clock;
 use crate::data::backup::stamp;
 use crate::decide::data::ownership;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
-use crate::event::Event;
 use crate::host::{self, Snap, directory, disk, files, package};
-use crate::juju::{Context, Tools};
+use crate::juju::Tools;
 use crate::observe::{self, Facts};
 use crate::paths::{COMMON, DATA, PARTIAL_COPY};
 use crate::process::Run;
@@ -54,11 +54,28 @@ struct Migration<'a> {
     target: Option<PathBuf>,
 }
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    let facts = observe::facts(context, Event::Look("snap-upgrade".to_owned()), tools).await?;
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Parameters {
+    use_resource: bool,
+    backup: bool,
+    target: String,
+}
+
+impl Default for Parameters {
+    fn default() -> Parameters {
+        Parameters { use_resource: false, backup: true, target: HOME.to_owned() }
+    }
+}
+
+pub(super) async fn run(
+    call: Call<'_>,
+    Seen { facts, world }: Seen,
+    parameters: &Parameters,
+) -> Result<Report> {
+    let tools = call.tools;
     let options =
         package::PackageOptions::read().with_context(|| format!("cannot read {}", package::OPTIONS))?;
-    let world = current_world(&facts, tools).await?;
     ensure!(world.host.package, "there is no Debian package of etcd on this unit; nothing to do");
     let mut results = Results::from([("package-options".to_owned(), options.all())]);
     if world.own_status().is_none() {
@@ -66,9 +83,7 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         let source = source(&facts, parameters, tools).await?;
         // If the data has already been moved, it was saved before that.
         let has_moved = several::has_moved(&world, &options);
-        let target = (parameters.flag("backup")? && !has_moved)
-            .then(|| parameters.directory("target", HOME))
-            .transpose()?;
+        let target = (parameters.backup && !has_moved).then(|| target(&parameters.target)).transpose()?;
         if !has_moved {
             disks::check_room(&options.data(), size == Size::One, target.as_deref())?;
         }
@@ -82,7 +97,7 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
             act::give_back_lock(lock).await;
         }
         if moved.is_err() {
-            tell_what_stands_now("snap-upgrade", context, tools).await;
+            call.tell_what_stands_now().await;
         }
         results.extend(moved?.map(|archive| ("backup".to_owned(), archive.display().to_string())));
     }
@@ -138,7 +153,7 @@ async fn is_alone(options: &package::PackageOptions) -> bool {
 }
 
 async fn source(facts: &Facts, parameters: &Parameters, tools: &Tools) -> Result<Source> {
-    if parameters.flag("use-resource")? {
+    if parameters.use_resource {
         let attached = observe::attached_snap(facts.juju.unit.application(), tools).await?;
         return Ok(Source::Files { etcd: attached.etcd, core: attached.core });
     }

@@ -6,10 +6,10 @@ pub(super) mod target;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use serde::{Deserialize, Serialize};
 
 use self::target::{Target, archive_results, telling};
 use super::cluster::{Cluster, own_client, why_silent};
-use super::parameters::Parameters;
 use super::report::{HOME, Report, Results};
 use crate::clock;
 use crate::data::backup::{self, Progress, Saved, V2Source};
@@ -24,18 +24,30 @@ use crate::world::OwnServer;
 /// What is saved without a quorum, when a snapshot may be needed most.
 const OWN_DATA: &str = "this is the data of this unit's member; other members may have newer data";
 
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Parameters {
+    target: String,
+    keys_version: String,
+}
+
+impl Default for Parameters {
+    fn default() -> Parameters {
+        Parameters { target: format!("{HOME}/etcd-snapshots"), keys_version: "v3".to_owned() }
+    }
+}
+
 pub(super) async fn run(
     unit: &UnitName,
     look: &Local,
     parameters: &Parameters,
     tools: &Tools,
 ) -> Result<Report> {
-    let target =
-        parameters.text("target")?.map_or_else(|| format!("{HOME}/etcd-snapshots"), ToOwned::to_owned);
-    Ok(Report::of(match parameters.text("keys-version")? {
-        None | Some("v3") => database(unit, look, &target, tools).await?,
-        Some("v2") => v2_store(unit, look, &target, tools).await?,
-        Some(other) => bail!("keys-version: {other} is neither v3 nor v2"),
+    let Parameters { target, keys_version } = parameters;
+    Ok(Report::of(match keys_version.as_str() {
+        "v3" => database(unit, look, target, tools).await?,
+        "v2" => v2_store(unit, look, target, tools).await?,
+        other => bail!("keys-version: {other} is neither v3 nor v2"),
     }))
 }
 

@@ -2,25 +2,24 @@
 //! the snap that is now attached. The action only records this in the application's databag; each unit then
 //! upgrades by the same rules as for another channel, in the order of the unit numbers.
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
+use serde::{Deserialize, Serialize};
 
-use super::cluster::current_world;
+use super::call::Call;
 use super::install;
-use super::parameters::Parameters;
-use super::report::{Report, Results, tell, tell_what_stands_now};
+use super::report::{Report, Results, tell};
 use crate::decide::versions::downgrade;
 use crate::decide::versions::upgrade;
 use crate::decide::versions::v2_cleanup;
 use crate::etcd::{Channel, Version};
-use crate::event::Event;
 use crate::host::Installed;
-use crate::juju::{Context, Tools};
+use crate::juju::Tools;
 use crate::observe;
 use crate::options::WantedChannel;
 use crate::reason::VersionReason;
 use crate::relations::cluster::ROLLOUT;
 use crate::relations::rollout::{AttachedRollout, Rollout};
-use crate::world::{Leadership, Reading, World};
+use crate::world::{Reading, World};
 
 /// What the units are told to do.
 struct Request {
@@ -31,14 +30,18 @@ struct Request {
     results: Results,
 }
 
-pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    let only_look = parameters.flag("check")?;
-    let world = world("upgrade", "upgrade all units", only_look, (context, tools)).await?;
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    pub check: bool,
+}
+
+pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) -> Result<Report> {
+    let (only_look, tools) = (parameters.check, call.tools);
     let snap = world.host.snap.known().and_then(Option::as_ref);
     let attached = snap.filter(|snap| snap.is_from_file() && world.host.releases.current.is_none());
     let Request { text, version, mut results } = match attached {
-        Some(installed) => to_attached(&world, installed, tools).await?,
-        None => to_offer(&world, tools).await?,
+        Some(installed) => to_attached(world, installed, tools).await?,
+        None => to_offer(world, tools).await?,
     };
     if !only_look && results.contains_key("moves") {
         let relation = world.peers.relation.as_ref();
@@ -48,34 +51,16 @@ pub(super) async fn run(context: &Context, parameters: &Parameters, tools: &Tool
         tell(tools, &format!("all units will switch to etcd {version}, one at a time")).await;
         results.insert("next".to_owned(), "juju status shows each unit as it upgrades".to_owned());
         // What the leader writes triggers no hook on its own unit.
-        tell_what_stands_now("upgrade", context, tools).await;
+        call.tell_what_stands_now().await;
     } else if let Some(earlier) = &world.peers.cluster.attached
         && earlier.version > version
         && !only_look
     {
-        withdraw(&world, tools).await?;
+        withdraw(world, tools).await?;
         results.insert("cancelled".to_owned(), format!("the upgrade to etcd {}", earlier.version));
-        tell_what_stands_now("upgrade", context, tools).await;
+        call.tell_what_stands_now().await;
     }
     Ok(Report::of(results))
-}
-
-/// The world for the action `name`, which only the leader may run, except as a check. `what`: what the action
-/// does.
-pub(super) async fn world(
-    name: &str,
-    what: &str,
-    only_look: bool,
-    (context, tools): (&Context, &Tools),
-) -> Result<World> {
-    let facts = observe::facts(context, Event::Look(name.to_owned()), tools).await?;
-    let world = current_world(&facts, tools).await?;
-    ensure!(
-        only_look || world.leadership == Leadership::Leader,
-        "only the leader can {what}: juju run {}/leader {name}",
-        context.unit.application()
-    );
-    Ok(world)
 }
 
 /// Units with an attached snap upgrade to the one that is attached now.

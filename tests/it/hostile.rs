@@ -184,7 +184,6 @@ fn every_action_answers_where_nothing_could_be_installed() {
     model.deploy_etcd(1);
     model.wait_all_blocked("");
     let before = files(&model);
-    every_action(NOTHING_INSTALLED);
     all_end(&model, "etcd/0", NOTHING_INSTALLED);
     assert_eq!(files(&model), before);
     model.assert_no_hook_failed();
@@ -195,13 +194,11 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     let model = Model::with_cluster(PRESENT, 3);
     let before = files(&model);
     model.run(&["lab", "fill-disk", "etcd/0"]);
-    every_action(DISK_FULL);
     all_end(&model, "etcd/0", DISK_FULL);
     model.run(&["lab", "free-disk", "etcd/0"]);
     assert_eq!(files(&model), before);
 
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
-    every_action(STOPPED);
     all_end(&model, "etcd/0", STOPPED);
     assert_eq!(files(&model), before);
     model.check("etcd/0").settle(3);
@@ -235,12 +232,14 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.assert_no_hook_failed();
 }
 
-/// An action missing here has an unknown answer.
-fn every_action(rows: Rows) {
+#[test]
+fn the_tables_are_those_of_actions_yaml() {
     let declared: Value = yaml::from_str(include_str!("../../actions.yaml")).unwrap();
     let declared: BTreeSet<&str> = declared.as_object().unwrap().keys().map(String::as_str).collect();
-    let asked: BTreeSet<&str> = rows.iter().map(|(words, _)| words[0]).collect();
-    assert_eq!(asked, declared);
+    for rows in [NOTHING_INSTALLED, STOPPED, DISK_FULL] {
+        let asked: BTreeSet<&str> = rows.iter().map(|(words, _)| words[0]).collect();
+        assert_eq!(asked, declared);
+    }
 }
 
 fn all_end(model: &Model, unit: &str, rows: Rows) {

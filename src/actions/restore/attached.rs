@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Error, Result, bail, ensure};
 
 use super::super::alarms::in_words;
-use super::super::parameters::Parameters;
 use super::super::report::Results;
 use crate::data::restoring::archive::{self, Content};
 use crate::data::restoring::{swap, versions};
@@ -27,8 +26,7 @@ pub(super) struct Attached {
 }
 
 impl Attached {
-    pub async fn unpack(resource: PathBuf, world: &World, parameters: &Parameters) -> Result<Attached> {
-        let may_lack_digest = parameters.flag("skip-hash-check")?;
+    pub async fn unpack(resource: PathBuf, world: &World, may_lack_digest: bool) -> Result<Attached> {
         let home = Path::new(&world.host.place.data).join(swap::WORKSHOP);
         let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         // The disk must hold the database twice: as received and as restored.
