@@ -13,6 +13,7 @@ pub(crate) mod reports;
 #[cfg(test)]
 pub(crate) mod rig;
 pub(crate) mod server;
+pub(crate) mod steady;
 #[cfg(test)]
 mod tests;
 pub(crate) mod versions;
@@ -23,7 +24,7 @@ pub use outcome::{Next, Waiting};
 use self::certificates::client_certificates;
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
-use self::members::{etcd_users, leaving, membership, set_back};
+use self::members::{etcd_users, healing, leaving, membership, set_back};
 use self::reports::{housekeeping, nagios_checks, publication, status};
 use self::server::service;
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
@@ -51,10 +52,17 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
     ))
 }
 
-/// When this unit has to decide again although nothing has changed (Unix time, in seconds).
+/// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
+const TIMED: &[fn(&World) -> Option<u64>] = &[
+    client_certificates::renewal_s,
+    healing::note_ends_s,
+    upgrade_window::opens_s,
+    upgrade_window::daily_check_s,
+];
+
+/// When this unit has to decide again although nothing has changed.
 pub fn look_again_s(w: &World) -> Option<u64> {
-    let certificates = client_certificates::look_again_s(w);
-    certificates.into_iter().chain(upgrade_window::look_again_s(w)).min()
+    TIMED.iter().filter_map(|due_s| due_s(w)).min()
 }
 
 /// Whether the rules need to know what the old store has left in this member's files.

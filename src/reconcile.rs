@@ -46,7 +46,6 @@ const TELL_STEP_AFTER: Duration = Duration::from_secs(10);
 pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     state::move_in()?;
     if event == Event::UpdateStatus && fast_path::all_is_well(context, tools).await {
-        daily::check(context, tools).await;
         return Ok(());
     }
     let hook = remembered::begin(context, tools)?;
@@ -65,10 +64,8 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
         }
     };
     fast_path::remember(&world, &reason, tools);
-    match event {
-        Event::UpdateStatus => daily::check(context, tools).await,
-        Event::Upgraded => daily::check_again(&world.host),
-        _ => {}
+    if let Err(error) = daily::after(&event, &world, tools).await {
+        tracing::debug!(error = %format!("{error:#}"), "the daily check for a newer etcd failed");
     }
     match decide::why_hook_fails(&world, &reason) {
         Some(why) => Err(anyhow::Error::msg(why)),

@@ -243,6 +243,13 @@ pub struct Etcd {
     pub v2_store: V2Store,
 }
 
+impl Etcd {
+    /// The alarms were listed, and there are none.
+    pub fn has_no_alarms(&self) -> bool {
+        self.alarms.known().is_some_and(Vec::is_empty)
+    }
+}
+
 /// This unit's own server.
 #[derive(Debug, Clone)]
 pub enum OwnServer {

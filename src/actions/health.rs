@@ -5,7 +5,6 @@ use anyhow::{Result, bail};
 use super::report::{Report, Results};
 use super::{alarms, cluster};
 use crate::clock;
-use crate::decide::reports::status;
 use crate::etcd::{self, Member};
 use crate::observe::{self, Local};
 use crate::world::{Health, Membership, OwnServer};
@@ -53,7 +52,7 @@ async fn report(look: &Local) -> Result<Report> {
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
     let failure = if let Some(cause) = without_quorum {
         Some(format!("the cluster has no quorum: {cause}; bring the missing machines back"))
-    } else if !status::has_no_alarms(&look.etcd) {
+    } else if !look.etcd.has_no_alarms() {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))
     } else {
         members.iter().any(is_sick).then(|| "a member is unhealthy; see the results".to_owned())

@@ -7,48 +7,36 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use super::fast_path;
-use crate::clock;
+use crate::decide::versions::upgrade_window::daily_check_s;
 use crate::etcd::{self, Channel, Version};
-use crate::host::{Installed, Releases, Snap};
-use crate::juju::{Context, Tools};
+use crate::event::Event;
+use crate::host::{Installed, Snap};
+use crate::juju::Tools;
 use crate::observe;
 use crate::state::StateFile;
 use crate::state::store_check::StoreCheck;
-use crate::world::{Host, Reading};
+use crate::world::{Reading, World};
 
 /// How long a hook waits for the store, or for Juju to provide the attached snap.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Runs at the end of `update-status`.
-pub async fn check(context: &Context, tools: &Tools) {
-    if let Err(error) = check_if_due(context, tools).await {
-        tracing::debug!(error = %format!("{error:#}"), "the daily check for a newer etcd failed");
+/// Runs at the end of a hook. Afterwards the next check is a full one, since only that notices that the leader
+/// has to upgrade all units, or that this check is due again.
+pub async fn after(event: &Event, world: &World, tools: &Tools) -> Result<()> {
+    let is_attached = world.host.installed_snap().is_some_and(Installed::is_from_file);
+    match event {
+        Event::UpdateStatus if daily_check_s(world) <= Some(world.now_s) => check(world, tools).await?,
+        // Another snap may have been attached.
+        Event::Upgraded if is_attached => StateFile::StoreCheck.remove()?,
+        _ => return Ok(()),
     }
+    fast_path::forget().context("cannot request a full check for the next hook")
 }
 
-/// Another snap may have been attached: the next `update-status` looks at it.
-pub fn check_again(host: &Host) {
-    if matches!(&host.snap, Reading::Known(Some(snap)) if snap.is_from_file())
-        && let Err(error) = StateFile::StoreCheck.remove()
-    {
-        tracing::debug!(error = %format!("{error:#}"), "the attached snap will be checked within a day");
-    }
-}
-
-async fn check_if_due(context: &Context, tools: &Tools) -> Result<()> {
-    let now_s = clock::now_s();
-    // One that cannot be parsed is replaced.
-    let last: Option<StoreCheck> = StateFile::StoreCheck.record().unwrap_or_default();
-    if last.is_some_and(|last| last.is_recent(now_s)) {
-        return Ok(());
-    }
-    let snap = Snap::new("etcd");
-    let release = Releases::system().current().context("cannot tell which release runs")?;
+async fn check(world: &World, tools: &Tools) -> Result<()> {
+    let (now_s, release) = (world.now_s, world.host.releases.current.clone());
     let follows_channel = release.is_none();
-    let installed = match release {
-        Some(release) => Some(release.into()),
-        None => snap.installed().context("cannot tell what is installed")?,
-    };
+    let installed = release.map(Installed::from).or_else(|| world.host.installed_snap().cloned());
     let Some(installed) = installed else { return Ok(()) };
     let version: Option<Version> = installed.version.parse().ok();
     if let Some(concern) = version.as_ref().and_then(|version| etcd::concern(version, now_s)) {
@@ -56,18 +44,17 @@ async fn check_if_due(context: &Context, tools: &Tools) -> Result<()> {
     }
     let mut check = StoreCheck { at_s: now_s, channel: None, offer: None };
     if follows_channel && installed.is_from_file() {
-        check.offer = attached(context.unit.application(), tools).await;
+        check.offer = attached(world.unit.application(), tools).await;
     } else if follows_channel {
-        check.channel = snap.tracking().await.context("cannot tell which channel the snap follows")?;
+        check.channel =
+            Snap::new("etcd").tracking().await.context("cannot tell which channel the snap follows")?;
         check.offer = offer(check.channel.as_deref()).await;
     }
     StateFile::StoreCheck.write_record(&check)?;
     if let Some(advice) = check.advice(&installed) {
         tracing::info!("{advice}");
     }
-    // Only a full check notices that the leader has to upgrade all units, or that somebody has changed
-    // snapd's options: Juju's machine agent does so whenever it starts.
-    fast_path::forget().context("cannot request a full check for the next hook")
+    Ok(())
 }
 
 /// The attached snap, if it can be used. It gets its revision when it is installed.

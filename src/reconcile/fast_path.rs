@@ -5,20 +5,18 @@
 //! not clearly healthy takes the normal path.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use crate::clock;
-use crate::decide;
 use crate::decide::reports::monitoring;
-use crate::decide::reports::status;
-use crate::decide::server::ports;
-use crate::etcd::Permission;
+use crate::decide::{self, steady};
 use crate::host::files;
 use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::reason::{Reason, Warning};
-use crate::world::{Health, Membership, OwnServer, World};
+use crate::world::World;
 
 /// Lost at every boot, as it should be: the first check afterwards is a full one.
 const REMEMBERED: &str = "/run/etcd-charm.status";
@@ -29,8 +27,8 @@ const REMEMBERED: &str = "/run/etcd-charm.status";
 struct LastCheck {
     /// The number of voters that the status shows.
     voters: usize,
-    /// From this time on (Unix, in seconds) the fast path is not enough.
-    look_again_s: Option<u64>,
+    /// From the check until the earliest timed work (Unix time, in seconds).
+    valid_s: Range<u64>,
     /// This unit has made requests for the application: it must withdraw them when it is no longer leader,
     /// and no hook tells it so.
     has_open_requests: bool,
@@ -53,7 +51,7 @@ impl LastCheck {
         }
         Some(LastCheck {
             voters: *voters,
-            look_again_s: decide::look_again_s(world),
+            valid_s: world.now_s..decide::look_again_s(world).unwrap_or(u64::MAX),
             has_open_requests: monitoring::has_open_requests(world),
         })
     }
@@ -82,25 +80,11 @@ pub fn forget() -> std::io::Result<()> {
 
 /// Whether the last status was healthy and everything behind it still holds.
 pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
-    let Some(last) = LastCheck::read() else { return false };
+    let now_s = clock::now_s();
+    let Some(last) = LastCheck::read().filter(|last| last.valid_s.contains(&now_s)) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
-    let Membership::Confirmed(members) = &look.etcd.membership else { return false };
-    let healthy = matches!(look.etcd.own_server, OwnServer::Answering(_))
-        && look.etcd.permission == Permission::Granted
-        && status::has_no_alarms(&look.etcd)
-        && look.host.restart_due.is_none()
-        && look.host.restore.is_none()
-        && look.host.recovery.is_none()
-        && look.host.pending_upgrade.is_none()
-        && !status::certificates_need_a_look(&look.host, clock::now_s())
-        && !ports::port_change_pending(&look.host)
-        && status::filling(&look.host, &look.etcd).is_none()
-        && members.iter().all(|member| !member.learner)
-        && members.iter().all(|member| look.etcd.health.get(&member.id) == Some(&Health::Healthy));
-    let is_time = last.look_again_s.is_some_and(|at_s| at_s <= clock::now_s());
-    if is_time || !healthy || last.voters != members.len() {
-        return false;
-    }
+    let voters = steady::voters(&look.host, &look.etcd, now_s);
+    let Some(members) = voters.filter(|members| members.len() == last.voters) else { return false };
     if last.has_open_requests && !matches!(tools.is_leader().await, Ok(true)) {
         return false;
     }

@@ -45,9 +45,9 @@ impl StoreCheck {
         ))
     }
 
-    /// Whether it is less than a day old. A clock that was set back does not delay the next check.
-    pub fn is_recent(&self, now_s: u64) -> bool {
-        (self.at_s..self.at_s.saturating_add(DAY_S)).contains(&now_s)
+    /// When the next check is due: a day later. A clock that was set back does not delay it.
+    pub fn next_s(&self, now_s: u64) -> u64 {
+        if now_s < self.at_s { now_s } else { self.at_s.saturating_add(DAY_S) }
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
     fn the_store_is_asked_once_a_day() {
         let check = StoreCheck { at_s: 100_000, channel: None, offer: None };
         for (now_s, is_asked) in [(99_999, true), (100_000, false), (186_399, false), (186_400, true)] {
-            assert_eq!(!check.is_recent(now_s), is_asked, "{now_s}");
+            assert_eq!(check.next_s(now_s) <= now_s, is_asked, "{now_s}");
         }
     }
 }

@@ -117,9 +117,9 @@ fn snapd_settings_changed_by_others_are_corrected_and_their_own_stay() {
     assert!(is_held());
 
     // A healthy unit looks at them once a day.
-    let next_day = "rm -f /var/lib/etcd-charm/store-check.json; snap set system proxy.http=http://10.0.0.1:1";
+    let next_day = r#"sed -i 's/"end":[0-9]*/"end":0/' /run/etcd-charm.status; snap set system proxy.http=http://10.0.0.1:1"#;
     model.shell("etcd/0", next_day);
-    model.check_all().check_all().settle(1);
+    model.check_all().settle(1);
     assert_eq!(told("proxy.http"), proxy);
 
     model.shell("etcd/0", "snap set system proxy.https=http://10.0.0.1:1");

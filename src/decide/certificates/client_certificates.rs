@@ -11,7 +11,6 @@
 use std::collections::BTreeSet;
 
 use super::{ca_rotation, related_authority};
-use crate::decide::members::healing;
 use crate::decide::reports::monitoring;
 use crate::reason::Warning;
 use crate::relations::PairIn;
@@ -183,14 +182,14 @@ pub(crate) fn asks_for(w: &World) -> BTreeSet<String> {
 
 /// When this unit has to check the client pairs again (Unix time, in seconds). The leader renews them when
 /// they are due; if nobody has, every unit replaces a pair before it expires.
-pub fn look_again_s(w: &World) -> Option<u64> {
+pub(crate) fn renewal_s(w: &World) -> Option<u64> {
     let record = &w.peers.authority;
     let renews = w.authority.is_internal() || matches!(w.authority.signed, CsrReplies::Said(_));
     let all = record.client.iter().chain(record.consumers.values()).filter(|_| renews && w.leads());
     let due = all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok());
     let own = w.related.iter().filter_map(|one| record.consumers.get(&one.relation.tag()));
     let late = own.filter(|pair| serves(w, pair)).filter_map(overdue_s);
-    due.chain(late).chain(healing::note_ends_s(w)).min()
+    due.chain(late).min()
 }
 
 #[cfg(test)]

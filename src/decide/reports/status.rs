@@ -127,11 +127,6 @@ fn without_quorum(w: &World) -> Option<Reason> {
     }
 }
 
-/// The alarms were listed, and there are none.
-pub fn has_no_alarms(etcd: &Etcd) -> bool {
-    matches!(&etcd.alarms, Reading::Known(raised) if raised.is_empty())
-}
-
 fn alarms(w: &World) -> Option<Reason> {
     if let Reading::Unknown(cause) = &w.etcd.alarms {
         let known = KnownPeers(voters(w.members()?).count());

@@ -4,7 +4,6 @@
 //! investigate.
 
 use super::upgrade;
-use crate::decide::reports::status;
 use crate::etcd::{Member, Version};
 use crate::host::Offer;
 use crate::options::WantedChannel;
@@ -39,14 +38,19 @@ pub(crate) fn rollout(w: &World) -> Option<Rollout> {
 
 fn is_healthy(w: &World) -> bool {
     let is_well = |member: &Member| !member.learner && w.is_healthy(member.id);
-    status::has_no_alarms(&w.etcd) && w.members().is_some_and(|members| members.iter().all(is_well))
+    w.etcd.has_no_alarms() && w.members().is_some_and(|members| members.iter().all(is_well))
 }
 
 /// When the leader has to decide about it again (Unix time, in seconds).
-pub(crate) fn look_again_s(w: &World) -> Option<u64> {
+pub(crate) fn opens_s(w: &World) -> Option<u64> {
     let window = w.options.as_ref().ok().filter(|_| w.leads())?.upgrade_window.as_ref()?;
     // What the leader writes triggers no hook on its own unit.
     if rollout(w).is_some() { Some(w.now_s) } else { window.next(w.now_s) }
+}
+
+/// When to look for a newer etcd again (Unix time, in seconds).
+pub(crate) fn daily_check_s(w: &World) -> Option<u64> {
+    Some(w.host.store_check.as_ref().map_or(w.now_s, |last| last.next_s(w.now_s)))
 }
 
 #[cfg(test)]
@@ -86,11 +90,11 @@ mod tests {
         let w = at_night(("240", "3.5.33"));
         let told = rollout(&w).map(|rollout| rollout.to_string());
         assert_eq!(told.as_deref(), Some("3.5/stable 240 3.5.33 1"));
-        assert_eq!(look_again_s(&w), Some(w.now_s));
+        assert_eq!(opens_s(&w), Some(w.now_s));
         let mut w = at_night(("240", "3.5.33"));
         w.peers.cluster.rollout = "3.5/stable 240 3.5.33 1".parse().ok();
         assert_eq!(rollout(&w), None, "they know, and a failure is for an operator");
-        assert_eq!(look_again_s(&w), Some(OPENS_S + 7 * 86_400));
+        assert_eq!(opens_s(&w), Some(OPENS_S + 7 * 86_400));
     }
 
     #[test]

@@ -236,11 +236,11 @@ fn the_leader_runs_again_when_the_first_certificate_is_due() {
     let (mut w, _) = world(CertificateAuthority::Relation, &related);
     record(&mut w, &pair_of(&related, "client-db-7"));
     let late_s = 1_999_999_940 + (9 * 86_400 + 60) / 6 * 5;
-    assert_eq!(look_again_s(&w), Some(late_s), "only the authority itself can renew it");
+    assert_eq!(renewal_s(&w), Some(late_s), "only the authority itself can renew it");
     w.authority.signed = CsrReplies::Said(vec![]);
-    assert_eq!(look_again_s(&w), Some(1_999_999_940 + (9 * 86_400 + 60) / 3 * 2));
+    assert_eq!(renewal_s(&w), Some(1_999_999_940 + (9 * 86_400 + 60) / 3 * 2));
     w.leadership = Leadership::Follower;
-    assert_eq!(look_again_s(&w), Some(late_s));
+    assert_eq!(renewal_s(&w), Some(late_s));
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn a_certificate_that_nobody_renews_is_replaced_before_it_expires() {
     let certificate = related.sign_client(&asked.csr_pem, "client-db-7", shorter).unwrap();
     record(&mut w, &Pair { certificate, key: asked.key_pem });
     assert_eq!(given(&w), Some(shared));
-    assert_eq!(look_again_s(&w), None, "there is nothing left to do");
+    assert_eq!(renewal_s(&w), None, "there is nothing left to do");
 }
 
 #[test]

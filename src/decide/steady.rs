@@ -1,0 +1,49 @@
+//! Whether a unit that was healthy still is, judging by its machine and its server alone. If so, and no timed
+//! work is due, the regular check need not ask Juju for the rest of the world.
+
+use super::reports::status;
+use super::server::ports;
+use crate::etcd::{Member, Permission};
+use crate::world::{Etcd, Health, Host, Membership};
+
+/// The voters, if nothing here gives a rule anything to do or to report.
+pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member]> {
+    let Membership::Confirmed(members) = &etcd.membership else { return None };
+    let serves = |member: &Member| !member.learner && etcd.health.get(&member.id) == Some(&Health::Healthy);
+    let is_well = etcd.own_server.status().is_some()
+        && etcd.permission == Permission::Granted
+        && etcd.has_no_alarms()
+        && members.iter().all(serves);
+    let has_work = host.restart_due.is_some()
+        || host.half_done().is_some()
+        || ports::port_change_pending(host)
+        || status::certificates_need_a_look(host, now_s)
+        || status::filling(host, etcd).is_some();
+    (is_well && !has_work).then_some(members)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::decide::reports::publication::publication;
+    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::decide::{look_again_s, next};
+    use crate::state::store_check::StoreCheck;
+    use crate::world::World;
+
+    /// Otherwise the fast path would sleep through it: a rule that reads the clock needs a line in `TIMED`.
+    #[test]
+    fn nothing_happens_by_the_clock_that_the_fast_path_does_not_expect() {
+        for number in [0, 1] {
+            let mut w = settled(number, &three());
+            w.related = vec![consumer("db:7")];
+            let decided = |w: &World| (next(w), publication(w, "token"));
+            let before = decided(&w);
+            for _ in 0..2 * 24 * 7 {
+                w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
+                let due_s = look_again_s(&w).unwrap();
+                w.now_s += 1800;
+                assert!(due_s <= w.now_s || decided(&w) == before, "{:?}", decided(&w));
+            }
+        }
+    }
+}
