@@ -12,19 +12,23 @@ use crate::juju::Context;
 const DETACHING: &str = "data-storage-detaching";
 
 /// What this run is about.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Event {
     /// Observe everything and do what is missing. Carries the hook's name for the log.
     Look(String),
     /// The charm or one of its resources was replaced, so attached files may be new.
+    #[display("upgrade-charm")]
     Upgraded,
     /// Storage is being detached from this unit, whether or not the unit stays. Carries the hook's name.
     Detaching(String),
     /// The regular check. It must be cheap, since usually nothing has changed.
+    #[display("update-status")]
     UpdateStatus,
     /// This unit is being removed from the application; its machine may vanish after this hook.
+    #[display("{}", _0.name())]
     Leaving(LeavingHook),
     /// An operator's action, by name.
+    #[display("action {_0}")]
     Action(String),
     /// A hook that has no meaning for this charm.
     Nothing(String),
@@ -103,18 +107,6 @@ impl Event {
     /// The same hook, on a unit that turns out to be leaving.
     pub fn while_leaving(&self) -> Event {
         Event::Leaving(self.to_string().as_str().into())
-    }
-}
-
-impl std::fmt::Display for Event {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Event::Look(name) | Event::Detaching(name) | Event::Nothing(name) => f.write_str(name),
-            Event::Leaving(hook) => f.write_str(hook.name()),
-            Event::Upgraded => f.write_str("upgrade-charm"),
-            Event::UpdateStatus => f.write_str("update-status"),
-            Event::Action(name) => write!(f, "action {name}"),
-        }
     }
 }
 

@@ -3,7 +3,6 @@
 //! log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::PathBuf;
 
 use crate::etcd::{Channel, ClusterId, MemberId, Minor, Settings, Version};
@@ -20,13 +19,15 @@ use crate::state::upgrade::PendingUpgrade;
 use crate::world::{Credentials, Leftover, Owner, Place, SetAside, Source};
 
 /// A change to make.
-#[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants)]
+#[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants, derive_more::Display)]
 #[strum_discriminants(name(StepKind), derive(PartialOrd, Ord))]
 #[strum_discriminants(doc = "A [`Step`] without its details: a run remembers by kind what it has tried.")]
 pub enum Step {
     /// Install the snap and leave its service stopped, since it has no configuration yet.
+    #[display("Installing etcd from {_0}")]
     InstallSnap(Source),
     /// Download an upstream release to this machine, without changing what runs.
+    #[display("Fetching etcd from {}", wanted.source)]
     PrepareRelease {
         /// Which.
         wanted: Box<WantedRelease>,
@@ -34,23 +35,31 @@ pub enum Step {
         proxies: Proxies,
     },
     /// Select a release to run; a running etcd uses it after its restart.
+    #[display("Switching to etcd {}", _0.version)]
     SwitchRelease(Release),
     /// Remove the snap, which a release has replaced.
+    #[display("Removing the etcd snap, which a release has replaced")]
     RemoveSnap,
     /// Write the unit file of the releases' service.
+    #[display("Writing the service's unit file")]
     WriteReleaseUnit(String),
     /// Set these options in snapd, and revert earlier ones that are not among them.
+    #[display("Setting snapd's timer and proxies")]
     SetSnapd(SnapdRecord),
     /// Add entries to the log until etcd truncates it with a raft snapshot.
+    #[display("Clearing etcd's log of requests to the v2 store")]
     CutLog {
         /// How many, none of which changes anything.
         entries: u64,
     },
     /// Hold automatic refreshes of etcd's snap in snapd.
+    #[display("Holding automatic refreshes of the etcd snap")]
     HoldSnap,
     /// Install the restart rules for etcd's service.
+    #[display("Writing the service's restart rules")]
     WriteDropIn(&'static str),
     /// Create a new key on this unit, and a request for a certificate with these names.
+    #[display("Creating a key and a certificate request")]
     MakeRequest {
         /// For display.
         common_name: String,
@@ -58,6 +67,7 @@ pub enum Step {
         sans: Vec<String>,
     },
     /// Create new keys and requests for client certificates, and drop those that are no longer needed.
+    #[display("{}", client_requests(make))]
     RenewClientRequests {
         /// Common names, by client.
         make: BTreeMap<Client, String>,
@@ -65,14 +75,19 @@ pub enum Step {
         forget: BTreeSet<String>,
     },
     /// Create the application's own certificate authority.
+    #[display("Creating the application's own certificate authority")]
     MakeAuthority,
     /// Sign this unit's own request with that authority.
+    #[display("Signing this unit's certificate")]
     SignOwn,
     /// Delete the authority that was created here: Juju has it, or a different one.
+    #[display("Dropping the authority created here: Juju has one")]
     ForgetDraft,
     /// Write certificates and keys; the keys are private to root from the start.
+    #[display("Writing certificates and keys")]
     WriteCredentials(Credentials),
     /// Write only the CAs that etcd trusts.
+    #[display("Writing the trusted certificate authorities")]
     WriteTrusted {
         /// PEM.
         authorities: String,
@@ -80,12 +95,16 @@ pub enum Step {
         restart: bool,
     },
     /// Make every program on the host trust this CA.
+    #[display("Adding the certificate authority to the host's trust store")]
     TrustAuthority(String),
     /// End that trust.
+    #[display("Removing the certificate authority from the host's trust store")]
     DistrustAuthority,
     /// Set credentials and address for `etcdctl` in root's shells.
+    #[display("Writing the etcdctl environment for root shells")]
     WriteShellProfile(String),
     /// Rename the member's data within its data directory; it is never deleted.
+    #[display("Setting the data in {place} aside: {why}")]
     MoveDataAside {
         /// Why.
         why: SetAside,
@@ -93,6 +112,7 @@ pub enum Step {
         place: Place,
     },
     /// Stop a server that cannot use its data, and set the data aside, so that this unit joins again.
+    #[display("Replacing this unit's member {member}: its data in {place} is damaged ({damage})")]
     ReplaceDamaged {
         /// The member that is given up.
         member: MemberId,
@@ -102,6 +122,7 @@ pub enum Step {
         place: Place,
     },
     /// Create a file system on empty storage.
+    #[display("Creating a file system on the empty storage {id} ({})", device.display())]
     FormatStorage {
         /// The instance.
         id: String,
@@ -109,6 +130,7 @@ pub enum Step {
         device: PathBuf,
     },
     /// Mount storage, now and whenever etcd starts.
+    #[display("Mounting the storage")]
     MountStorage {
         /// The mount unit's text.
         unit: String,
@@ -116,10 +138,13 @@ pub enum Step {
         rules: &'static str,
     },
     /// Move copies of earlier data out of the directory that snapd copies at every refresh.
+    #[display("Moving earlier data out of snapd's way: {}", _0.join(", "))]
     PutAway(Vec<String>),
     /// Remove what the earlier charm has left on this machine.
+    #[display("Removing the earlier charm's {}", Leftover::paths(_0))]
     RemoveLeftovers(Vec<Leftover>),
     /// Adopt a file system that was mounted here before this charm took over, and remember it.
+    #[display("Marking the file system on {} as this charm's", device.display())]
     AdoptStorage {
         /// Its device.
         device: PathBuf,
@@ -129,10 +154,13 @@ pub enum Step {
         label: bool,
     },
     /// Record on the machine's own disk whose etcd it runs.
+    #[display("Recording the owner of this machine's etcd")]
     ClaimMachine(Owner),
     /// Record on the storage whose data it has.
+    #[display("Recording the data's owner on the storage")]
     ClaimStorage(Owner),
     /// Stop etcd, copy its data, and start it on the copy.
+    #[display("Moving etcd's data from {from} to {to}")]
     MoveData {
         /// Where it is now.
         from: Place,
@@ -144,8 +172,10 @@ pub enum Step {
         version: Version,
     },
     /// Unmount storage, leaving its content unchanged.
+    #[display("Unmounting the storage")]
     UnmountStorage,
     /// Write the monitoring agent's files.
+    #[display("{} the checks for Nagios", if write.is_empty() { "Removing" } else { "Writing" })]
     WriteChecks {
         /// Files that should exist: path and text.
         write: BTreeMap<String, String>,
@@ -153,11 +183,13 @@ pub enum Step {
         remove: Vec<String>,
     },
     /// Ask the cluster to add this unit as a learner.
+    #[display("Joining the cluster as a learner at {peer_url}")]
     AddLearner {
         /// This unit's peer URL.
         peer_url: String,
     },
     /// Write etcd's configuration file.
+    #[display("Writing etcd's configuration{}", if *restart { "; a restart will follow" } else { "" })]
     WriteConfig {
         /// The settings.
         settings: Box<Settings>,
@@ -167,12 +199,16 @@ pub enum Step {
         restart: bool,
     },
     /// Start and enable etcd's service.
+    #[display("Starting etcd")]
     StartService,
     /// Restart etcd's service, so that it reads its configuration.
+    #[display("Restarting etcd")]
     RestartService,
     /// Promote this unit's learner to voter.
+    #[display("Promoting learner {_0} to voter")]
     Promote(MemberId),
     /// Tell the cluster a voter's new peer URL, on which its server is already listening.
+    #[display("Registering the new peer URL {peer_url}")]
     MovePeerUrl {
         /// This unit's member.
         member: MemberId,
@@ -180,15 +216,19 @@ pub enum Step {
         peer_url: String,
     },
     /// Transfer raft leadership to another member.
+    #[display("Transferring raft leadership to member {to}")]
     MoveLeadership {
         /// The next raft leader.
         to: MemberId,
     },
     /// Record that the cluster has removed the member of this departing unit.
+    #[display("Recording that the cluster can do without member {_0}")]
     NoteDispensable(MemberId),
     /// Remove this unit's learner, which does not start, so that a waiting unit can join.
+    #[display("Removing member {_0}: {}", Removal::GivesWay)]
     GiveWay(MemberId),
     /// Remove a member from the cluster.
+    #[display("Removing member {member}: {reason}")]
     RemoveMember {
         /// Which.
         member: MemberId,
@@ -196,8 +236,10 @@ pub enum Step {
         reason: Removal,
     },
     /// Make the snap follow a channel that has the installed revision.
+    #[display("Switching the snap to channel {_0}")]
     SwitchChannel(Channel),
     /// Switch the snap to what another channel has, while the cluster runs.
+    #[display("Switching etcd to {target}")]
     UpgradeSnap {
         /// Where to.
         channel: Channel,
@@ -209,16 +251,22 @@ pub enum Step {
         save_first: bool,
     },
     /// Upgrade to the snap that the operator has attached, while the cluster runs.
+    #[display("Switching etcd to {}", _0.name())]
     InstallAttached(AttachedRollout),
     /// Finish or roll back an interrupted switch to another etcd.
+    #[display("Resuming the interrupted switch to {}", _0.target)]
     ResumeUpgrade(PendingUpgrade),
     /// Forget a failed upgrade that is no longer wanted, or that has recovered.
+    #[display("Clearing the mark of the failed upgrade")]
     ForgetRefusedUpgrade,
     /// Stop and disable etcd's service.
+    #[display("Stopping etcd")]
     StopService,
     /// Put back the data from before an unfinished restore.
+    #[display("Rolling back the unfinished restore")]
     UndoRestore(Journal),
     /// Accept the restored data, on which the server now runs.
+    #[display("Accepting the restored data")]
     AcceptRestore {
         /// The journal of the restore.
         journal: Journal,
@@ -226,11 +274,14 @@ pub enum Step {
         cluster: ClusterId,
     },
     /// End the restore: all units have been told.
+    #[display("Finishing the restore: the other units know about it")]
     EndRestore,
     /// Let the cluster accept writes again: the restore on the unit with this number has not replaced it.
+    #[display("Lifting the fence of an unfinished restore")]
     LiftFence(u32),
     /// Continue an interrupted recovery of the quorum until the member serves alone, out of everybody's reach;
     /// if that fails, put the previous data back.
+    #[display("Continuing the interrupted recovery of the quorum")]
     ServeAlone {
         /// The mark of the recovery.
         recovery: Recovery,
@@ -238,25 +289,41 @@ pub enum Step {
         revision: i64,
     },
     /// Finish that recovery: open the member to clients.
+    #[display("Finishing the interrupted recovery of the quorum")]
     FinishRecovery(Recovery),
     /// Put back the data from before an unfinished recovery of the quorum.
+    #[display("Rolling back the unfinished recovery")]
     UndoRecovery(Recovery),
     /// End the recovery: the recovered member serves.
+    #[display("Finishing the recovery: the recovered member serves")]
     EndRecovery,
 }
 
+fn client_requests(make: &BTreeMap<Client, String>) -> String {
+    if make.is_empty() {
+        return "Dropping requests for clients that are gone".to_owned();
+    }
+    let names: Vec<&str> = make.values().map(String::as_str).collect();
+    format!("Creating keys and requests for client certificates: {}", names.join(", "))
+}
+
 /// Why a member is removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Removal {
     /// It belongs to this unit, which is leaving.
+    #[display("this unit is leaving")]
     Leaving,
     /// Its unit is no longer part of the application.
+    #[display("its unit is gone")]
     UnitGone,
     /// It belongs to this unit, which has lost its data.
+    #[display("its data is lost")]
     DataLost,
     /// It was added but never started, and this unit is waiting to join.
+    #[display("it has not started, and this unit is waiting to join")]
     NeverHeardOf,
     /// It is this unit's learner, which does not start while other units are waiting to join.
+    #[display("it does not start, and other units are waiting to join")]
     GivesWay,
 }
 
@@ -264,108 +331,5 @@ impl Step {
     /// Its kind.
     pub fn kind(&self) -> StepKind {
         self.into()
-    }
-
-    /// The log line of steps whose details operators do not need.
-    fn words(&self) -> Option<&'static str> {
-        Some(match self {
-            Step::StartService => "Starting etcd",
-            Step::RestartService => "Restarting etcd",
-            Step::StopService => "Stopping etcd",
-            Step::DistrustAuthority => "Removing the certificate authority from the host's trust store",
-            Step::RemoveSnap => "Removing the etcd snap, which a release has replaced",
-            Step::ForgetRefusedUpgrade => "Clearing the mark of the failed upgrade",
-            Step::UndoRestore(_) => "Rolling back the unfinished restore",
-            Step::AcceptRestore { .. } => "Accepting the restored data",
-            Step::EndRestore => "Finishing the restore: the other units know about it",
-            Step::LiftFence(_) => "Lifting the fence of an unfinished restore",
-            Step::ServeAlone { .. } => "Continuing the interrupted recovery of the quorum",
-            Step::FinishRecovery(_) => "Finishing the interrupted recovery of the quorum",
-            Step::UndoRecovery(_) => "Rolling back the unfinished recovery",
-            Step::EndRecovery => "Finishing the recovery: the recovered member serves",
-            Step::WriteReleaseUnit(_) => "Writing the service's unit file",
-            Step::SetSnapd(_) => "Setting snapd's timer and proxies",
-            Step::HoldSnap => "Holding automatic refreshes of the etcd snap",
-            Step::WriteDropIn(_) => "Writing the service's restart rules",
-            Step::MakeRequest { .. } => "Creating a key and a certificate request",
-            Step::RenewClientRequests { make, .. } if make.is_empty() => {
-                "Dropping requests for clients that are gone"
-            }
-            Step::MakeAuthority => "Creating the application's own certificate authority",
-            Step::SignOwn => "Signing this unit's certificate",
-            Step::ForgetDraft => "Dropping the authority created here: Juju has one",
-            Step::WriteCredentials(_) => "Writing certificates and keys",
-            Step::WriteTrusted { .. } => "Writing the trusted certificate authorities",
-            Step::TrustAuthority(_) => "Adding the certificate authority to the host's trust store",
-            Step::WriteShellProfile(_) => "Writing the etcdctl environment for root shells",
-            Step::MountStorage { .. } => "Mounting the storage",
-            Step::ClaimMachine(_) => "Recording the owner of this machine's etcd",
-            Step::ClaimStorage(_) => "Recording the data's owner on the storage",
-            Step::UnmountStorage => "Unmounting the storage",
-            Step::WriteChecks { write, .. } if write.is_empty() => "Removing the checks for Nagios",
-            Step::WriteChecks { .. } => "Writing the checks for Nagios",
-            Step::WriteConfig { restart: true, .. } => "Writing etcd's configuration; a restart will follow",
-            Step::WriteConfig { .. } => "Writing etcd's configuration",
-            Step::CutLog { .. } => "Clearing etcd's log of requests to the v2 store",
-            _ => return None,
-        })
-    }
-}
-
-impl fmt::Display for Removal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Removal::Leaving => "this unit is leaving",
-            Removal::UnitGone => "its unit is gone",
-            Removal::DataLost => "its data is lost",
-            Removal::NeverHeardOf => "it has not started, and this unit is waiting to join",
-            Removal::GivesWay => "it does not start, and other units are waiting to join",
-        })
-    }
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(words) = self.words() {
-            return f.write_str(words);
-        }
-        match self {
-            Step::InstallSnap(source) => write!(f, "Installing etcd from {source}"),
-            Step::PrepareRelease { wanted, .. } => write!(f, "Fetching etcd from {}", wanted.source),
-            Step::SwitchRelease(release) => write!(f, "Switching to etcd {}", release.version),
-            Step::RenewClientRequests { make, .. } => {
-                let names: Vec<&str> = make.values().map(String::as_str).collect();
-                write!(f, "Creating keys and requests for client certificates: {}", names.join(", "))
-            }
-            Step::MoveDataAside { why, place } => write!(f, "Setting the data in {place} aside: {why}"),
-            Step::ReplaceDamaged { member, damage, place } => {
-                write!(f, "Replacing this unit's member {member}: its data in {place} is damaged ({damage})")
-            }
-            Step::FormatStorage { id, device } => {
-                write!(f, "Creating a file system on the empty storage {id} ({})", device.display())
-            }
-            Step::PutAway(paths) => write!(f, "Moving earlier data out of snapd's way: {}", paths.join(", ")),
-            Step::RemoveLeftovers(all) => write!(f, "Removing the earlier charm's {}", Leftover::paths(all)),
-            Step::AdoptStorage { device, .. } => {
-                write!(f, "Marking the file system on {} as this charm's", device.display())
-            }
-            Step::MoveData { from, to, .. } => write!(f, "Moving etcd's data from {from} to {to}"),
-            Step::AddLearner { peer_url } => write!(f, "Joining the cluster as a learner at {peer_url}"),
-            Step::Promote(member) => write!(f, "Promoting learner {member} to voter"),
-            Step::MovePeerUrl { peer_url, .. } => write!(f, "Registering the new peer URL {peer_url}"),
-            Step::MoveLeadership { to } => write!(f, "Transferring raft leadership to member {to}"),
-            Step::NoteDispensable(member) => {
-                write!(f, "Recording that the cluster can do without member {member}")
-            }
-            Step::GiveWay(member) => write!(f, "Removing member {member}: {}", Removal::GivesWay),
-            Step::RemoveMember { member, reason } => write!(f, "Removing member {member}: {reason}"),
-            Step::SwitchChannel(channel) => write!(f, "Switching the snap to channel {channel}"),
-            Step::UpgradeSnap { target, .. } => write!(f, "Switching etcd to {target}"),
-            Step::InstallAttached(wanted) => write!(f, "Switching etcd to {}", wanted.name()),
-            Step::ResumeUpgrade(pending) => {
-                write!(f, "Resuming the interrupted switch to {}", pending.target)
-            }
-            _ => write!(f, "{:?}", self.kind()),
-        }
     }
 }

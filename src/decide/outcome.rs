@@ -1,7 +1,5 @@
 //! What a rule can decide: a step, a wait, or the end of the run.
 
-use std::fmt;
-
 use crate::reason::{CertificateReason, MembershipReason, Reason, StartReason};
 use crate::step::Step;
 use crate::world::World;
@@ -30,7 +28,8 @@ impl Next {
 }
 
 /// What a run waits for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{}", self.reason())]
 pub enum Waiting {
     /// This unit's server was started but does not answer yet; with the reason.
     Start(String),
@@ -88,11 +87,5 @@ impl Waiting {
             | Waiting::Snap(reason)
             | Waiting::Snapd(reason) => reason.clone(),
         }
-    }
-}
-
-impl fmt::Display for Waiting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.reason().fmt(f)
     }
 }

@@ -18,16 +18,18 @@ pub struct Channel {
 }
 
 /// A line of versions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Track {
     /// The newest version; its minor version can change with any refresh.
+    #[display("latest")]
     Latest,
     /// Patches of one minor version.
     Minor(Minor),
 }
 
 /// The stability level, in snapd's words.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Risk {
     /// For production.
     Stable,
@@ -96,26 +98,6 @@ impl Risk {
     fn parse(text: &str) -> Option<Risk> {
         let all = [Risk::Stable, Risk::Candidate, Risk::Beta, Risk::Edge];
         all.into_iter().find(|risk| risk.to_string() == text)
-    }
-}
-
-impl fmt::Display for Track {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Track::Latest => f.write_str("latest"),
-            Track::Minor(minor) => minor.fmt(f),
-        }
-    }
-}
-
-impl fmt::Display for Risk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Risk::Stable => "stable",
-            Risk::Candidate => "candidate",
-            Risk::Beta => "beta",
-            Risk::Edge => "edge",
-        })
     }
 }
 

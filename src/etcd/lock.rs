@@ -5,7 +5,6 @@
 //! A snapshot and a defragmentation of one member take turns under a lease without a key, so that no snapshot
 //! contains the lock. A snapshot that cannot get it goes ahead.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use etcd_client::{Compare, CompareOp, KeyValue, LeaseGrantOptions, PutOptions, Txn, TxnOp, TxnOpResponse};
@@ -39,18 +38,13 @@ pub enum Taken {
 }
 
 /// Who has a lock.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{by} holds the lock {key}")]
 pub struct Holder {
     /// The lock's key.
     pub key: String,
     /// The key's value.
     pub by: String,
-}
-
-impl fmt::Display for Holder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} holds the lock {}", self.by, self.key)
-    }
 }
 
 /// The content of the lock's key; empty if there is none.

@@ -137,22 +137,13 @@ pub struct Alarm {
 }
 
 /// What an alarm is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
     /// The database is full: writes are rejected.
     NoSpace,
     /// Members disagree about the data: writes are rejected.
     Corrupt,
-}
-
-impl fmt::Display for AlarmKind {
-    /// etcd's own words.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            AlarmKind::NoSpace => "NOSPACE",
-            AlarmKind::Corrupt => "CORRUPT",
-        })
-    }
 }
 
 #[cfg(test)]

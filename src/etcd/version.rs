@@ -1,11 +1,11 @@
 //! etcd's versions. Only the three numbers count; what follows them (`-rc.1`, `+dfsg`) never affects a
 //! decision.
 
-use std::fmt;
 use std::str::FromStr;
 
 /// A server's version, such as `3.5.16`; older versions sort first.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{major}.{minor}.{patch}")]
 pub struct Version {
     /// The first number.
     pub major: u32,
@@ -19,12 +19,6 @@ impl Version {
     /// The minor version of this patch.
     pub fn minor_version(&self) -> Minor {
         Minor { major: self.major, minor: self.minor }
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
     }
 }
 
@@ -55,7 +49,8 @@ pub(super) fn number(text: &str) -> Option<u32> {
 }
 
 /// A minor version, such as `3.5`: upgrades go from one to the next.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{major}.{minor}")]
 pub struct Minor {
     /// The first number.
     pub major: u32,
@@ -73,12 +68,6 @@ impl Minor {
     /// The previous one; `None` for the first of a major version.
     pub fn previous(self) -> Option<Minor> {
         Some(Minor { major: self.major, minor: self.minor.checked_sub(1)? })
-    }
-}
-
-impl fmt::Display for Minor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.major, self.minor)
     }
 }
 

@@ -6,7 +6,6 @@
 //! snapd installs nothing, so a release is never replaced by the snap. A release that replaces the snap runs
 //! on the same data and can be rolled back; once it serves, the snap is removed.
 
-use std::fmt;
 use std::io::Result;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +18,8 @@ const CURRENT: &str = "current";
 const DIGITS: usize = 12;
 
 /// A release that was unpacked here.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("release {}", self.directory())]
 pub struct Release {
     /// The version that its program reports, `3.5.16`.
     pub version: String,
@@ -47,12 +47,6 @@ impl Release {
         let known = id.len() == DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         (known && !version.starts_with('.'))
             .then(|| Release { version: version.to_owned(), id: id.to_owned() })
-    }
-}
-
-impl fmt::Display for Release {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "release {}", self.directory())
     }
 }
 

@@ -1,7 +1,6 @@
 //! Why and where Juju runs this program: the hook's environment, parsed once. No other part of the charm
 //! reads the environment. An empty variable counts as missing, since Juju exports many of them empty.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -10,7 +9,8 @@ use anyhow::{Context as _, Result, anyhow};
 use super::names::{NameError, RelationId, UnitName};
 
 /// The agent's version, from `JUJU_VERSION`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{major}.{minor}.{patch}")]
 pub struct JujuVersion {
     /// 3 in 3.6.26.
     pub major: u32,
@@ -29,12 +29,6 @@ impl JujuVersion {
     /// Whether the secret tools exist: since Juju 3.0.
     pub fn has_secrets(self) -> bool {
         self.major >= 3
-    }
-}
-
-impl fmt::Display for JujuVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Juju's names as types: a unit such as `etcd/0`, a relation such as `cluster:3`. Both sort by number,
 //! whereas Juju's own lists sort as text (`etcd/10` before `etcd/2`).
 
-use std::fmt;
 use std::str::FromStr;
 
 /// A name that does not have Juju's form.
@@ -13,7 +12,8 @@ pub struct NameError {
 }
 
 /// A unit's name: application and number, `etcd/0`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{application}/{number}")]
 pub struct UnitName {
     application: String,
     number: u32,
@@ -52,12 +52,6 @@ impl UnitName {
     }
 }
 
-impl fmt::Display for UnitName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.application, self.number)
-    }
-}
-
 impl FromStr for UnitName {
     type Err = NameError;
 
@@ -72,7 +66,8 @@ impl FromStr for UnitName {
 }
 
 /// A relation's id: the endpoint's name and a number that Juju never reuses, `cluster:3`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{endpoint}:{number}")]
 pub struct RelationId {
     endpoint: String,
     number: u64,
@@ -92,12 +87,6 @@ impl RelationId {
     /// A form for databag keys and common names: `cluster-3`.
     pub fn tag(&self) -> String {
         format!("{}-{}", self.endpoint, self.number)
-    }
-}
-
-impl fmt::Display for RelationId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.endpoint, self.number)
     }
 }
 

@@ -2,29 +2,18 @@
 //! keep Juju's order without duplicates; link-local IPv6 addresses are left out, since nobody else can use
 //! them.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use serde::Deserialize;
 
 /// How something can be reached according to Juju: an IP address, or a name if a cross-model relation or a
 /// cloud has nothing else.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub enum Host {
     /// An IP address.
     Address(IpAddr),
     /// A DNS name.
     Name(String),
-}
-
-impl fmt::Display for Host {
-    /// Without brackets, also for IPv6: the form in a certificate, not in a URL.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Host::Address(address) => address.fmt(f),
-            Host::Name(name) => f.write_str(name),
-        }
-    }
 }
 
 /// One of this machine's own addresses.

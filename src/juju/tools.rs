@@ -11,7 +11,6 @@ mod secret;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -40,7 +39,8 @@ const ARGUMENT_BYTES: usize = 128 * 1024 - 1;
 const VERSION_BYTES: usize = 64;
 
 /// Why a hook tool gave no answer.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Display)]
+#[display("cannot use {tool}: {kind}")]
 pub struct ToolError {
     /// The tool's name.
     pub tool: String,
@@ -71,12 +71,6 @@ pub enum ToolErrorKind {
     /// The private file that passes a secret to the tool could not be created.
     #[error("its input file cannot be written")]
     PrivateFile(#[source] std::io::Error),
-}
-
-impl fmt::Display for ToolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot use {}: {}", self.tool, self.kind)
-    }
 }
 
 impl std::error::Error for ToolError {

@@ -25,11 +25,13 @@ pub enum ReleaseSource {
 }
 
 /// A checksum, lower-case hexadecimal.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Checksum {
     /// 64 digits.
+    #[display("SHA-256 {_0}")]
     Sha256(String),
     /// 40 digits.
+    #[display("SHA-1 {_0}")]
     Sha1(String),
 }
 
@@ -48,15 +50,6 @@ impl Checksum {
             64 if hexadecimal => Some(Checksum::Sha256(digits)),
             40 if hexadecimal => Some(Checksum::Sha1(digits)),
             _ => None,
-        }
-    }
-}
-
-impl fmt::Display for Checksum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Checksum::Sha256(digits) => write!(f, "SHA-256 {digits}"),
-            Checksum::Sha1(digits) => write!(f, "SHA-1 {digits}"),
         }
     }
 }

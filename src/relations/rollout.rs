@@ -2,7 +2,6 @@
 //! that it already follows, or what is now attached. Automatic refreshes are held, so patches reach the units
 //! only this way.
 
-use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result};
@@ -11,7 +10,8 @@ use crate::etcd::{Channel, Version};
 use crate::host::Installed;
 
 /// One such request; a unit switches when it is its turn.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{channel} {revision} {version} {attempt}")]
 pub struct Rollout {
     /// The channel that had it.
     pub channel: Channel,
@@ -37,13 +37,6 @@ impl Rollout {
     }
 }
 
-impl fmt::Display for Rollout {
-    /// As in the databag.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {} {}", self.channel, self.revision, self.version, self.attempt)
-    }
-}
-
 impl FromStr for Rollout {
     type Err = anyhow::Error;
 
@@ -63,7 +56,8 @@ impl FromStr for Rollout {
 }
 
 /// The same for units with an attached snap: they upgrade to the one that is attached now.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{ATTACHED} {version} {attempt}")]
 pub struct AttachedRollout {
     /// The etcd in it.
     pub version: Version,
@@ -85,13 +79,6 @@ impl AttachedRollout {
     pub fn name(&self) -> String {
         let again = if self.attempt > 1 { format!(", try {}", self.attempt) } else { String::new() };
         format!("the attached snap (etcd {}{again})", self.version)
-    }
-}
-
-impl fmt::Display for AttachedRollout {
-    /// As in the databag.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{ATTACHED} {} {}", self.version, self.attempt)
     }
 }
 

@@ -1,7 +1,5 @@
 //! What a unit's etcd can be replaced with. Whatever the source, there is one journal and one rollback.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::Channel;
@@ -9,19 +7,23 @@ use crate::host::Release;
 use crate::relations::rollout::{AttachedRollout, Rollout};
 
 /// The target of an upgrade.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Installation {
     /// What the store has in a channel.
     Channel(Channel),
     /// A newer revision in the channel that the snap already follows.
+    #[display("{}", _0.name())]
     Revision(Rollout),
     /// The attached snap, which the leader has told all units to install.
+    #[display("{}", _0.name())]
     Attached(AttachedRollout),
     /// The attached snap, installed on this unit by the action `install`.
+    #[display("the attached snap")]
     AttachedByHand,
     /// An upstream release.
     Release(Release),
     /// The release that already runs, without the snap that it has replaced.
+    #[display("a machine without the etcd snap")]
     WithoutSnap,
 }
 
@@ -32,22 +34,9 @@ impl Installation {
     }
 }
 
-impl fmt::Display for Installation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Installation::Channel(channel) => channel.fmt(f),
-            Installation::Revision(rollout) => f.write_str(&rollout.name()),
-            Installation::Attached(rollout) => f.write_str(&rollout.name()),
-            Installation::AttachedByHand => f.write_str("the attached snap"),
-            Installation::Release(release) => release.fmt(f),
-            Installation::WithoutSnap => f.write_str("a machine without the etcd snap"),
-        }
-    }
-}
-
 /// An [`Installation`] in a record. It is compared and shown but never parsed, so a rollback does not depend
 /// on which revision of the charm wrote it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
 pub struct InstallationName(pub(super) String);
 
@@ -56,12 +45,6 @@ impl InstallationName {
     /// so there is one per day.
     pub fn snap_removal(now_s: u64) -> InstallationName {
         InstallationName(format!("removal of the etcd snap on day {}", now_s / 86_400))
-    }
-}
-
-impl fmt::Display for InstallationName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

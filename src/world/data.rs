@@ -98,21 +98,28 @@ impl V2Store {
 }
 
 /// Why data is set aside; it is never deleted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum SetAside {
     /// The cluster has permanently removed this member.
+    #[display("this member was removed from the cluster")]
     MemberRemoved,
     /// The application's cluster was replaced by a restored one.
+    #[display("the cluster was restored from a snapshot")]
     ClusterRestored,
     /// An earlier unit has left it on its storage.
+    #[display("another member has left it on the storage")]
     OfAnother,
     /// An unused copy.
+    #[display("it is an unfinished copy")]
     Unfinished,
     /// The member runs with its data elsewhere.
+    #[display("the member has its data elsewhere now")]
     ElsewhereNow,
     /// No server can use it.
+    #[display("it is damaged")]
     Damaged,
     /// It is older than what its member has acknowledged.
+    #[display("it was set back to an earlier state")]
     SetBack,
 }
 
@@ -126,20 +133,6 @@ impl SetAside {
             SetAside::ElsewhereNow => "moved",
             SetAside::Damaged => "damaged",
             SetAside::SetBack => "set-back",
-        }
-    }
-}
-
-impl fmt::Display for SetAside {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SetAside::MemberRemoved => f.write_str("this member was removed from the cluster"),
-            SetAside::ClusterRestored => f.write_str("the cluster was restored from a snapshot"),
-            SetAside::OfAnother => f.write_str("another member has left it on the storage"),
-            SetAside::Unfinished => f.write_str("it is an unfinished copy"),
-            SetAside::Damaged => f.write_str("it is damaged"),
-            SetAside::SetBack => f.write_str("it was set back to an earlier state"),
-            SetAside::ElsewhereNow => f.write_str("the member has its data elsewhere now"),
         }
     }
 }

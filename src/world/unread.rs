@@ -4,13 +4,15 @@
 //! The status names it. Only the peer relation is needed by every hook; if that is unreadable the hook fails,
 //! and Juju retries it.
 
-use std::fmt;
-
 use crate::juju::RelationId;
 use crate::relations::Endpoint;
 
 /// A relation that Juju lists but does not let this unit read, as after `juju remove-saas --force`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display(
+    "relation {relation} cannot be read: {why}; if its other side is gone: juju remove-relation {} --force",
+    relation.number()
+)]
 pub struct Unread {
     /// The relation.
     pub relation: RelationId,
@@ -22,16 +24,5 @@ impl Unread {
     /// Its endpoint, unless it is the peer relation.
     pub fn endpoint(&self) -> Option<Endpoint> {
         Endpoint::named(self.relation.endpoint())
-    }
-}
-
-impl fmt::Display for Unread {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Unread { relation, why } = self;
-        let number = relation.number();
-        write!(
-            f,
-            "relation {relation} cannot be read: {why}; if its other side is gone: juju remove-relation {number} --force"
-        )
     }
 }

@@ -4,7 +4,6 @@
 //! padding to 8 bytes. The checksum continues through all records of a file, and zeros follow the last frame.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::File;
 use std::io::{BufReader, ErrorKind, Read, Result};
 use std::path::{Path, PathBuf};
@@ -17,18 +16,13 @@ use super::request::{Request, of_entry};
 use crate::etcd::records::{Entry, Numbers, Record, State, decode, odd};
 
 /// The last entry of a log, ordered as raft compares logs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{term} {index}")]
 pub struct LogEnd {
     /// The term in which it was written.
     pub term: u64,
     /// Its index.
     pub index: u64,
-}
-
-impl fmt::Display for LogEnd {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.term, self.index)
-    }
 }
 
 impl FromStr for LogEnd {
