@@ -22,6 +22,7 @@ mod upgrade;
 pub use error::StepError;
 pub use fence::set as set_fence;
 pub use files::check_room;
+pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;

@@ -55,6 +55,7 @@ pub mod publish;
 pub mod reason;
 pub mod reconcile;
 pub mod relations;
+mod retry;
 mod servers;
 pub mod state;
 pub mod step;

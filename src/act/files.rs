@@ -171,7 +171,7 @@ pub(super) fn write_config(
 }
 
 /// etcd's configuration, which contains the cluster's token.
-pub(super) fn write_settings(text: &str) -> Result<()> {
+pub(crate) fn write_settings(text: &str) -> Result<()> {
     write(&format!("{COMMON}/etcd.conf.yml"), text, 0o600)
 }
 

@@ -23,7 +23,7 @@ use crate::relations::recovery_mark::RecoveryMark;
 use crate::servers::own_endpoints;
 use crate::state::recovery::{Phase, Premises, Recovery};
 use crate::world::room::SPARE_BYTES;
-use crate::world::{ConfigFile, Host, World};
+use crate::world::{Host, World};
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
 const WORKSHOP: &str = "/run/etcd-charm.private";
@@ -46,8 +46,7 @@ struct Start {
 
 impl Start {
     fn with(config: String, host: &Host) -> Result<Start> {
-        let host = Host { config: Some(ConfigFile::new(&config)), restart_due: None, ..host.clone() };
-        let endpoint = own_endpoints(&host).into_iter().next();
+        let endpoint = own_endpoints(&host.started_with(&config)).into_iter().next();
         Ok(Start { config, endpoint: endpoint.context("cannot tell where etcd listens on this unit")? })
     }
 }

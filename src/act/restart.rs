@@ -3,7 +3,6 @@
 //! The other members must be healthy, and raft leadership is handed over first. The lock expires with its
 //! lease, and is held through another member's server, which stays up.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::membership::{another, move_leadership, own};
@@ -124,7 +123,7 @@ async fn hand_over(world: &World) -> Result<(), StepError> {
 pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
     let service = host::etcd_service();
     // A large database takes time to read. One that does not exist yet is small.
-    let database = Path::new(&world.host.place.data).join("member/snap/db");
+    let database = world.host.place.database();
     let bytes = std::fs::metadata(database).map_or(0, |meta| meta.len());
     let deadline = Instant::now() + etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX));
     let why = loop {

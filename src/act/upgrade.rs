@@ -17,6 +17,7 @@ use crate::juju::{Status, Tools};
 use crate::observe::{self, AttachedSnap};
 use crate::paths::DATA;
 use crate::relations::rollout::AttachedRollout;
+use crate::retry::insist;
 use crate::state;
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
@@ -242,19 +243,13 @@ pub(super) async fn cut_log(entries: u64, world: &World) -> Result<(), StepError
     for _ in 0..entries {
         client.delete(FILLER).await?;
     }
-    let deadline = Instant::now() + SNAPSHOT_MAX;
-    loop {
-        let why = match observe::old_records(world).await {
-            found @ Reading::Known(_) if found != world.host.old_records => return Ok(()),
-            Reading::Unknown(why) => why,
-            Reading::Known(OldRecords::Request(request)) => format!("its log still contains {request}"),
-            Reading::Known(_) => "its log still contains membership records of etcd 3.5".to_owned(),
-        };
-        if Instant::now() > deadline {
-            return Err(StepError::Retry(why));
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    let is_cut = async || match observe::old_records(world).await {
+        found @ Reading::Known(_) if found != world.host.old_records => Ok(()),
+        Reading::Unknown(why) => Err(why),
+        Reading::Known(OldRecords::Request(request)) => Err(format!("its log still contains {request}")),
+        Reading::Known(_) => Err("its log still contains membership records of etcd 3.5".to_owned()),
+    };
+    insist(SNAPSHOT_MAX, is_cut).await.map_err(StepError::Retry)
 }
 
 /// Only the channel changes, not the installed revision.

@@ -2,7 +2,7 @@
 //! lock in etcd, so that only one unit does it at a time.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 
@@ -183,17 +183,6 @@ pub(super) async fn current_world(facts: &Facts, tools: &Tools) -> Result<World>
 pub(super) async fn own_client(host: &Host, cluster: Option<ClusterId>) -> Result<Client> {
     let pem = host.credentials.as_ref().context("this unit has no certificates; see its status")?;
     Ok(Servers::local(host, cluster).own_voter(&Credentials::from(pem)).await?)
-}
-
-/// Repeats an attempt until it succeeds. After this time, returns its error.
-pub(super) async fn insist<T>(limit: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + limit;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(Duration::from_millis(200)).await,
-            outcome => return outcome,
-        }
-    }
 }
 
 /// Why the cluster cannot do without one of its members for a while.

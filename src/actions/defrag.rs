@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-use super::cluster::{
-    Cluster, Exclusive, LOOK_FIRST, Surveyed, insist, name, release, why_no_room, why_not_busy,
-};
+use super::cluster::{Cluster, Exclusive, LOOK_FIRST, Surveyed, name, release, why_no_room, why_not_busy};
 use super::report::{Report, Results, tell};
 use super::snapshot::target::human;
 use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
+use crate::retry::insist;
 use crate::servers::ClusterLock;
 
 /// Time for an election, and for a member to catch up with the writes that it missed.
@@ -175,7 +174,7 @@ async fn one(name: &str, client: &Client, before: i64) -> Result<i64> {
         Err(error) => bail!("cannot defragment {name}: {error}; check its disk and its log"),
     }
     // A linearizable read is answered only once everything before it has been applied.
-    let caught_up = insist(SETTLE, async || Ok(client.confirm_quorum().await?)).await;
+    let caught_up = insist(SETTLE, async || client.confirm_quorum().await).await;
     caught_up.with_context(|| {
         format!("{name} is defragmented but did not catch up within {} s; {LOOK_FIRST}", SETTLE.as_secs())
     })?;

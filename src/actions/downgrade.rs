@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{insist, own_client};
+use super::cluster::own_client;
 use super::report::{Report, Results, tell};
 use super::upgrade;
 use crate::act;
 use crate::decide::versions::downgrade;
 use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
 use crate::juju::Tools;
+use crate::retry::insist;
 use crate::world::World;
 
 /// etcd checks every few seconds whether all members have agreed.
@@ -79,8 +80,9 @@ async fn is_new(client: &Client, to: Minor, installed: Option<Version>) -> Resul
     if !reaches(client, |downgrade_to| downgrade_to.is_none() || downgrade_to != installed).await? {
         bail!("etcd has not finished the previous downgrade yet; run this again in a minute");
     }
-    let check = async || Ok(client.downgrade(Downgrade::Check(to)).await?);
-    insist(ADOPTED_BY, check).await.with_context(|| refuses(to))?;
+    insist(ADOPTED_BY, async || client.downgrade(Downgrade::Check(to)).await)
+        .await
+        .with_context(|| refuses(to))?;
     Ok(true)
 }
 

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::attached::Attached;
 use super::call::Call;
-use super::cluster::{insist, own_client};
+use super::cluster::own_client;
 use super::report::{HOME, Report, target, tell};
 use crate::act;
 use crate::clock;
@@ -23,13 +23,13 @@ use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
-use crate::host::{self, files};
+use crate::host;
 use crate::juju::Tools;
 use crate::observe;
-use crate::paths;
+use crate::retry::insist;
 use crate::servers::ClusterLock;
 use crate::state::restore::{Journal, Phase};
-use crate::world::{ConfigFile, Data, Host, World};
+use crate::world::{Data, World};
 
 /// Bytes per second that even a slow disk manages.
 const SLOWEST: u64 = 1 << 20;
@@ -191,7 +191,7 @@ async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Result<Option<
         Fence::Impossible(why) => why,
         Fence::Alarm => {
             tell(tools, "fencing the old cluster: it accepts no more writes").await;
-            match insist(FENCING, async || Ok(act::set_fence(world).await?)).await {
+            match insist(FENCING, async || act::set_fence(world).await).await {
                 Ok(Permission::Granted) => return Ok(None),
                 Ok(Permission::Denied) => "the charm's user lacks the role root",
                 Err(error) => {
@@ -252,12 +252,11 @@ async fn put_into_service(
 ) -> Result<ClusterId> {
     swap::stop().await?;
     if world.host.config_text() != Some(config) {
-        files::write_atomic(format!("{}/etcd.conf.yml", paths::COMMON), config.as_bytes(), 0o600)
-            .context("cannot write etcd's configuration")?;
+        act::write_settings(config).context("cannot write etcd's configuration")?;
     }
     swap::exchange(&journal.kept, &restored.join("member"))?;
     swap::start().await?;
-    let host = Host { config: Some(ConfigFile::new(config)), restart_due: None, ..world.host.clone() };
+    let host = world.host.started_with(config);
     let served = act::first_answer(patience(bytes), async || {
         swap::restored(&own_client(&host, None).await?, journal).await
     });

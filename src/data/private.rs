@@ -8,7 +8,7 @@
 use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
@@ -17,9 +17,9 @@ use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error};
 use crate::host::directory::{self, Workshop};
 use crate::host::files;
 use crate::process::Run;
+use crate::retry::insist;
 use crate::tls::{Authority, Request, Validity};
 
-const PAUSE: Duration = Duration::from_millis(50);
 /// How long its certificates are valid before and after now, in case the clock is set meanwhile.
 const VALID_S: i64 = 86_400;
 
@@ -62,7 +62,7 @@ impl Private<'_> {
         }?;
         // The server has been killed. Its lock on the database shows when it is gone.
         let database = File::open(database(self.data)).context("cannot open the database")?;
-        self.until(async || Ok(database.try_lock()?)).await.context("etcd does not stop")?;
+        insist(self.patience, async || database.try_lock()).await.context("etcd does not stop")?;
         etcd::commit_all(&log(self.data), &self::database(self.data)).context("cannot close etcd's log")?;
         directory::sync(self.data.join("member")).context("cannot sync the data to disk")?;
         Ok(done)
@@ -88,7 +88,7 @@ impl Private<'_> {
     }
 
     async fn serve<T>(&self, client: Client, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
-        let served = self.until(async || Ok(client.confirm_quorum().await?)).await;
+        let served = insist(self.patience, async || client.confirm_quorum().await).await;
         served.context("etcd does not start on the data")?;
         let client = client.with_timeout(self.patience);
         // Before 3.5.25 and 3.6.6 `force-new-cluster` overlooks a learner in a raft snapshot.
@@ -102,21 +102,10 @@ impl Private<'_> {
             // This adds an entry to the log, changes nothing, and works under any alarm.
             client.alarms().await?;
             ensure!(etcd::raft_snapshot(&log(self.data))? >= Some(applied), "its log records none");
-            Ok(())
+            anyhow::Ok(())
         };
-        self.until(is_saved).await.context("etcd does not make a raft snapshot")?;
+        insist(self.patience, is_saved).await.context("etcd does not make a raft snapshot")?;
         Ok(done)
-    }
-
-    /// Retries until it succeeds or the patience is used up.
-    async fn until<T>(&self, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
-        let deadline = Instant::now() + self.patience;
-        loop {
-            match attempt().await {
-                Err(_) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
-                outcome => return outcome,
-            }
-        }
     }
 }
 

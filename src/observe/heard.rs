@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -20,7 +19,7 @@ const THERE: Duration = Duration::from_secs(3);
 pub async fn heard(world: &World) -> Heard {
     let tried = world.peers.visible().map(|(unit, peer)| async move { is_there(peer).await.then_some(unit) });
     let (answers, there) = tokio::join!(answers(world), join_all(tried));
-    let database = Path::new(&world.host.place.data).join("member/snap/db");
+    let database = world.host.place.database();
     Heard {
         answers,
         there: there.into_iter().flatten().cloned().collect(),

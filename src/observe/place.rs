@@ -93,7 +93,7 @@ pub(super) fn data(place: &Place) -> Data {
         Ok(names) => names.iter().any(|name| name.ends_with(".wal")),
         Err(error) => return Data::Unreadable(format!("{}: {error}", log(place).display())),
     };
-    let database = Path::new(&place.data).join(DATABASE);
+    let database = place.database();
     let has_database = match database.try_exists() {
         Ok(exists) => exists,
         Err(error) => return Data::Unreadable(format!("{}: {error}", database.display())),
@@ -142,7 +142,7 @@ pub(super) async fn log_end(place: &Place) -> Reading<LogEnd> {
 pub async fn old_records(world: &World) -> Reading<OldRecords> {
     let place = &world.host.place;
     let members: Vec<MemberId> = world.members().unwrap_or_default().iter().map(|member| member.id).collect();
-    let database = Path::new(&place.data).join(DATABASE);
+    let database = place.database();
     let read = move |log: &Path, snapshots: &Path| match etcd::removed_member(&database, &members)? {
         Some(member) => Ok(OldRecords::Removed(member)),
         None => etcd::old_records(log, snapshots),

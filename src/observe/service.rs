@@ -88,7 +88,7 @@ fn runs_in(pid: u32) -> Option<Place> {
 
 /// A large database takes time to read; that of a server that has not started yet is small.
 pub(super) fn reading_s(place: &Place) -> u64 {
-    let database = Path::new(&place.data).join("member/snap/db");
+    let database = place.database();
     let bytes = std::fs::metadata(database).map_or(0, |meta| meta.len());
     etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX)).as_secs()
 }

@@ -1,6 +1,7 @@
 //! The member's data on disk, and why it is set aside.
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 use crate::paths;
 
@@ -38,6 +39,11 @@ pub struct Place {
 }
 
 impl Place {
+    /// The file of the member's database.
+    pub fn database(&self) -> PathBuf {
+        Path::new(&self.data).join("member/snap/db")
+    }
+
     /// Everything in one data directory.
     pub fn whole(data: &str) -> Place {
         Place { data: data.to_owned(), log: None }

@@ -163,6 +163,11 @@ impl Host {
         self.credentials.as_ref().map(Into::into)
     }
 
+    /// This machine once its server has started with this configuration.
+    pub fn started_with(&self, config: &str) -> Host {
+        Host { config: Some(ConfigFile::new(config)), restart_due: None, ..self.clone() }
+    }
+
     /// The content of etcd's configuration file, if there is one.
     pub fn config_text(&self) -> Option<&str> {
         self.config.as_ref().map(ConfigFile::text)

@@ -82,13 +82,9 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         {
             Err(StepError::Failed("Juju now lists its unit".into()))
         }
-        Step::GiveWay(member) => {
-            let through = cluster(model, number, w)?;
-            model.servers.remove(through, *member).map_err(StepError::Failed)
-        }
+        Step::GiveWay(member) => remove(model, number, *member, w),
         Step::RemoveMember { member, reason } => {
-            let through = cluster(model, number, w)?;
-            model.servers.remove(through, *member).map_err(StepError::Failed)?;
+            remove(model, number, *member, w)?;
             if *reason == Removal::Leaving {
                 model.units.get_mut(&number).ok_or_else(gone)?.host.dispensable = Some(*member);
             }
@@ -96,6 +92,11 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         _ => on_machine(model, number, step, w),
     }
+}
+
+fn remove(model: &mut Model, number: Machine, member: MemberId, w: &World) -> Outcome {
+    let through = cluster(model, number, w)?;
+    model.servers.remove(through, member).map_err(StepError::Failed)
 }
 
 /// Steps that concern nothing but files, and those that finish or undo an interrupted restore or recovery of
