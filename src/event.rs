@@ -8,9 +8,6 @@ mod links;
 
 use crate::juju::Context;
 
-/// The hook that runs before storage `data` is detached.
-const DETACHING: &str = "data-storage-detaching";
-
 /// What this run is about.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Event {
@@ -25,7 +22,6 @@ pub enum Event {
     #[display("update-status")]
     UpdateStatus,
     /// This unit is being removed from the application; its machine may vanish after this hook.
-    #[display("{}", _0.name())]
     Leaving(LeavingHook),
     /// An operator's action, by name.
     #[display("action {_0}")]
@@ -35,34 +31,20 @@ pub enum Event {
 }
 
 /// A hook of a unit that is being removed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, strum::Display, strum::EnumString)]
 pub enum LeavingHook {
     /// A unit departs from the peer relation.
+    #[strum(serialize = "cluster-relation-departed")]
     PeerDeparted,
     /// Its storage is about to be detached.
+    #[strum(serialize = "data-storage-detaching")]
     Detaching,
     /// The last one in which the charm does anything.
+    #[strum(serialize = "stop")]
     Stop,
     /// Any other, with its name for the log.
+    #[strum(default)]
     Other(String),
-}
-
-impl LeavingHook {
-    fn name(&self) -> &str {
-        match self {
-            LeavingHook::PeerDeparted => "cluster-relation-departed",
-            LeavingHook::Detaching => DETACHING,
-            LeavingHook::Stop => "stop",
-            LeavingHook::Other(name) => name,
-        }
-    }
-}
-
-impl From<&str> for LeavingHook {
-    fn from(name: &str) -> LeavingHook {
-        let mut known = [LeavingHook::PeerDeparted, LeavingHook::Detaching, LeavingHook::Stop].into_iter();
-        known.find(|hook| hook.name() == name).unwrap_or_else(|| LeavingHook::Other(name.to_owned()))
-    }
 }
 
 impl Event {
@@ -86,7 +68,7 @@ impl Event {
         match name {
             _ if departing || name == "stop" => Event::Leaving(name.into()),
             "update-status" => Event::UpdateStatus,
-            DETACHING => Event::Detaching(name.to_owned()),
+            _ if LeavingHook::from(name) == LeavingHook::Detaching => Event::Detaching(name.to_owned()),
             "upgrade-charm" => Event::Upgraded,
             // "remove" follows "stop", when everything has already been done.
             "remove" | "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),

@@ -125,7 +125,7 @@ pub fn check_room(directory: &Path, needed_bytes: u64, remedy: &str) -> Result<(
 pub(super) fn move_data_aside(why: SetAside, place: &Place) -> Result<()> {
     let label = why.label();
     for path in place.log.iter().cloned().chain([format!("{}/member", place.data)]) {
-        if !Path::new(&path).try_exists().with_context(|| format!("cannot inspect {path}"))? {
+        if !host::record::exists(&path)? {
             continue;
         }
         let aside = files::move_aside(&path, label).with_context(|| format!("cannot set {path} aside"))?;

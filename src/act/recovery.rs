@@ -16,6 +16,7 @@ use crate::clock;
 use crate::data::restoring::swap::{start, stop};
 use crate::data::{backup, recovering};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
+use crate::host::record::exists;
 use crate::host::{self, directory, files};
 use crate::juju::Tools;
 use crate::observe;
@@ -210,10 +211,8 @@ async fn keep(recovery: &Recovery) -> Result<()> {
 /// Once a rollback has begun, a missing copy has already been moved back into place. Before that, somebody
 /// has deleted it, and etcd must not just start on the changed data.
 fn check_copy(recovery: &Recovery) -> Result<()> {
-    let kept = &recovery.kept;
-    let exists = kept.try_exists().with_context(|| format!("cannot inspect {}", kept.display()))?;
     ensure!(
-        exists || recovery.phase != Phase::Alone,
+        exists(&recovery.kept)? || recovery.phase != Phase::Alone,
         "the copy of the previous data was deleted: put it back, or replace this unit"
     );
     Ok(())
@@ -222,8 +221,6 @@ fn check_copy(recovery: &Recovery) -> Result<()> {
 /// Moves the previous data back into place. Returns where the failed attempt is kept, if there was one. Can
 /// be repeated after any crash.
 fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
-    let exists =
-        |path: &Path| path.try_exists().with_context(|| format!("cannot inspect {}", path.display()));
     let (is_kept, is_there) = (exists(kept)?, exists(member)?);
     if !is_kept {
         ensure!(is_there, "neither {} nor {} exists", kept.display(), member.display());
@@ -239,6 +236,7 @@ fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
+    use crate::world::ConfigFile;
 
     #[test]
     fn undoing_a_recovery_keeps_everything_and_can_be_interrupted_anywhere() {

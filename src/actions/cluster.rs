@@ -14,7 +14,7 @@ use crate::host::files;
 use crate::juju::{Tools, UnitName};
 use crate::observe::{self, Facts, Local};
 use crate::servers::{ClusterLock, Servers};
-use crate::world::{Attempts, Host, OwnServer, World};
+use crate::world::{Attempts, Host, OwnServer, World, room};
 
 /// After losing its raft leader a cluster elects a new one within this time, if it can.
 pub(super) const ELECTION: Duration = Duration::from_secs(2);
@@ -226,12 +226,9 @@ pub(super) fn why_no_room(own: &Own, surveyed: &[Surveyed]) -> Option<String> {
     let needed = u64::try_from(status.as_ref().ok()?.db_in_use_bytes).unwrap_or(0) + RESERVE;
     let (name, data) = (name(member), own.data.display());
     match files::free_bytes(&own.data) {
-        Ok(free) if free >= needed => None,
-        Ok(free) => Some(format!(
-            "cannot defragment {name}: {} MiB are needed in {data}, {} MiB are free; free some space on this unit and run the action again",
-            needed.div_ceil(1 << 20),
-            free >> 20
-        )),
+        Ok(free) => room::shortage(data, needed, free).map(|lack| {
+            format!("cannot defragment {name}: {lack}; free some space on this unit and run the action again")
+        }),
         Err(error) => Some(format!("cannot read the free space in {data}: {error}; check its disk")),
     }
 }

@@ -28,8 +28,8 @@ pub enum Track {
 }
 
 /// The stability level, in snapd's words.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
-#[display(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
 pub enum Risk {
     /// For production.
     Stable,
@@ -68,9 +68,9 @@ impl FromStr for Channel {
     fn from_str(text: &str) -> Result<Channel, ChannelError> {
         let read = || {
             let mut parts = text.trim().split('/').peekable();
-            let has_track = Risk::parse(parts.peek()?).is_none();
+            let has_track = parts.peek()?.parse::<Risk>().is_err();
             let track = if has_track { Track::parse(parts.next()?)? } else { Track::Latest };
-            let risk = parts.next().map_or(Some(Risk::Stable), Risk::parse)?;
+            let risk = parts.next().map_or(Ok(Risk::Stable), str::parse).ok()?;
             let branch = match parts.next() {
                 Some(name) => Some(branch(name)?),
                 None => None,
@@ -91,13 +91,6 @@ fn branch(text: &str) -> Option<String> {
 impl Track {
     fn parse(text: &str) -> Option<Track> {
         if text == "latest" { Some(Track::Latest) } else { text.parse().ok().map(Track::Minor) }
-    }
-}
-
-impl Risk {
-    fn parse(text: &str) -> Option<Risk> {
-        let all = [Risk::Stable, Risk::Candidate, Risk::Beta, Risk::Edge];
-        all.into_iter().find(|risk| risk.to_string() == text)
     }
 }
 

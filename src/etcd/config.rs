@@ -82,7 +82,8 @@ pub struct ClientTls {
 }
 
 /// What an empty data directory means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum ClusterState {
     /// A cluster to start.
     New,
@@ -122,10 +123,6 @@ impl Settings {
         let has_metrics = !self.listen_metrics_urls.is_empty();
         let cluster: Vec<String> =
             self.initial_cluster.iter().map(|(name, url)| format!("{name}={url}")).collect();
-        let state = match self.initial_cluster_state {
-            ClusterState::New => "new",
-            ClusterState::Existing => "existing",
-        };
         let rule = self.auto_compaction.as_ref();
         let text = |text: &str| Some(Value::from(text));
         let list = |items: &[String]| Some(Value::from(items.join(",")));
@@ -140,7 +137,7 @@ impl Settings {
             ("listen-metrics-urls", has_metrics.then(|| self.listen_metrics_urls.join(",").into())),
             ("initial-cluster", list(&cluster)),
             ("initial-cluster-token", text(&self.initial_cluster_token)),
-            ("initial-cluster-state", text(state)),
+            ("initial-cluster-state", text(self.initial_cluster_state.into())),
             ("heartbeat-interval", Some(self.heartbeat_interval_ms.into())),
             ("election-timeout", Some(self.election_timeout_ms.into())),
             ("snapshot-count", Some(self.snapshot_count.into())),

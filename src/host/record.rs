@@ -16,6 +16,11 @@ pub fn text(path: impl AsRef<Path>) -> Result<Option<String>> {
     files::text(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
+/// Whether there is anything at this path.
+pub fn exists(path: impl AsRef<Path>) -> Result<bool> {
+    path.as_ref().try_exists().with_context(|| format!("cannot inspect {}", path.as_ref().display()))
+}
+
 /// The record, or `None` if there is none.
 pub fn read<T: DeserializeOwned>(path: &str) -> Result<Option<T>> {
     let bytes = files::read(path).with_context(|| format!("cannot read {path}"))?;
@@ -33,8 +38,7 @@ pub fn write(path: &str, record: &impl Serialize) -> Result<()> {
 
 /// Keeps it under another name, where it has no effect any more.
 pub fn set_aside(path: &str) -> Result<()> {
-    let is_there = std::fs::exists(path).with_context(|| format!("cannot inspect {path}"))?;
-    let moved = is_there.then(|| files::move_aside(path, "of-before")).transpose();
+    let moved = exists(path)?.then(|| files::move_aside(path, "of-before")).transpose();
     moved.map(drop).with_context(|| format!("cannot set {path} aside"))
 }
 

@@ -22,7 +22,8 @@ const PROPERTIES: &str =
 const LINE_BYTES: usize = 800;
 
 /// Whether systemd has loaded the unit's file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Load {
     /// Yes.
     Loaded,
@@ -31,11 +32,13 @@ pub enum Load {
     /// An administrator has masked it.
     Masked,
     /// Another state, such as `bad-setting` or `error`.
+    #[strum(default)]
     Other(String),
 }
 
 /// What the service is doing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Active {
     /// Running.
     Active,
@@ -50,6 +53,7 @@ pub enum Active {
     /// Not running: it failed and systemd has given up.
     Failed,
     /// Another word.
+    #[strum(default)]
     Other(String),
 }
 
@@ -242,21 +246,8 @@ fn parse_state(unit: &str, text: &str) -> Result<ServiceState> {
     let job = properties.get("Job").map_or(Ok(0), |_| number("Job"))?;
     let small = |property| number(property).map(|value| u32::try_from(value).unwrap_or(u32::MAX));
     Ok(ServiceState {
-        load: match word("LoadState")? {
-            "loaded" => Load::Loaded,
-            "not-found" => Load::NotFound,
-            "masked" => Load::Masked,
-            other => Load::Other(other.to_owned()),
-        },
-        active: match word("ActiveState")? {
-            "active" => Active::Active,
-            "reloading" => Active::Reloading,
-            "activating" => Active::Activating,
-            "deactivating" => Active::Deactivating,
-            "inactive" => Active::Inactive,
-            "failed" => Active::Failed,
-            other => Active::Other(other.to_owned()),
-        },
+        load: word("LoadState")?.into(),
+        active: word("ActiveState")?.into(),
         active_since_us: number("ActiveEnterTimestampMonotonic")?,
         main_pid: Some(small("MainPID")?).filter(|pid| *pid != 0),
         // Available since systemd 235, which Ubuntu 18.04 has.

@@ -1,8 +1,6 @@
 //! etcd's service: its state in systemd, where its server has its data open, and its last log message if that
 //! matters.
 
-use std::path::Path;
-
 use anyhow::{Context as _, Result};
 
 use super::place;

@@ -26,7 +26,7 @@ fn member(kept: &Path) -> PathBuf {
 pub fn exchange(kept: &Path, restored: &Path) -> Result<()> {
     let member = member(kept);
     // If all data was lost, there is nothing to keep.
-    if member.try_exists().with_context(|| format!("cannot inspect {}", member.display()))? {
+    if host::record::exists(&member)? {
         files::publish(&member, kept)
             .with_context(|| format!("cannot rename the data to {}", kept.display()))?;
     }

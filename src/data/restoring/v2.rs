@@ -32,7 +32,7 @@ pub async fn rebuild(member: &Member<'_>, backup: &Path, data: &Path) -> Result<
 
 async fn copy(member: &Member<'_>, backup: &Path, data: &Path) -> Result<()> {
     let database = backup.join("member/snap/db");
-    let has_v3 = database.try_exists().with_context(|| format!("cannot inspect {}", database.display()))?;
+    let has_v3 = crate::host::record::exists(&database)?;
     let run = etcdctl_backup(&member.programs.join("etcdctl"), backup, data);
     let run = run.args(has_v3.then_some("--with-v3")).timeout(member.patience);
     let done = run.output().await.map(drop);
