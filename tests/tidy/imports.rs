@@ -179,6 +179,8 @@ fn circles(graph: &Graph) -> Vec<String> {
 
 #[test]
 fn no_two_files_need_each_other() {
-    let roots = ["src/lib.rs", "simulator/src/lib.rs", "tests/it/main.rs"];
-    expect_none(roots.map(|root| circles(&Crate::of(root).graph())).concat());
+    let mut crates = ["src/lib.rs", "simulator/src/lib.rs", "tests/it/main.rs"].map(Crate::of);
+    // Declared only for tests, but large enough to count.
+    crates[0].read(&["decide", "rig"].map(str::to_owned).to_vec(), "src/decide/rig.rs");
+    expect_none(crates.map(|one| circles(&one.graph())).concat());
 }
