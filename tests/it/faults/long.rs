@@ -112,15 +112,15 @@ fn a_one_way_cut_is_reported_on_both_sides() {
 
 /// Freezes the next server as soon as it starts, for longer than a hook waits for it, as if its disk were
 /// very slow.
-const FREEZE: &str = "old=$(pidof etcd); \
-    until new=$(pidof etcd) && [ \"$new\" != \"$old\" ]; do sleep 0.02; done; \
-    kill -STOP $new; sleep 70; kill -CONT $new";
+const FREEZE: &str = r#"old=$(pidof etcd); touch /run/watching
+    within 'new=$(pidof etcd) && [ "$new" != "$old" ]' && kill -STOP $new && sleep 70 && kill -CONT $new"#;
 
 #[test]
 fn a_server_that_starts_very_slowly_is_restarted_only_once() {
     let model = cluster(1);
     let writer = Writer::start(&model, "consumer/0");
-    let mut freezer = model.start(&["ssh", "etcd/0", FREEZE]);
+    let mut freezer = model.watch("etcd/0", FREEZE);
+    assert!(model.watch("etcd/0", "within 'test -e /run/watching'").wait().unwrap().success());
     model.configure("heartbeat_interval=150");
     assert!(freezer.wait().unwrap().success());
     let pid = model.server_pid("etcd/0");
