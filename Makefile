@@ -42,13 +42,14 @@ sim: basics ## build juju-sim, the small local Juju, and the charms that etcd is
 image: sim ## build the image for booted machines (about 4 minutes, once)
 	@scripts/as-root $(JUJU_SIM) image
 
-# The demo needs no test charms, and a simulator without optimization is fast enough for it. That is built beside the charm,
-# whose last steps use only one processor. Nothing goes through the pipe; the second build shows the first one's errors.
+# The demo needs no test charms, and a simulator without optimization is fast enough for it. The snaps and the simulator are
+# made beside the charm. Nothing goes through the pipe; the second attempt fails if the first one has.
 QUICK_SIM := cargo build --locked --package juju-sim --config 'profile.dev.package."*".opt-level=0' \
 	--config profile.dev.package.juju-sim.opt-level=0 --config profile.dev.package.juju-sim.debug=false
-demo: basics ## start a three-unit TLS cluster on this machine (MACHINES=full: on booted machines)
-	@nice $(QUICK_SIM) --quiet | scripts/pack $(ARCHITECTURE)
-	@$(QUICK_SIM)
+demo: ## start a three-unit TLS cluster on this machine (MACHINES=full: on booted machines)
+	@scripts/setup build
+	@(scripts/setup && $(QUICK_SIM) --quiet) >&2 | scripts/pack $(ARCHITECTURE)
+	@scripts/setup >/dev/null && $(QUICK_SIM)
 	$(if $(filter full,$(MACHINES)),@scripts/as-root $(JUJU_SIM) image)
 	@scripts/demo $(MACHINES)
 
