@@ -194,9 +194,7 @@ impl<'a> Rebuild<'a> {
     /// Shows a progress line to whoever runs the action; in a hook it only goes to the log.
     async fn tell(&self, line: &str) {
         tracing::info!("{line}");
-        if let Err(error) = self.tools.action_log(line).await {
-            tracing::debug!(%error, line, "could not show the progress");
-        }
+        self.tools.progress(line).await;
     }
 }
 

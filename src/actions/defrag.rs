@@ -2,12 +2,12 @@
 //! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining,
 //! under the restart lock, and never while a snapshot streams from that member.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
 use super::cluster::{Cluster, Exclusive, LOOK_FIRST, Surveyed, name, release, why_no_room, why_not_busy};
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use super::snapshot::target::human;
 use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus, patience};
 use crate::juju::{Tools, UnitName};
@@ -95,7 +95,7 @@ async fn in_turn(
         })?;
     }
     let size = human(u64::try_from(before).unwrap_or(0));
-    tell(tools, &format!("defragmenting {name}, {size}")).await;
+    tools.progress(&format!("defragmenting {name}, {size}")).await;
     let after = one(&name, &client, before).await?;
     Ok(Defragmented { name, endpoint: client.endpoint().to_owned(), before, after })
 }
@@ -148,17 +148,11 @@ async fn hand_over(leader: &Client, heir: MemberId) -> Result<()> {
         Ok(()) | Err(Error::NotLeader) => {}
         Err(error) => return Err(error.into()),
     }
-    let deadline = Instant::now() + SETTLE;
-    loop {
+    let has_followed = async || {
         let status = leader.status().await?;
-        if status.raft_leader.is_some_and(|id| id != status.member) {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            bail!("no other member has taken over");
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        status.raft_leader.filter(|id| *id != status.member).context("no other member has taken over")
+    };
+    insist(SETTLE, has_followed).await.map(drop)
 }
 
 /// Returns the new size. Never retried automatically: after a timeout the server is still defragmenting, and a

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::cluster::own_client;
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use super::upgrade;
 use crate::act;
 use crate::decide::versions::downgrade;
@@ -42,13 +42,13 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
             return output(format!("all members can be downgraded to {to}"));
         }
         if is_new {
-            tell(tools, "saving a snapshot").await;
+            tools.progress("saving a snapshot").await;
             if let Err(error) = act::save_snapshot(world).await {
                 bail!("{error}; nothing was changed");
             }
             client.downgrade(Downgrade::Prepare(to)).await.with_context(|| refuses(to))?;
         }
-        tell(tools, &format!("etcd is preparing its members for {to}")).await;
+        tools.progress(&format!("etcd is preparing its members for {to}")).await;
         if !reaches(&client, |downgrade_to| downgrade_to == Some(to)).await? {
             bail!(
                 "etcd has not prepared its data for {to} yet; run this again to continue, or with cancel=true to keep the current version"

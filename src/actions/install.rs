@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, bail};
 
 use super::call::Seen;
 use super::cluster::current_world;
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use crate::act;
 use crate::decide::members::etcd_users;
 use crate::decide::versions::downgrade;
@@ -30,7 +30,7 @@ pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<R
     if let Some(why) = why_not(world) {
         bail!("nothing was changed: {why}");
     }
-    tell(tools, &format!("installing etcd {} over {}", attached.version, before.version)).await;
+    tools.progress(&format!("installing etcd {} over {}", attached.version, before.version)).await;
     fast_path::forget().context("cannot request a full check for the next hook")?;
     let after = act::reinstall(&attached, async || current_world(facts, tools).await).await?;
     let results = [

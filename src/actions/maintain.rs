@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 
 use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive, LOOK_FIRST, why_not_busy};
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use super::{compact, defrag};
 use crate::etcd::{AlarmKind, Client, patience};
 use crate::juju::{Tools, UnitName};
@@ -46,7 +46,7 @@ async fn under_lock(
     unit: &UnitName,
     tools: &Tools,
 ) -> Result<Report> {
-    tell(tools, "compacting").await;
+    tools.progress("compacting").await;
     let compacted = compact::compact_all(cluster, true).await?;
     for (member, _) in cluster.survey().await? {
         space_is_freed_inside(&cluster.client_of(&member)?).await?;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::current_world;
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use crate::act::Rebuild;
 use crate::decide::disasters::recovery_plan::{self, Consent, Plan};
 use crate::decide::disasters::survey::{Log, Survey};
@@ -38,7 +38,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
     };
     let cut_off = Recovery::read()?;
     if cut_off.is_some() {
-        tell(tools, "finishing or undoing an interrupted recovery").await;
+        tools.progress("finishing or undoing an interrupted recovery").await;
         call.reconcile().await?;
         seen = call.look_again().await?;
     }
@@ -82,7 +82,7 @@ async fn rebuild(
     let rebuild = Rebuild::prepare(&world.host, tools)?;
     let mut recovery = rebuild.begin(plan.mark, plan.premises.clone()).await?;
     rebuild.serve_alone(&mut recovery, plan.premises.revision).await?;
-    tell(tools, "asking the other members again").await;
+    tools.progress("asking the other members again").await;
     let why_not = match current_world(facts, tools).await {
         Ok(now) => {
             recovery_plan::why_not_open(&now, heard, &observe::heard(&now).await).map(|why| anyhow!(why))

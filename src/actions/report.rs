@@ -1,4 +1,4 @@
-//! What an action reports: its progress, its results, and why it failed.
+//! What an action reports: its results, and why it failed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::host::files;
-use crate::juju::Tools;
 
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;
@@ -41,13 +40,6 @@ pub(super) fn target(given: &str) -> Result<PathBuf> {
         "target: {given} is not a directory on this unit; accepted: one such as {HOME}"
     );
     Ok(path)
-}
-
-/// Shows a line to whoever waits for the action. If Juju has no such tool, the action continues without it.
-pub(super) async fn tell(tools: &Tools, line: &str) {
-    if let Err(error) = tools.action_log(line).await {
-        tracing::debug!(%error, line, "could not show the action's progress");
-    }
 }
 
 /// Saves an archive for the operator, readable only by root and the user `ubuntu`.

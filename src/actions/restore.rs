@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use self::attached::Attached;
 use super::call::Call;
 use super::cluster::own_client;
-use super::report::{HOME, Report, target, tell};
+use super::report::{HOME, Report, target};
 use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
@@ -68,10 +68,11 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     let attached = Attached::unpack(resource, &world, parameters.skip_hash_check).await?;
     let plan = attached.plan(&world).await?;
     if let Fence::Impossible(why) = plan.fence {
-        tell(tools, &unfenced(why)).await;
+        tools.progress(&unfenced(why)).await;
     }
     let (bytes, token) = (attached.content.bytes(), uuid::Uuid::new_v4().simple().to_string());
-    tell(tools, &format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
+    tools
+        .progress(&format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
         .await;
     let (data, built) = build(&world, &attached, &plan, &token).await?;
     let saved = match target.filter(|_| world.host.data == Data::Present) {
@@ -117,7 +118,7 @@ async fn finish_interrupted(call: Call<'_>, world: World) -> Result<World> {
     if !is_open(&world) {
         return Ok(world);
     }
-    tell(call.tools, "finishing or undoing an interrupted operation").await;
+    call.tools.progress("finishing or undoing an interrupted operation").await;
     call.reconcile().await?;
     let world = call.look_again().await?.world;
     ensure!(
@@ -179,7 +180,7 @@ async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<Pa
     let client = own_client(&world.host, None).await.context(
         "cannot save the old data: etcd does not answer; with skip-backup=true it is still kept beside the new data",
     )?;
-    tell(tools, &format!("saving the current data in {}", target.display())).await;
+    tools.progress(&format!("saving the current data in {}", target.display())).await;
     Ok(backup::save(&client, target, clock::now_s(), &Progress::default()).await?.path)
 }
 
@@ -190,7 +191,7 @@ async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Result<Option<
         Fence::Needless => return Ok(None),
         Fence::Impossible(why) => why,
         Fence::Alarm => {
-            tell(tools, "fencing the old cluster: it accepts no more writes").await;
+            tools.progress("fencing the old cluster: it accepts no more writes").await;
             match insist(FENCING, async || act::set_fence(world).await).await {
                 Ok(Permission::Granted) => return Ok(None),
                 Ok(Permission::Denied) => "the charm's user lacks the role root",
@@ -204,7 +205,7 @@ async fn set_fence(world: &World, fence: Fence, tools: &Tools) -> Result<Option<
         }
     };
     let warning = unfenced(why);
-    tell(tools, &warning).await;
+    tools.progress(&warning).await;
     Ok(Some(warning))
 }
 
@@ -228,7 +229,7 @@ async fn exchange(
     bytes: u64,
     tools: &Tools,
 ) -> Result<()> {
-    tell(tools, "swapping the data and starting etcd on it").await;
+    tools.progress("swapping the data and starting etcd on it").await;
     let error = match put_into_service(world, journal, new, bytes).await {
         Ok(cluster) => return journal.accept(cluster),
         Err(error) => error,

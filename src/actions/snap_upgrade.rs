@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
-use super::report::{HOME, Report, Results, target, tell};
+use super::report::{HOME, Report, Results, target};
 use crate::act;
 use crate::clock;
 use crate::data::backup::stamp;
@@ -105,7 +105,7 @@ pub(super) async fn run(
         let world = current_world(&facts, tools).await?;
         act::give_back_left_lock(&world).await;
     }
-    tell(tools, "the snap's etcd is healthy; purging the package").await;
+    tools.progress("the snap's etcd is healthy; purging the package").await;
     let kept = purge(&options).await?;
     if kept.join("member").exists() {
         results.insert("data-kept".to_owned(), kept.display().to_string());
@@ -166,7 +166,7 @@ async fn source(facts: &Facts, parameters: &Parameters, tools: &Tools) -> Result
 impl Migration<'_> {
     /// Ends with a healthy server of the snap, or with the package's again.
     async fn run(&self) -> Result<Option<PathBuf>> {
-        tell(self.tools, "stopping the package's etcd").await;
+        self.tools.progress("stopping the package's etcd").await;
         let had_snap = Snap::new("etcd").installed()?.is_some();
         let error = match self.change_over().await {
             Ok(archive) => return Ok(archive),
@@ -208,7 +208,7 @@ impl Migration<'_> {
         check_version(&self.look().await?, self.size).await?;
         match self.size {
             Size::One => {
-                tell(self.tools, "copying the data").await;
+                self.tools.progress("copying the data").await;
                 let from = self.options.data().join("member");
                 tokio::task::spawn_blocking(move || copy_member(&from, Path::new(DATA))).await??;
                 several::own(&Path::new(DATA).join("member")).await?;

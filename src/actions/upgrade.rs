@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::call::Call;
 use super::install;
-use super::report::{Report, Results, tell};
+use super::report::{Report, Results};
 use crate::decide::versions::downgrade;
 use crate::decide::versions::upgrade;
 use crate::decide::versions::v2_cleanup;
@@ -48,7 +48,7 @@ pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) 
         let relation = relation.context("Juju does not list the peer relation; try again")?;
         let change = [(ROLLOUT.to_owned(), Some(text))].into();
         tools.relation_set_app(relation, &change).await.context("cannot notify the other units")?;
-        tell(tools, &format!("all units will switch to etcd {version}, one at a time")).await;
+        tools.progress(&format!("all units will switch to etcd {version}, one at a time")).await;
         results.insert("next".to_owned(), "juju status shows each unit as it upgrades".to_owned());
         // What the leader writes triggers no hook on its own unit.
         call.tell_what_stands_now().await;
@@ -98,7 +98,7 @@ async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Res
 /// Others upgrade to what the store now has. A repeated request counts as a new one.
 async fn to_offer(world: &World, tools: &Tools) -> Result<Request> {
     let (channel, installed) = followed(world)?;
-    tell(tools, &format!("asking the store what it has in {channel}")).await;
+    tools.progress(&format!("asking the store what it has in {channel}")).await;
     let offer = match observe::offer(channel).await {
         Some(Reading::Known(offer)) => offer,
         Some(Reading::Unknown(why)) => bail!("cannot tell what the store has in {channel}: {why}"),

@@ -6,7 +6,8 @@ use std::fmt;
 use super::shown;
 
 /// The states that a charm may set. `error`, `unknown` and `terminated` are reserved for Juju.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, strum::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum StatusKind {
     /// Everything is as it should be.
     Active,
@@ -16,18 +17,6 @@ pub enum StatusKind {
     Blocked,
     /// The charm is working.
     Maintenance,
-}
-
-impl StatusKind {
-    /// The word `status-set` takes.
-    pub fn word(self) -> &'static str {
-        match self {
-            StatusKind::Active => "active",
-            StatusKind::Waiting => "waiting",
-            StatusKind::Blocked => "blocked",
-            StatusKind::Maintenance => "maintenance",
-        }
-    }
 }
 
 /// State and message, as `juju status` shows them.
@@ -71,7 +60,7 @@ impl Status {
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.kind.word())?;
+        f.write_str(self.kind.into())?;
         let shown = self.shown();
         if shown.is_empty() { Ok(()) } else { write!(f, " {shown}") }
     }

@@ -208,13 +208,13 @@ impl Tools {
     /// Sets this unit's status immediately.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-set/>
     pub async fn status_set(&self, status: &Status) -> Result<(), ToolError> {
-        self.tell_news("status-set", &["--", status.kind.word(), &status.shown()]).await
+        self.tell_news("status-set", &["--", status.kind.into(), &status.shown()]).await
     }
 
     /// Sets the application's status immediately; only the leader may.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-set/>
     pub async fn application_status_set(&self, status: &Status) -> Result<(), ToolError> {
-        self.tell_news("status-set", &["--application", "--", status.kind.word(), &status.shown()]).await
+        self.tell_news("status-set", &["--application", "--", status.kind.into(), &status.shown()]).await
     }
 
     /// Sets the version that `juju status` shows, immediately.

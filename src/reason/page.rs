@@ -31,7 +31,7 @@ fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
         format!(
             "### {}\n\n`{}  {before}{message}{after}`\n\n- **Meaning:** {meaning}\n- **What to do:** {remedy}",
             heading(&message),
-            kind.word()
+            kind
         )
     };
     rows.into_iter().map(section).collect::<Vec<_>>().join("\n\n")

@@ -47,15 +47,19 @@ pub fn scratch(name: &str) -> Result<PathBuf> {
 }
 
 /// A remembered file. `docs/reference/stored-state.md` says why each is needed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum StateFile {
     /// Whose etcd this machine runs.
     Owner,
     /// When this unit's member was replaced because its data was damaged, and which member it was.
+    #[strum(serialize = "healed.json")]
     Healed,
     /// This unit's member, once it has been removed while the unit is leaving.
+    #[strum(serialize = "dispensable.json")]
     Dispensable,
     /// A quorum is being rebuilt from this unit's member.
+    #[strum(serialize = "recovery.json")]
     Recovery,
     /// UUIDs of file systems that were mounted for etcd before this charm took over, one per line.
     AdoptedVolumes,
@@ -66,16 +70,22 @@ pub enum StateFile {
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,
     /// What the snap store had at the last daily check.
+    #[strum(serialize = "store-check.json")]
     StoreCheck,
     /// etcd is being replaced by another version.
+    #[strum(serialize = "upgrade.json")]
     Upgrade,
     /// The data is being replaced by a snapshot's.
+    #[strum(serialize = "restore.json")]
     Restore,
     /// This unit's own key and its signing request.
+    #[strum(serialize = "request.json")]
     OwnRequest,
     /// An authority that this unit has created and Juju has not stored yet.
+    #[strum(serialize = "authority.json")]
     Draft,
     /// The storage that was found empty and is being formatted.
+    #[strum(serialize = "storage-formatting")]
     Formatting,
     /// What this charm has set in snapd, one `key=value` per line, so that it reverts only that.
     SnapdOptions,
@@ -83,23 +93,7 @@ pub enum StateFile {
 
 impl StateFile {
     pub(super) fn name(self) -> &'static str {
-        match self {
-            StateFile::Owner => "owner",
-            StateFile::Healed => "healed.json",
-            StateFile::Dispensable => "dispensable.json",
-            StateFile::Recovery => "recovery.json",
-            StateFile::AdoptedVolumes => "adopted-volumes",
-            StateFile::RestartDue => "restart-due",
-            StateFile::RestartLock => "restart-lock",
-            StateFile::UpgradeRefused => "upgrade-refused",
-            StateFile::StoreCheck => "store-check.json",
-            StateFile::Upgrade => "upgrade.json",
-            StateFile::Restore => "restore.json",
-            StateFile::OwnRequest => "request.json",
-            StateFile::Draft => "authority.json",
-            StateFile::Formatting => "storage-formatting",
-            StateFile::SnapdOptions => "snapd-options",
-        }
+        self.into()
     }
 
     fn path(self) -> String {

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, ensure};
 
 use super::super::alarms::in_words;
-use super::super::report::{Report, Results, tell};
+use super::super::report::{Report, Results};
 use super::attached::{Attached, resource};
 use crate::decide::disasters::restore_plan::{Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
@@ -15,7 +15,7 @@ pub(super) async fn run(world: &World, may_lack_digest: bool, tools: &Tools) -> 
     let resource = resource(world.unit.application(), tools).await?;
     // Unpacking would create the directory where snapd puts its link.
     ensure!(world.installed_version().is_some(), "etcd is not installed on this unit yet: see its status");
-    tell(tools, "unpacking and checking the snapshot").await;
+    tools.progress("unpacking and checking the snapshot").await;
     let attached = Attached::unpack(resource, world, may_lack_digest).await?;
     let plan = attached.plan(world).await;
     let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::actions::report::{HOME, Results, tell};
+use crate::actions::report::{HOME, Results};
 use crate::host::{Written, files};
 use crate::juju::{Tools, UnitName};
 
@@ -89,7 +89,7 @@ pub(super) async fn telling<T>(
     let telling = async {
         loop {
             tokio::time::sleep(TELL_EVERY).await;
-            tell(tools, &progress.to_string()).await;
+            tools.progress(&progress.to_string()).await;
         }
     };
     tokio::select! {

@@ -37,13 +37,14 @@ impl Tools {
         self.tell("action-fail", ["--", &shown::line(message, MESSAGE_BYTES)]).await
     }
 
-    /// Shows a line to the operator while the action runs.
+    /// Shows a line to the operator while the action runs. If Juju refuses, the work goes on without it.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/action-log/>
-    pub async fn action_log(&self, message: &str) -> Result<(), ToolError> {
-        for piece in pieces(&shown::text(message), PROGRESS_BYTES) {
-            self.tell("action-log", ["--", piece]).await?;
+    pub async fn progress(&self, line: &str) {
+        for piece in pieces(&shown::text(line), PROGRESS_BYTES) {
+            if let Err(error) = self.tell("action-log", ["--", piece]).await {
+                return tracing::debug!(%error, line, "could not show the action's progress");
+            }
         }
-        Ok(())
     }
 }
 
@@ -87,7 +88,7 @@ mod tests {
         let results = ["snapshot.path", "snapshot.size"].map(|key| (key.to_owned(), " a=b\n".to_owned()));
         tools.action_set(&results.into()).await.unwrap();
         tools.action_fail("-f").await.unwrap();
-        tools.action_log("half done").await.unwrap();
+        tools.progress("half done").await;
         let long = "x".repeat(200_000);
         tools.action_set(&[("long".to_owned(), format!("\0{long}"))].into()).await.unwrap();
         tools.action_fail(&format!("cannot read\n{long}:\0 why")).await.unwrap();
