@@ -68,8 +68,8 @@ generate-client-certificates:
 install:
   description: |
     Replace etcd's snap on this unit with the attached etcd resource (and core, if attached). It must be the same
-    version or a later one, at most one minor version up. The data is kept. Only one unit restarts at a time, and a
-    snap that does not serve is rolled back.
+    version or a later one, at most one minor version up; or the one that the action downgrade has prepared. The data
+    is kept. Only one unit restarts at a time, and a snap that does not serve is rolled back.
   params: {}
   additionalProperties: false
 upgrade:

@@ -146,7 +146,8 @@ impl Action {
         for (name, value) in given {
             let value = value.as_str().map(|text| Value::from(text.trim())).unwrap_or(value);
             if !value.is_null() && value != "" && name != "action" {
-                all[name] = value;
+                all[&name] = value;
+                Action::deserialize(&all).context(name)?;
             }
         }
         Ok(serde_json::from_value(all)?)
@@ -207,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_value_of_the_wrong_type_is_refused() {
-        let error = snapshot(json!({"target": 1})).unwrap_err().to_string();
-        assert_eq!(error, "invalid type: integer `1`, expected a string");
+        let error = format!("{:#}", snapshot(json!({"target": 1})).unwrap_err());
+        assert_eq!(error, "target: invalid type: integer `1`, expected a string");
     }
 }

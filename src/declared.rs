@@ -12,7 +12,7 @@ use crate::yaml;
 
 /// The defaults in a list of options or parameters.
 fn defaults(list: &Value) -> Map<String, Value> {
-    list.as_object().unwrap().iter().map(|(name, one)| (name.clone(), one["default"].clone())).collect()
+    list.as_object().into_iter().flatten().map(|(name, one)| (name.clone(), one["default"].clone())).collect()
 }
 
 #[test]

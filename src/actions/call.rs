@@ -31,7 +31,7 @@ impl Seen {
 
 impl Call<'_> {
     pub async fn facts(self) -> Result<Facts> {
-        observe::facts(self.context, Event::Action(self.name.to_owned()), self.tools).await
+        observe::facts(self.context, Event::Look(self.name.to_owned()), self.tools).await
     }
 
     /// Asks Juju again too: leadership and the units may have changed during slow work.

@@ -37,10 +37,9 @@ mod tests {
             let mut w = settled(number, &three());
             w.related = vec![consumer("db:7")];
             let decided = |w: &World| (next(w), publication(w, "token"));
-            let before = decided(&w);
             for _ in 0..2 * 24 * 7 {
                 w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
-                let due_s = look_again_s(&w).unwrap();
+                let (before, due_s) = (decided(&w), look_again_s(&w).unwrap());
                 w.now_s += 1800;
                 assert!(due_s <= w.now_s || decided(&w) == before, "{:?}", decided(&w));
             }

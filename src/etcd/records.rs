@@ -101,6 +101,6 @@ pub(super) struct KeyValue {
 /// `authpb.User`.
 #[derive(Message)]
 pub(super) struct User {
-    #[prost(string, repeated, tag = 3)]
-    pub roles: Vec<String>,
+    #[prost(bytes = "vec", repeated, tag = 3)]
+    pub roles: Vec<Vec<u8>>,
 }

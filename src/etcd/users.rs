@@ -18,7 +18,7 @@ pub const ROOT: &str = "root";
 /// Whether a database gives this user the role `root`.
 pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
     let record = value(database, b"authUsers", user.as_bytes())?.unwrap_or_default();
-    Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT))
+    Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT.as_bytes()))
 }
 
 impl Client {

@@ -14,11 +14,11 @@ const GENERATIONS: usize = 4;
 /// host.
 pub fn open_files(pid: u32) -> Result<BTreeSet<PathBuf>> {
     let mut found = open_in(pid)?;
-    let mut mark = children(pid);
+    let mut generation = children(pid);
     for _ in 0..GENERATIONS {
         // A child that has just ended has no open files.
-        mark.iter().for_each(|child| found.extend(open_in(*child).unwrap_or_default()));
-        mark = mark.into_iter().flat_map(children).collect();
+        generation.iter().for_each(|child| found.extend(open_in(*child).unwrap_or_default()));
+        generation = generation.into_iter().flat_map(children).collect();
     }
     Ok(found)
 }

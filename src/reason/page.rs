@@ -11,30 +11,26 @@ pub(super) struct Row {
     pub remedy: &'static str,
 }
 
-/// A heading has at most this many characters of its message.
-const HEADING_MAX: usize = 80;
-
-/// The start of a message: its cause, without the next step.
-fn heading(message: &str) -> String {
-    let cause = message.split("; ").next().unwrap_or(message);
-    let Some((end, _)) = cause.char_indices().nth(HEADING_MAX) else { return cause.to_owned() };
-    let start = &cause[..end];
-    match start.rfind(": ") {
-        Some(colon) if colon > HEADING_MAX / 3 => start[..colon].to_owned(),
-        _ => format!("{} …", start.rsplit_once(' ').map_or(start, |(words, _)| words)),
-    }
+/// The start of a message: its cause, without the next step; all of it if another one has the same cause.
+fn heading<'a>(message: &'a str, all: &'a [Row]) -> &'a str {
+    let cause = |message: &'a str| {
+        let is_whole = |start: &&str| start.matches('(').count() == start.matches(')').count();
+        message.match_indices("; ").map(|(end, _)| &message[..end]).find(is_whole).unwrap_or(message)
+    };
+    let is_unique = all.iter().filter(|row| cause(&row.message) == cause(message)).count() == 1;
+    if is_unique { cause(message) } else { message }
 }
 
 /// A section for each reason, with its message between `before` and `after`.
 fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
-    let section = |Row { kind, message, meaning, remedy }| {
+    let section = |Row { kind, message, meaning, remedy }: &Row| {
         format!(
             "### {}\n\n`{}  {before}{message}{after}`\n\n- **Meaning:** {meaning}\n- **What to do:** {remedy}",
-            heading(&message),
+            heading(message, &rows),
             kind
         )
     };
-    rows.into_iter().map(section).collect::<Vec<_>>().join("\n\n")
+    rows.iter().map(section).collect::<Vec<_>>().join("\n\n")
 }
 
 fn page() -> String {

@@ -46,8 +46,10 @@ async fn check(world: &World, tools: &Tools) -> Result<()> {
     if follows_channel && installed.is_from_file() {
         check.offer = attached(world.unit.application(), tools).await;
     } else if follows_channel {
+        // Like the store, a snapd that does not answer is asked again the next day.
+        let tracking = Snap::new("etcd").tracking().await;
         check.channel =
-            Snap::new("etcd").tracking().await.context("cannot tell which channel the snap follows")?;
+            tracking.inspect_err(|error| tracing::debug!(%error, "snapd names no channel")).ok().flatten();
         check.offer = offer(check.channel.as_deref()).await;
     }
     StateFile::StoreCheck.write_record(&check)?;

@@ -63,7 +63,7 @@ pub fn own(peers: &Peers, host: &Host) -> Option<RecoveryMark> {
     recovered(host).or_else(|| UnitRecord::read(&peers.own).mark)
 }
 
-/// What was recovered here, as long as its mark exists.
+/// What was recovered here, as long as its journal exists.
 pub fn recovered(host: &Host) -> Option<RecoveryMark> {
     host.recovery.as_ref().filter(|one| !one.is_half_done()).map(|one| one.mark.clone())
 }

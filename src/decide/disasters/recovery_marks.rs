@@ -39,7 +39,7 @@ fn is_listed(w: &World) -> bool {
     w.members().is_some_and(|members| members.iter().any(|member| Some(member.id) == own))
 }
 
-/// What a voting unit publishes: a unit listed by a quorum of the newest mark has joined it.
+/// What a voting unit publishes: a unit listed by a quorum of the newest recovery has joined it.
 pub(crate) fn of_voter(w: &World) -> Option<RecoveryMark> {
     let joined = is_listed(w).then(|| only(&newest(&w.peers, &w.host))).flatten();
     recovered(&w.host).or(joined).or_else(|| own(&w.peers, &w.host))

@@ -13,6 +13,7 @@ use crate::event::Event;
 use crate::host::{Installed, Offer};
 use crate::options::CertificateAuthority;
 use crate::paths::{DATA, NRPE_PLUGINS};
+use crate::relations::Endpoint;
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::{Pair, Request};
 use crate::relations::csr::CsrReplies;
@@ -127,8 +128,11 @@ pub(super) const TOLD: [Twist; 27] = [
     }),
     twist("a client's relation cannot be read", |w| w.unread = vec![unread("db:7")]),
     twist("all kinds of clients", |w| {
-        let all = ["db:7", "proxy:8", "nrpe-external-master:9", "prometheus:10", "grafana:11"];
-        w.related = all.map(consumer).into();
+        let all = Endpoint::ALL.iter().filter(|endpoint| **endpoint != Endpoint::Certificates);
+        w.related = all
+            .zip(7..)
+            .map(|(endpoint, number)| consumer(&format!("{}:{number}", endpoint.name())))
+            .collect();
     }),
     twist("the clock is an hour ahead", |w| w.now_s += 3600),
     twist("the clock is an hour behind", |w| w.now_s -= 3600),
