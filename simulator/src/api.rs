@@ -20,8 +20,13 @@ pub enum Request {
     Deploy(Deploy),
     /// Relates two endpoints, each `application` or `application:endpoint`.
     Integrate { left: String, right: String },
-    /// Removes a relation, named as in `Integrate`.
-    RemoveRelation { left: String, right: String },
+    /// Removes a relation, named as in `Integrate`. `force`: without waiting for units that cannot run hooks.
+    RemoveRelation {
+        left: String,
+        right: String,
+        #[serde(default)]
+        force: bool,
+    },
     /// Adds `units` units; `storage` has `name=spec` directives, `attach` existing storage ids.
     AddUnit { application: String, units: u32, storage: BTreeMap<String, String>, attach: Vec<String> },
     /// Removes units. `force`: without their cooperation, deleting their machines at once.
@@ -54,7 +59,9 @@ pub enum Request {
     /// Runs a program (the first word, with the others as its arguments) in a hook context of the unit (`juju
     /// exec`); `Done` carries `{"stdout","stderr","return-code"}`.
     Exec { unit: String, command: Vec<String>, timeout_ms: u64 },
-    /// Where to find a unit's machine: `Done` carries `{"machine": ID, "init-pid": PID}`. The command line
+    /// Keeps the outcome of a command on a unit or machine as a finished task; `Done` carries the [`Task`].
+    RecordExec { target: String, results: serde_json::Value },
+    /// Where to find a machine, given by its number or by a unit: `Done` carries `{"machine": ID, "init-pid": PID}`. The command line
     /// then enters it directly, so that terminals work.
     Machine { unit: String },
     /// Uploads a resource from a file on this host.
@@ -66,8 +73,8 @@ pub enum Request {
     Expose { application: String, exposed: bool },
     /// `juju trust` (or its removal, if `trusted` is false).
     Trust { application: String, trusted: bool },
-    /// Replaces the charm of an application, and uploads resources with it.
-    Refresh { application: String, charm: PathBuf, resources: BTreeMap<String, PathBuf>, force_units: bool },
+    /// Replaces the charm of an application, and uploads resources and sets options with it.
+    Refresh(Refresh),
     /// Adds storage to a running unit: `name=spec`.
     AddStorage { unit: String, name: String, spec: String },
     /// Attaches an existing instance, by its id.
@@ -79,6 +86,10 @@ pub enum Request {
     /// Sets model options (`update-status-hook-interval`, `automatically-retry-hooks`, `juju-http-proxy`…)
     /// and resets others; `Done` carries all of them as `{name: value}`, even if nothing is set.
     ModelConfig { set: BTreeMap<String, String>, reset: Vec<String> },
+    /// Juju's `show-model --format json`.
+    ShowModel,
+    /// The operator's commands for secrets.
+    Secret(SecretRequest),
     /// Log lines as `Log` replies: with `follow` until the connection closes, otherwise the existing ones.
     DebugLog { follow: bool, include: Vec<String>, lines: Option<usize>, level: Option<String> },
     /// Waits until a condition on the model holds (`idle`, or `status` words); `Failed` says what was
@@ -115,6 +126,44 @@ pub struct Deploy {
     /// The existing machine for its (single) unit.
     #[serde(default)]
     pub to: Option<String>,
+}
+
+/// The arguments of `refresh`, like those of [`Deploy`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Refresh {
+    pub application: String,
+    pub charm: PathBuf,
+    pub resources: BTreeMap<String, PathBuf>,
+    pub force_units: bool,
+    #[serde(default)]
+    pub config: BTreeMap<String, String>,
+    /// `false` leaves the trust as it is.
+    #[serde(default)]
+    pub trust: bool,
+}
+
+/// A request about secrets. `secret` is an id, a URI or a user secret's name; values are in base64.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SecretRequest {
+    /// Adds a user secret; `Done` carries its URI.
+    Add { name: String, info: Option<String>, content: BTreeMap<String, String> },
+    /// Changes what is given; empty content adds no revision.
+    Update {
+        secret: String,
+        name: Option<String>,
+        info: Option<String>,
+        content: BTreeMap<String, String>,
+        auto_prune: Option<bool>,
+    },
+    /// Grants applications access, or revokes it.
+    Grant { secret: String, applications: Vec<String>, granted: bool },
+    /// Removes one revision, or the whole secret.
+    Remove { secret: String, revision: Option<u64> },
+    /// Juju's `secrets --format json`; `owner` is a tag.
+    List { owner: Option<String> },
+    /// Juju's `show-secret --format json`.
+    Show { secret: String, reveal: bool, revision: Option<u64>, revisions: bool },
 }
 
 /// A condition on the model, with a time limit. The comments are the help of `lab wait`.
@@ -258,7 +307,7 @@ pub struct LogLine {
 }
 
 /// A requested action.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Task {
     /// A small integer as text.

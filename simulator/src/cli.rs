@@ -5,6 +5,7 @@ mod charms;
 mod configuration;
 pub mod daemon;
 mod enter;
+mod exec;
 mod help;
 mod image;
 mod lab;
@@ -14,6 +15,7 @@ mod models;
 mod output;
 mod places;
 mod run;
+mod secrets;
 mod status;
 mod storage;
 mod table;
@@ -48,7 +50,7 @@ pub struct Cli {
     )]
     model: String,
     /// Juju to imitate: 2.9, 3.6 (the default) or 4.0; fixed when the model is created
-    #[arg(long, global = true, value_name = "VERSION", value_parser = parse_version)]
+    #[arg(long, global = true, env = "JUJU_SIM_JUJU_VERSION", value_name = "VERSION", value_parser = parse_version)]
     juju_version: Option<JujuVersion>,
     #[command(subcommand)]
     command: Command,
@@ -66,6 +68,8 @@ enum Command {
     /// List the models
     #[command(alias = "list-models")]
     Models(models::Models),
+    /// Show a model
+    ShowModel(models::ShowModel),
     /// Read or set options of the model
     ModelConfig(configuration::ModelConfig),
     /// Destroy a model and remove every trace of it
@@ -114,7 +118,13 @@ Examples:
     Integrate(Ends),
     /// Remove a relation
     #[command(after_help = "Example:\n  juju-sim remove-relation etcd easyrsa")]
-    RemoveRelation(Ends),
+    RemoveRelation {
+        #[command(flatten)]
+        ends: Ends,
+        /// Do not wait for units whose hook has failed or whose machine is down
+        #[arg(long)]
+        force: bool,
+    },
     /// Add units to an application
     AddUnit(units::AddUnit),
     /// Remove units
@@ -157,7 +167,7 @@ Examples:
     /// Show the log of the model
     DebugLog(logs::DebugLog),
     /// Run a command on units, with hook tools available
-    Exec(enter::Exec),
+    Exec(exec::Exec),
     /// Open a shell on a unit, or run a command there
     Ssh(enter::Ssh),
     /// Copy files to or from a unit
@@ -171,12 +181,14 @@ Examples:
     AttachStorage(storage::AttachStorage),
     /// Detach storage from its unit, keeping its content
     DetachStorage(storage::DetachStorage),
+    #[command(flatten)]
+    Secrets(secrets::Command),
     /// Cause faults and use shortcuts, for tests and demonstrations only: real Juju has nothing like it
     Lab(lab::Lab),
     /// Build the image for full machines
     Image(image::MakeImage),
-    /// Show the version of juju-sim
-    Version,
+    /// Show the version of juju-sim, or of the Juju that it imitates
+    Version(models::Version),
 }
 
 #[derive(Debug, Args)]
@@ -190,7 +202,7 @@ struct Ends {
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
     let cli = match help::command(Cli::command())
-        .try_get_matches()
+        .try_get_matches_from(words::join_wait(std::env::args_os().collect()))
         .and_then(|m| clap::FromArgMatches::from_arg_matches(&m))
     {
         Ok(cli) => cli,
@@ -237,6 +249,7 @@ async fn dispatch(command: Command, model: &Model, version: Option<JujuVersion>)
     let done = match command {
         Command::AddModel(command) => command.run(version).await,
         Command::Models(command) => command.run().await,
+        Command::ShowModel(command) => command.run(model).await,
         Command::ModelConfig(command) => command.run(model).await,
         Command::DestroyModel(command) => command.run(model).await,
         Command::Deploy(command) => command.run(model).await,
@@ -251,8 +264,8 @@ async fn dispatch(command: Command, model: &Model, version: Option<JujuVersion>)
             model.tell(Request::Trust { application, trusted: !remove }).await
         }
         Command::Integrate(Ends { left, right }) => model.tell(Request::Integrate { left, right }).await,
-        Command::RemoveRelation(Ends { left, right }) => {
-            model.tell(Request::RemoveRelation { left, right }).await
+        Command::RemoveRelation { ends: Ends { left, right }, force } => {
+            model.tell(Request::RemoveRelation { left, right, force }).await
         }
         Command::AddUnit(command) => command.run(model).await,
         Command::RemoveUnit(command) => command.run(model).await,
@@ -281,9 +294,10 @@ async fn dispatch(command: Command, model: &Model, version: Option<JujuVersion>)
         Command::AddStorage(command) => command.run(model).await,
         Command::AttachStorage(command) => command.run(model).await,
         Command::DetachStorage(command) => command.run(model).await,
+        Command::Secrets(command) => command.run(model).await,
         Command::Lab(command) => command.run(model).await,
         Command::Image(command) => command.run().await,
-        Command::Version => output::say(concat!(env!("CARGO_PKG_VERSION"), "\n")),
+        Command::Version(command) => command.run(model, version),
     };
     done.map(|()| 0)
 }

@@ -29,6 +29,7 @@ mod replies;
 mod report;
 mod requests;
 mod resources;
+mod secrets;
 mod show;
 mod storage;
 mod tasks;

@@ -15,7 +15,7 @@ mod leadership;
 mod lifecycle;
 pub mod log;
 mod relation;
-pub mod secret;
+mod secret;
 pub mod settings;
 mod storage;
 mod store;

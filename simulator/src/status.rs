@@ -221,6 +221,17 @@ pub fn format_clock(unix_ms: u64) -> String {
     at(unix_ms).format(&format_description!("[hour]:[minute]:[second]Z")).unwrap_or_default()
 }
 
+/// `2006-01-02 15:04:05Z`, the times of `goal-state`.
+pub fn format_goal_time(unix_ms: u64) -> String {
+    format_rfc3339(unix_ms).replace('T', " ")
+}
+
+/// `2006-01-02T15:04:05Z`, the times of secrets.
+pub fn format_rfc3339(unix_ms: u64) -> String {
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z");
+    at(unix_ms).format(&format).unwrap_or_default()
+}
+
 fn at(unix_ms: u64) -> OffsetDateTime {
     OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000)
         .unwrap_or(OffsetDateTime::UNIX_EPOCH)
@@ -234,6 +245,7 @@ mod tests {
     #[test]
     fn times_are_written_as_juju_writes_them() {
         assert_eq!(format_time(1_136_214_245_999), "02 Jan 2006 15:04:05Z");
+        assert_eq!(format_goal_time(1_136_214_245_999), "2006-01-02 15:04:05Z");
         assert_eq!(format_clock(1_136_214_245_999), "15:04:05Z");
     }
 

@@ -28,6 +28,7 @@ mod storage;
 mod table;
 
 pub(crate) use error::ToolError;
+pub(crate) use secret_arguments::{parse_id as parse_secret_id, read_content as read_secret_content};
 pub use table::NAMES;
 pub(crate) use table::names_for;
 

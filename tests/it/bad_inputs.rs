@@ -195,7 +195,7 @@ const ACTIONS_OF_JUJU: &[Row] = &[
         &["defrag", "now=true"],
         "validation failed: (root) : additional property \"now\" is not allowed, given {\"now\":true}",
     ),
-    (&["snapshots"], "ERROR cannot run \"snapshots\" action: not defined on unit \"etcd/0\""),
+    (&["snapshots"], "ERROR cannot run \"snapshots\" action: not defined on unit \"etcd/0\" (not found)"),
 ];
 
 /// What a broken or hostile authority writes: the key, the key whose value it gets (or text that is not PEM),

@@ -213,6 +213,7 @@ pub fn apply_secret_changes(secrets: &mut BTreeMap<String, Secret>, changes: &[S
                     let consumer =
                         crate::model::Consumer { revision: *revision, label: label.clone(), told_revision };
                     secret.consumers.insert(unit.to_owned(), consumer);
+                    secret.prune();
                 }
             }
         }

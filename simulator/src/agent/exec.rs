@@ -20,8 +20,9 @@ impl Agent {
         let runtime = Arc::clone(&self.runtime);
         let watchdog = tokio::spawn(async move {
             tokio::time::sleep(timeout).await;
-            if let Some(context) = runtime.context.lock().await.as_mut() {
-                context.kill_now();
+            // A very short limit can expire before the command has started. This task ends with the command.
+            while runtime.context.lock().await.as_mut().map(Context::kill_now).is_none() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
         });
         let ended = self.execute(context, program, arguments, None).await;

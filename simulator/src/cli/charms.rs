@@ -63,7 +63,7 @@ pub(super) struct Deploy {
     base: Option<String>,
     /// Accepted but ignored: all machines are alike
     #[arg(long, value_name = "CONSTRAINTS", hide = true)]
-    constraints: Option<String>,
+    constraints: Vec<String>,
     /// Accepted but ignored: all machines are alike
     #[arg(long, hide = true)]
     force: bool,
@@ -162,6 +162,15 @@ pub(super) struct Refresh {
     /// Replace the charm even after a failed hook
     #[arg(long)]
     force_units: bool,
+    /// Option of the new charm, or a YAML file with options, as for deploy (can be repeated)
+    #[arg(long, value_name = "KEY=VALUE|FILE")]
+    config: Vec<String>,
+    /// Give the application access to the cloud's credentials
+    #[arg(long)]
+    trust: bool,
+    /// Accepted but ignored: all machines are alike
+    #[arg(long, hide = true)]
+    force_base: bool,
     /// Accepted but ignored: all machines are alike
     #[arg(long, hide = true)]
     force: bool,
@@ -172,12 +181,14 @@ impl Refresh {
         let charm = words::existing(&self.path)?;
         crate::charm::Charm::load(&charm)?;
         let answer = model
-            .ask(Request::Refresh {
+            .ask(Request::Refresh(api::Refresh {
                 application: self.application.clone(),
                 charm,
                 resources: words::files(&self.resource)?,
                 force_units: self.force_units,
-            })
+                config: settings(&self.config, &self.application)?,
+                trust: self.trust,
+            }))
             .await?;
         show_messages(&answer)?;
         remark(&format!("Added local charm to application {:?}", self.application))

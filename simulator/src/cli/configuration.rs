@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::model::Model;
 use super::output::{self, Format, Table, say};
@@ -129,9 +129,23 @@ impl ModelConfig {
         }
         match self.format {
             Format::Tabular => say(&table.render(false)),
-            format => output::show(&all, format),
+            Format::Yaml => output::show(&all, Format::Yaml),
+            Format::Json => output::show(&with_sources(&all), Format::Json),
         }
     }
+}
+
+/// Juju's JSON: each option with its typed value and where that comes from.
+fn with_sources(set: &Value) -> Map<String, Value> {
+    let entry = |(name, value): (&String, &Value)| {
+        let typed =
+            value.as_str().and_then(|text| text.parse::<bool>().ok()).map_or(value.clone(), Value::from);
+        (name.clone(), json!({"Value": typed, "Source": "model"}))
+    };
+    let defaults = [("automatically-retry-hooks", json!(true)), ("update-status-hook-interval", json!("5m"))];
+    let defaults =
+        defaults.map(|(name, value)| (name.to_owned(), json!({"Value": value, "Source": "default"})));
+    defaults.into_iter().chain(set.as_object().into_iter().flatten().map(entry)).collect()
 }
 
 /// `@FILE` means the content of the file, anything else stands for itself.

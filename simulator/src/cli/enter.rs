@@ -1,9 +1,7 @@
-//! Commands that run on a machine: `exec` in a hook context, and `ssh` and `scp` by entering the machine's
-//! namespaces. Invariant: every word of the caller reaches the program as one argument; only `ssh` and `exec`
-//! go through a shell, as the real ones do.
+//! `ssh` and `scp`, which enter a machine's namespaces. Invariant: every word of the caller reaches the program
+//! as one argument; only `ssh` goes through a shell, as the real one does.
 
 use std::fs::OpenOptions;
-use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -11,13 +9,10 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::model::Model;
-use super::output::{self, Format, say};
-use super::words;
 use crate::api::Request;
-use crate::duration::in_ms;
 use crate::files;
 
 /// The search path of a login shell on Ubuntu.
@@ -27,97 +22,19 @@ const HOME: &str = "/home/ubuntu";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A single argument is run as a bash script; several arguments are run as a command. The hook tools work.
-
-Examples:
-  juju-sim exec --unit etcd/0 -- relation-ids cluster
-  juju-sim exec --application etcd 'is-leader; hostname'")]
-pub(super) struct Exec {
-    /// Units (can be repeated, or comma-separated)
-    #[arg(short, long, value_name = "UNIT", value_delimiter = ',')]
-    unit: Vec<String>,
-    /// Applications, meaning all of their units (can be repeated, or comma-separated)
-    #[arg(short, long, value_name = "APPLICATION", value_delimiter = ',')]
-    application: Vec<String>,
-    /// Time limit on each unit
-    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = in_ms,
-        default_value = "5m")]
-    wait: u64,
-    /// Output format for several units
-    #[arg(long, value_enum, default_value = "tabular")]
-    format: Format,
-    /// The command
-    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-    command: Vec<String>,
-}
-
-impl Exec {
-    pub async fn run(self, model: &Model) -> Result<u8> {
-        let mut units = Vec::new();
-        for unit in &self.unit {
-            units.push(model.resolve(unit).await?);
-        }
-        if !self.application.is_empty() {
-            let status = model.status().await?;
-            for application in &self.application {
-                let Some(found) = status.applications.get(application) else {
-                    bail!("application {application:?} not found");
-                };
-                units.extend(found.units.keys().cloned());
-            }
-        }
-        if units.is_empty() {
-            bail!("you must specify a target, either through --unit or --application");
-        }
-        let script = match self.command.as_slice() {
-            [script] => script.clone(),
-            words => words::shell_quoted(words),
-        };
-        let command = vec!["/bin/bash".to_owned(), "-c".to_owned(), script];
-        let mut results = Map::new();
-        for unit in &units {
-            let request =
-                Request::Exec { unit: unit.clone(), command: command.clone(), timeout_ms: self.wait };
-            results.insert(unit.clone(), model.ask(request).await?);
-        }
-        print(&results, self.format)
-    }
-}
-
-/// The output of a single unit is passed through; that of several is a document. Returns the largest exit
-/// status.
-fn print(results: &Map<String, Value>, format: Format) -> Result<u8> {
-    if let (1, Format::Tabular, Some(result)) = (results.len(), format, results.values().next()) {
-        let text = |key: &str| result.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-        say(&text("stdout"))?;
-        std::io::stderr().lock().write_all(text("stderr").as_bytes())?;
-    } else {
-        output::show(results, format)?;
-    }
-    Ok(worst(results))
-}
-
-/// The largest exit status; a signal, reported as a negative number, counts as 128 or more, as in a shell.
-fn worst(results: &Map<String, Value>) -> u8 {
-    let code = |result: &Value| match result.get("return-code").and_then(Value::as_i64).unwrap_or(0) {
-        signal if signal < 0 => 128 - signal,
-        code => code,
-    };
-    let worst = results.values().map(code).max().unwrap_or(0);
-    u8::try_from(worst.clamp(0, 255)).unwrap_or(1)
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-The session runs as root in /home/ubuntu. As with real ssh, the arguments are joined with spaces and parsed by
-the unit's shell. The hook tools do not work here; use exec for them.
+The session runs in /home/ubuntu, as root unless a user is given. As with real ssh, the arguments are joined
+with spaces and parsed by the unit's shell. The hook tools do not work here; use exec for them.
 
 Examples:
   juju-sim ssh etcd/0
   juju-sim ssh etcd/leader 'systemctl status snap.etcd.etcd | head'")]
 pub(super) struct Ssh {
-    /// Unit
-    unit: String,
+    /// Accepted but ignored: machines are entered directly
+    #[arg(long, hide = true)]
+    no_host_key_checks: bool,
+    /// Unit, or the number of a machine
+    #[arg(value_name = "[USER@]TARGET")]
+    target: String,
     /// Command (default: a login shell)
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<String>,
@@ -125,7 +42,7 @@ pub(super) struct Ssh {
 
 impl Ssh {
     pub async fn run(self, model: &Model) -> Result<()> {
-        let machine = Inside::of(model, &self.unit).await?;
+        let machine = Inside::of(model, &self.target).await?;
         let mut shell = machine.command("/bin/bash");
         if self.command.is_empty() {
             shell.arg("-l");
@@ -140,7 +57,8 @@ impl Ssh {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Remote paths are UNIT:PATH, relative to /home/ubuntu. Files are read and written as root.
+Remote paths are UNIT:PATH or MACHINE:PATH, relative to /home/ubuntu. Files are read and written as root, or
+as the user in USER@UNIT:PATH. Of the options of scp, which follow --, only -r is known.
 
 Examples:
   juju-sim scp etcd/0:/home/ubuntu/etcd_credentials.tar.gz .
@@ -149,10 +67,12 @@ pub(super) struct Scp {
     /// Copy directories recursively
     #[arg(short)]
     recursive: bool,
-    /// Source: a local path or UNIT:PATH
-    from: String,
-    /// Target: a local path or UNIT:PATH
-    to: String,
+    /// Accepted but ignored: machines are entered directly
+    #[arg(long, hide = true)]
+    no_host_key_checks: bool,
+    /// Source and target, each a local path or UNIT:PATH
+    #[arg(value_name = "PATH", required = true, num_args = 2..)]
+    words: Vec<String>,
 }
 
 /// A side of a copy.
@@ -163,10 +83,10 @@ enum Place {
 }
 
 impl Place {
-    /// As with `scp`, a colon makes it remote, but only after the name of a unit.
+    /// As with `scp`, a colon makes it remote, but only after a unit or a machine.
     fn parse(text: &str) -> Self {
         match text.split_once(':') {
-            Some((unit, path)) if is_unit(unit) => {
+            Some((unit, path)) if is_target(unit) => {
                 Self::There { unit: unit.to_owned(), path: Path::new(HOME).join(path) }
             }
             _ => Self::Here(PathBuf::from(text)),
@@ -174,18 +94,38 @@ impl Place {
     }
 }
 
-fn is_unit(text: &str) -> bool {
-    crate::charm::names::split_unit(text).is_ok() || text.ends_with("/leader")
+fn is_target(text: &str) -> bool {
+    let (_, place) = split_user(text);
+    is_machine(place) || crate::charm::names::split_unit(place).is_ok() || place.ends_with("/leader")
+}
+
+fn is_machine(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Splits `[USER@]TARGET`.
+fn split_user(text: &str) -> (Option<&str>, &str) {
+    match text.split_once('@') {
+        Some((user, place)) if !user.contains('/') => (Some(user), place),
+        _ => (None, text),
+    }
 }
 
 impl Scp {
     pub async fn run(self, model: &Model) -> Result<()> {
-        match (Place::parse(&self.from), Place::parse(&self.to)) {
+        let [options @ .., from, to] = self.words.as_slice() else {
+            bail!("at least two arguments required")
+        };
+        if let Some(other) = options.iter().find(|option| *option != "-r") {
+            bail!("cannot copy with {other:?}: give one source and one target, and no option but -r");
+        }
+        let recursive = self.recursive || !options.is_empty();
+        match (Place::parse(from), Place::parse(to)) {
             (Place::There { unit, path }, Place::Here(to)) => {
-                download(&Inside::of(model, &unit).await?, &path, &to, self.recursive)
+                download(&Inside::of(model, &unit).await?, &path, &to, recursive)
             }
             (Place::Here(from), Place::There { unit, path }) => {
-                upload(&from, &Inside::of(model, &unit).await?, &path, self.recursive)
+                upload(&from, &Inside::of(model, &unit).await?, &path, recursive)
             }
             (Place::There { .. }, Place::There { .. }) => {
                 bail!("cannot copy directly from one unit to another: copy to this host first");
@@ -196,27 +136,46 @@ impl Scp {
 }
 
 /// A running machine, entered through its first process.
-struct Inside {
+pub(super) struct Inside {
     init_pid: u64,
+    /// Root if `None`.
+    user: Option<String>,
 }
 
 impl Inside {
-    async fn of(model: &Model, unit: &str) -> Result<Self> {
-        let unit = model.resolve(unit).await?;
-        let answer = model.ask(Request::Machine { unit: unit.clone() }).await?;
+    /// `target` is a unit or the number of a machine, possibly after `USER@`.
+    pub async fn of(model: &Model, target: &str) -> Result<Self> {
+        let (user, place) = split_user(target);
+        let place = if is_machine(place) { place.to_owned() } else { model.resolve(place).await? };
+        let answer = model.ask(Request::Machine { unit: place.clone() }).await?;
         let init_pid = answer.get("init-pid").and_then(Value::as_u64);
-        Ok(Self {
-            init_pid: init_pid.with_context(|| format!("cannot enter {unit}: its machine is not running"))?,
-        })
+        let init_pid =
+            init_pid.with_context(|| format!("cannot enter {place}: its machine is not running"))?;
+        let machine = Self { init_pid, user: user.map(str::to_owned) };
+        if let Some(user) = user {
+            let entered = machine.command("true").output().context("cannot enter the machine")?;
+            if !entered.status.success() {
+                bail!(
+                    "cannot enter {place} as {user:?}: {}",
+                    String::from_utf8_lossy(&entered.stderr).trim()
+                );
+            }
+        }
+        Ok(machine)
     }
 
-    /// `program` inside the machine, as root in [`HOME`], with the environment of a login shell.
-    fn command(&self, program: &str) -> Command {
+    /// `program` inside the machine, in [`HOME`], with the environment of a login shell.
+    pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new("nsenter");
         command.args(["--target", &self.init_pid.to_string()]);
         command.args(["--mount", "--uts", "--ipc", "--net", "--pid", "--root"]);
-        command.arg(format!("--wdns={HOME}")).arg("--").arg(program);
-        command.env_clear().env("PATH", PATH).env("HOME", HOME).env("USER", "root").env("LOGNAME", "root");
+        command.arg(format!("--wdns={HOME}")).arg("--");
+        if let Some(user) = &self.user {
+            command.args(["setpriv", "--reuid", user, "--regid", user, "--init-groups"]);
+        }
+        let user = self.user.as_deref().unwrap_or("root");
+        command.arg(program);
+        command.env_clear().env("PATH", PATH).env("HOME", HOME).env("USER", user).env("LOGNAME", user);
         for name in ["TERM", "LANG", "LC_ALL"] {
             if let Some(value) = std::env::var_os(name) {
                 command.env(name, value);
@@ -310,24 +269,16 @@ fn copy_directory(mut pack: Command, from: &Path, mut unpack: Command, to: &Path
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
-    fn a_side_is_remote_if_a_unit_comes_before_the_colon() {
+    fn a_side_is_remote_if_a_unit_or_a_machine_comes_before_the_colon() {
         let there = |unit: &str, path: &str| Place::There { unit: unit.into(), path: path.into() };
         assert_eq!(Place::parse("etcd/0:x.tar.gz"), there("etcd/0", "/home/ubuntu/x.tar.gz"));
         assert_eq!(Place::parse("etcd/0:/tmp/a:b"), there("etcd/0", "/tmp/a:b"));
         assert_eq!(Place::parse("etcd/leader:"), there("etcd/leader", "/home/ubuntu/"));
+        assert_eq!(Place::parse("ubuntu@3:/a@b"), there("ubuntu@3", "/a@b"));
+        assert_eq!(Place::parse("./a@3:x"), Place::Here("./a@3:x".into()));
         assert_eq!(Place::parse("./etcd/0:x"), Place::Here("./etcd/0:x".into()));
         assert_eq!(Place::parse("file"), Place::Here("file".into()));
-    }
-
-    #[test]
-    fn the_exit_status_of_exec_is_the_largest() {
-        let results =
-            json!({"a/0": {"return-code": 0}, "a/1": {"return-code": 3}, "a/2": {"return-code": 1}});
-        assert_eq!(worst(results.as_object().unwrap()), 3);
-        let killed = json!({"a/0": {"return-code": -9}});
-        assert_eq!(worst(killed.as_object().unwrap()), 137);
     }
 }

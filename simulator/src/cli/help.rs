@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Models", &["add-model", "models", "model-config", "image", "destroy-model"]),
+    ("Models", &["add-model", "models", "show-model", "model-config", "image", "destroy-model"]),
     ("Charms", &["deploy", "refresh", "attach-resource", "resources", "expose", "unexpose", "trust"]),
     (
         "Applications and units",
@@ -22,6 +22,18 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Observing", &["status", "show-unit", "wait-for", "debug-log", "version"]),
     ("Working on machines", &["exec", "ssh", "scp"]),
     ("Storage", &["storage", "add-storage", "attach-storage", "detach-storage"]),
+    (
+        "Secrets",
+        &[
+            "add-secret",
+            "update-secret",
+            "grant-secret",
+            "revoke-secret",
+            "remove-secret",
+            "secrets",
+            "show-secret",
+        ],
+    ),
     ("Tests and demonstrations", &["lab"]),
 ];
 

@@ -16,12 +16,15 @@ Examples:
   juju-sim debug-log --include etcd/0 -n 50
   juju-sim debug-log --replay --no-tail --level WARNING")]
 pub(super) struct DebugLog {
-    /// Only lines of these units or entities (can be repeated)
+    /// Only lines of these units, applications or entities (can be repeated)
     #[arg(short, long, value_name = "UNIT")]
     include: Vec<String>,
     /// Start with this many of the latest lines
     #[arg(short = 'n', long, default_value_t = 10)]
     lines: usize,
+    /// Show this many of the latest lines and exit; 0 means all
+    #[arg(long, value_name = "LINES", conflicts_with_all = ["lines", "tail"])]
+    limit: Option<usize>,
     /// Start with the first line
     #[arg(long, conflicts_with = "lines")]
     replay: bool,
@@ -46,9 +49,12 @@ pub(super) struct DebugLog {
 impl DebugLog {
     pub async fn run(self, model: &Model) -> Result<()> {
         let request = Request::DebugLog {
-            follow: self.tail || (output::is_terminal() && !self.no_tail),
+            follow: self.tail || (output::is_terminal() && !self.no_tail && self.limit.is_none()),
             include: self.include.iter().map(|name| entity(name)).collect(),
-            lines: (!self.replay).then_some(self.lines),
+            lines: match self.limit {
+                Some(limit) => (limit > 0).then_some(limit),
+                None => (!self.replay).then_some(self.lines),
+            },
             level: self.level.as_ref().map(|level| level.to_uppercase()),
         };
         model.ask_with(request, |line| say(&self.text(&line))).await.map(drop)

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
-use crate::api::{LogLine, Reply, Request};
+use crate::api::{LogLine, Reply, Request, SecretRequest};
 use crate::charm::names;
 use crate::controller::make_private;
 use crate::files;
@@ -290,6 +290,8 @@ fn is_repeatable(request: &Request) -> bool {
         request,
         Request::Status
             | Request::ShowUnit { .. }
+            | Request::ShowModel
+            | Request::Secret(SecretRequest::List { .. } | SecretRequest::Show { .. })
             | Request::ConfigGet { .. }
             | Request::Actions { .. }
             | Request::Resources { .. }

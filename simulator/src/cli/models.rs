@@ -1,4 +1,4 @@
-//! `add-model`, `models` and `destroy-model`.
+//! `add-model`, `models`, `show-model`, `destroy-model`, and the `version` that they imitate.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,9 @@ use clap::{Args, ValueEnum as _};
 use super::model::{Model, require_root};
 use super::output::{self, Table, confirm, remark, say};
 use super::places::{home, machine_options};
+use super::words;
 use crate::api::Request;
+use crate::duration::in_ms;
 use crate::machine::local::process::ProcessId;
 use crate::machine::{MachineKind, Machines};
 use crate::model::{JujuVersion, settings};
@@ -28,6 +30,12 @@ pub(super) struct AddModel {
     /// What its units run on: light machines or full ones (booted, with real systemd and snapd)
     #[arg(long, value_name = "KIND", value_enum, env = "JUJU_SIM_MACHINES", hide_possible_values = true)]
     machines: Option<MachineKind>,
+    /// Model option (can be repeated)
+    #[arg(long, value_name = "KEY=VALUE")]
+    config: Vec<String>,
+    /// Accepted but ignored: a new model never becomes the current one
+    #[arg(long, hide = true)]
+    no_switch: bool,
 }
 
 impl AddModel {
@@ -36,18 +44,18 @@ impl AddModel {
         if model.exists() {
             bail!("model {:?} already exists", self.name);
         }
-        model.ensure().await?;
-        if let Some(kind) = self.machines {
-            set_machines(&model, kind).await?;
+        let mut set = words::pairs(&self.config)?;
+        if let Some(kind) = self.machines.and_then(|kind| kind.to_possible_value()) {
+            set.entry(settings::MACHINES.to_owned()).or_insert_with(|| kind.get_name().to_owned());
         }
+        model.ensure().await?;
+        configure(&model, set).await?;
         say(&format!("Added {:?} model on localhost (imitates Juju {})\n", self.name, model.version()?))
     }
 }
 
-/// Sets the kind of machines of a newly created model. If they are not available, the model is removed.
-async fn set_machines(model: &Model, kind: MachineKind) -> Result<()> {
-    let word = kind.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-    let set = BTreeMap::from([(settings::MACHINES.to_owned(), word)]);
+/// Sets the options of a newly created model. If they are refused, the model is removed.
+async fn configure(model: &Model, set: BTreeMap<String, String>) -> Result<()> {
     if let Err(error) = model.ask(Request::ModelConfig { set, reset: Vec::new() }).await {
         model.ask(Request::Destroy).await.with_context(|| format!("{error:#}; cleanup failed"))?;
         return Err(error);
@@ -80,6 +88,57 @@ impl Models {
 }
 
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  juju-sim show-model test --format json")]
+pub(super) struct ShowModel {
+    /// Model to show (default: the one given by --model)
+    name: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value = "yaml")]
+    format: output::Format,
+}
+
+impl ShowModel {
+    pub async fn run(self, model: &Model) -> Result<()> {
+        output::show(&named_or(self.name.as_deref(), model)?.ask(Request::ShowModel).await?, self.format)
+    }
+}
+
+fn named_or(name: Option<&str>, current: &Model) -> Result<Model> {
+    name.map_or_else(|| Ok(current.clone()), |name| Model::new(home(), name, None))
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Version {
+    /// Show the imitated Juju, as it shows itself
+    #[arg(long)]
+    all: bool,
+    /// Output format; implies the imitated Juju
+    #[arg(long, value_enum)]
+    format: Option<output::Format>,
+}
+
+impl Version {
+    pub fn run(self, model: &Model, wanted: Option<JujuVersion>) -> Result<()> {
+        if !self.all && self.format.is_none() {
+            return say(concat!(env!("CARGO_PKG_VERSION"), "\n"));
+        }
+        let imitated = match wanted {
+            None if model.exists() => model.version()?,
+            wanted => wanted.unwrap_or_default(),
+        };
+        let architecture = match std::env::consts::ARCH {
+            "x86_64" => "amd64",
+            "aarch64" => "arm64",
+            "powerpc64" => "ppc64el",
+            same => same,
+        };
+        let version = serde_json::json!(format!("{}-genericlinux-{architecture}", imitated.agent()));
+        let shown = if self.all { serde_json::json!({"version": version}) } else { version };
+        output::show(&shown, self.format.unwrap_or(output::Format::Yaml))
+    }
+}
+
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Runs no hooks. Also works if the controller was killed.
 
@@ -98,14 +157,17 @@ pub(super) struct DestroyModel {
     /// Accepted but ignored: storage is always destroyed
     #[arg(long, hide = true)]
     destroy_storage: bool,
+    /// Accepted but ignored: no unit is waited for
+    #[arg(long, hide = true)]
+    no_wait: bool,
+    /// Accepted but ignored: no unit is waited for
+    #[arg(long, hide = true, value_parser = in_ms)]
+    timeout: Option<u64>,
 }
 
 impl DestroyModel {
     pub async fn run(self, model: &Model) -> Result<()> {
-        let model = match &self.name {
-            Some(name) => Model::new(home(), name, None)?,
-            None => model.clone(),
-        };
+        let model = named_or(self.name.as_deref(), model)?;
         model.version()?;
         let question = format!(
             "This command will destroy the {:?} model with all its machines and storage.",

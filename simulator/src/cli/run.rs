@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::configuration::read_file;
 use super::model::Model;
 use super::output::{self, Format, remark, say};
-use super::tasks::{document, log_line, plain};
+use super::tasks::{document, failures, log_line, plain};
 use crate::api::{Request, Task};
 use crate::charm::names;
 use crate::duration::in_ms;
@@ -189,30 +189,6 @@ fn results(task: &Task) -> Result<String> {
         }
     }
     Ok(text)
-}
-
-/// The exit status of the action's program; `0` if it did not run.
-fn return_code(task: &Task) -> i64 {
-    let code = task.results.get("return-code").or_else(|| task.results.get("Code"));
-    code.and_then(|code| code.as_i64().or_else(|| code.as_str()?.parse().ok())).unwrap_or(0)
-}
-
-fn failures(tasks: &[Task]) -> Result<()> {
-    let failed: Vec<&Task> = tasks.iter().filter(|task| return_code(task) != 0).collect();
-    if failed.is_empty() {
-        return Ok(());
-    }
-    let lines: Vec<String> = failed
-        .iter()
-        .map(|task| format!(" - id {:?} with return code {}", task.id, return_code(task)))
-        .collect();
-    let plural = if failed.len() == 1 { ("task", "failure") } else { ("tasks", "failures") };
-    bail!(
-        "the following {} failed:\n{}\n\nuse 'juju-sim show-task' to inspect the {}",
-        plural.0,
-        lines.join("\n"),
-        plural.1
-    );
 }
 
 #[cfg(test)]

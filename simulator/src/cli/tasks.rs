@@ -30,8 +30,9 @@ pub(super) fn document(task: &Task) -> Value {
             timing.insert(name.to_owned(), time.as_str().into());
         }
     }
+    let receiver = if task.unit.contains('/') { "unit" } else { "machine" };
     let mut document = json!({
-        "id": task.id, "results": task.results, "status": task.status, "timing": timing, "unit": task.unit
+        "id": task.id, "results": task.results, "status": task.status, "timing": timing, receiver: task.unit
     });
     if let Value::Object(map) = &mut document {
         if !task.message.is_empty() {
@@ -42,6 +43,31 @@ pub(super) fn document(task: &Task) -> Value {
         }
     }
     document
+}
+
+/// The exit status of the action's program; `0` if it did not run.
+fn return_code(task: &Task) -> i64 {
+    let code = task.results.get("return-code").or_else(|| task.results.get("Code"));
+    code.and_then(|code| code.as_i64().or_else(|| code.as_str()?.parse().ok())).unwrap_or(0)
+}
+
+/// Juju's error if the program of a task has failed.
+pub(super) fn failures(tasks: &[Task]) -> Result<()> {
+    let failed: Vec<&Task> = tasks.iter().filter(|task| return_code(task) != 0).collect();
+    if failed.is_empty() {
+        return Ok(());
+    }
+    let lines: Vec<String> = failed
+        .iter()
+        .map(|task| format!(" - id {:?} with return code {}", task.id, return_code(task)))
+        .collect();
+    let plural = if failed.len() == 1 { ("task", "failure") } else { ("tasks", "failures") };
+    bail!(
+        "the following {} failed:\n{}\n\nuse 'juju-sim show-task' to inspect the {}",
+        plural.0,
+        lines.join("\n"),
+        plural.1
+    );
 }
 
 #[derive(Debug, Args)]

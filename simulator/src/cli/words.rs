@@ -1,9 +1,12 @@
 //! Argument formats shared by several commands: `key=value` pairs, files, words for a shell.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+
+use crate::duration::parse_duration_ms;
 
 /// Splits `key=value` at the first `=`. The value may be empty, the key may not.
 pub fn pair(text: &str) -> Result<(String, String)> {
@@ -41,6 +44,26 @@ pub fn existing(path: &Path) -> Result<PathBuf> {
     std::fs::canonicalize(path).with_context(|| format!("cannot open {:?}", path.display().to_string()))
 }
 
+/// Turns `--wait 60s` into `--wait=60s` for the commands whose `--wait` may also stand alone, as in Juju 2.9.
+/// Only the word after it tells the two forms apart, which the parser cannot do.
+pub fn join_wait(mut words: Vec<OsString>) -> Vec<OsString> {
+    let is_one_of = |word: &OsString, names: &[&str]| names.iter().any(|name| word == name);
+    let is_command = |pair: &&[OsString]| {
+        !pair[1].as_encoded_bytes().starts_with(b"-")
+            && !is_one_of(&pair[0], &["-m", "--model", "--juju-version"])
+    };
+    let commands = ["run", "run-action", "show-task", "show-action-output"];
+    let applies = words.windows(2).find(is_command).is_some_and(|pair| is_one_of(&pair[1], &commands));
+    let is_wait =
+        |pair: &[OsString]| pair[0] == "--wait" && pair[1].to_str().and_then(parse_duration_ms).is_some();
+    if let Some(at) = words.windows(2).position(is_wait).filter(|_| applies) {
+        let duration = words.remove(at + 1);
+        words[at].push("=");
+        words[at].push(duration);
+    }
+    words
+}
+
 /// Joins words so that a shell splits them into exactly the same words.
 pub fn shell_quoted(words: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
@@ -64,6 +87,17 @@ mod tests {
         assert_eq!(pair("foo").unwrap_err().to_string(), "expected \"key=value\", got \"foo\"");
         assert!(pair("=x").is_err());
         assert!(pairs(&["a=1".into(), "a=2".into()]).is_err());
+    }
+
+    #[test]
+    fn wait_takes_the_next_word_only_if_that_is_a_duration() {
+        let joined = |line: &str| join_wait(line.split(' ').map(OsString::from).collect()).join(" ".as_ref());
+        assert_eq!(joined("juju -m ssh run a/0 act --wait 1.5s"), "juju -m ssh run a/0 act --wait=1.5s");
+        for same in
+            ["juju run-action --wait a/0 act", "juju show-task --wait 2", "juju -m run ssh 0 x --wait 5s"]
+        {
+            assert_eq!(joined(same), same);
+        }
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! deploy, refresh, remove-application and other requests about whole applications.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use crate::agent::Engine;
-use crate::api::Deploy;
+use crate::api::{Deploy, Refresh};
 use crate::charm::{Charm, Declared, Metadata, OptionType, StorageSpec, names};
 use crate::model::{Application, CharmRecord, IMPLICIT, JujuVersion, Model, StorageDirective};
 
@@ -108,15 +108,10 @@ fn directives(
     metadata.storage.iter().map(directive).collect()
 }
 
-pub fn refresh(
-    engine: &Engine,
-    name: &str,
-    path: &Path,
-    uploads: &BTreeMap<String, PathBuf>,
-    force_units: bool,
-) -> Result<Value, String> {
+pub fn refresh(engine: &Engine, refresh: &Refresh) -> Result<Value, String> {
+    let (name, uploads) = (refresh.application.as_str(), &refresh.resources);
     let old = application(engine, name)?;
-    let charm = load(engine, path)?;
+    let charm = load(engine, &refresh.charm)?;
     let declared = &charm.declared;
     let (old_charm, new_charm) = (&old.charm.declared.metadata.name, &declared.metadata.name);
     if new_charm != old_charm {
@@ -125,6 +120,7 @@ pub fn refresh(
         ));
     }
     check_relations(engine, name, declared)?;
+    let config = charm.parse_settings(&refresh.config)?;
     resources::check(declared, uploads)?;
     let revision = old.charm.revision + 1;
     let record = keep(engine, &charm, name, revision)?;
@@ -137,6 +133,8 @@ pub fn refresh(
             application
                 .config
                 .retain(|option, value| declared.options.get(option).is_some_and(|spec| spec.takes(value)));
+            application.config.extend(config);
+            application.trust |= refresh.trust;
             application.resources.extend(uploads);
             application.storage.retain(|store, _| declared.metadata.storage.contains_key(store));
             for (store, directive) in storage {
@@ -144,7 +142,7 @@ pub fn refresh(
             }
         }
         model.add_peer_relations(name);
-        if force_units {
+        if refresh.force_units {
             for unit in model.units.values_mut().filter(|unit| unit.application == name) {
                 unit.agent.wants_files = unit.agent.failed_hook().is_some();
             }

@@ -8,7 +8,9 @@ use crate::agent::Engine;
 use crate::api::Request;
 
 use super::replies::{Answers, change, to_value};
-use super::{applications, configuration, lab, report, resources, show, storage, tasks, units, wait};
+use super::{
+    applications, configuration, lab, report, resources, secrets, show, storage, tasks, units, wait,
+};
 
 /// Carries out a request. Error texts are Juju's where it has one.
 pub async fn carry_out(
@@ -18,9 +20,7 @@ pub async fn carry_out(
 ) -> Result<Value, String> {
     match request {
         Request::Deploy(deploy) => applications::deploy(engine, deploy),
-        Request::Refresh { application, charm, resources, force_units } => {
-            applications::refresh(engine, &application, &charm, &resources, force_units)
-        }
+        Request::Refresh(refresh) => applications::refresh(engine, &refresh),
         Request::RemoveApplication { application, force, destroy_storage } => {
             applications::remove(engine, &application, force, destroy_storage).await
         }
@@ -29,8 +29,8 @@ pub async fn carry_out(
         Request::Integrate { left, right } => {
             engine.store.try_update(|model| model.integrate(&left, &right)).map(|id| json!({ "id": id }))
         }
-        Request::RemoveRelation { left, right } => {
-            engine.store.try_update(|model| model.remove_relation(&left, &right)).map(|()| Value::Null)
+        Request::RemoveRelation { left, right, force } => {
+            engine.store.try_update(|model| model.remove_relation(&left, &right, force)).map(|()| Value::Null)
         }
         Request::AddUnit { application, units, storage, attach } => {
             units::add(engine, &application, units, &storage, &attach)
@@ -40,6 +40,7 @@ pub async fn carry_out(
         }
         Request::Resolved { unit, no_retry } => units::resolve(engine, &unit, no_retry),
         Request::Exec { unit, command, timeout_ms } => units::exec(engine, &unit, command, timeout_ms).await,
+        Request::RecordExec { target, results } => tasks::record_exec(engine, target, results),
         Request::Machine { unit } => units::locate(engine, &unit).await,
         Request::ConfigGet { application, option } => {
             configuration::get(engine, &application, option.as_deref())
@@ -56,6 +57,8 @@ pub async fn carry_out(
         Request::Actions { application } => tasks::actions(engine, &application),
         Request::Status => to_value(&engine.store.read(report::status)),
         Request::ShowUnit { unit } => engine.store.read(|model| show::unit(model, &unit)),
+        Request::ShowModel => Ok(engine.store.read(show::model)),
+        Request::Secret(request) => secrets::carry_out(engine, request),
         Request::AttachResource { application, resource, file } => {
             resources::attach(engine, &application, &resource, &file)
         }

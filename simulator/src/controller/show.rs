@@ -1,10 +1,23 @@
-//! Juju's `show-unit --format json`.
+//! show-model and show-unit.
 
 use serde_json::{Map, Value, json};
 
 use crate::model::{Bag, Life, Model, Relation, Unit, application_of};
 
 use super::replies::no_unit;
+
+/// Juju's `show-model --format json`. Each model has its own controller, so the two share their UUID.
+pub fn model(model: &Model) -> Value {
+    let shown = super::report::status(model).model;
+    let machines: Map<String, Value> =
+        model.machines.keys().map(|id| (id.clone(), json!({"cores": 0}))).collect();
+    json!({&model.name: {
+        "name": format!("admin/{}", model.name), "short-name": model.name, "model-uuid": model.uuid,
+        "model-type": shown.kind, "controller-uuid": model.uuid, "controller-name": shown.controller,
+        "is-controller": false, "owner": "admin", "cloud": shown.cloud, "region": shown.region, "life": "alive",
+        "status": shown.model_status, "machines": machines, "agent-version": shown.version,
+    }})
+}
 
 /// One unit with its relations and databags.
 pub fn unit(model: &Model, name: &str) -> Result<Value, String> {

@@ -20,12 +20,15 @@ pub fn run(
     action: &str,
     parameters: Map<String, Value>,
 ) -> Result<Value, String> {
-    let units = names.iter().map(|name| real_name(engine, name)).collect::<Result<Vec<_>, _>>()?;
+    // Juju's clients tell a wrong name from other errors by this suffix.
+    let not_found = |error: String| format!("{error} (not found)");
+    let units = names.iter().map(|name| real_name(engine, name).map_err(not_found));
+    let units = units.collect::<Result<Vec<_>, _>>()?;
     engine.store.try_update(|model| {
         for unit in &units {
             let charm = model.application(unit).map(|application| &application.charm);
             if !charm.is_some_and(|charm| charm.declared.actions.contains_key(action)) {
-                return Err(format!("cannot run {action:?} action: not defined on unit {unit:?}"));
+                return Err(not_found(format!("cannot run {action:?} action: not defined on unit {unit:?}")));
             }
         }
         model.sequence.tasks += 1;
@@ -73,6 +76,27 @@ fn enqueue(
     };
     model.tasks.insert(id, TaskRecord { task, operation, parameters, cancelling: false });
     id.to_string()
+}
+
+/// Keeps the outcome of `exec` as an operation with one task. As in Juju, it is `completed` whatever the
+/// command's exit status.
+pub fn record_exec(engine: &Engine, target: String, results: Value) -> Result<Value, String> {
+    engine.store.update(|model| {
+        let (operation, id) = (model.sequence.tasks + 1, model.sequence.tasks + 2);
+        model.sequence.tasks = id;
+        let task = Task {
+            id: id.to_string(),
+            unit: target,
+            action: "juju-exec".to_owned(),
+            status: "completed".to_owned(),
+            results,
+            completed: format_time(model.now_ms()),
+            ..Task::default()
+        };
+        let answer = to_value(&task);
+        model.tasks.insert(id, TaskRecord { task, operation, parameters: Map::new(), cancelling: false });
+        answer
+    })
 }
 
 fn find(engine: &Engine, id: &str) -> Result<TaskRecord, String> {

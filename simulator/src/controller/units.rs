@@ -149,10 +149,16 @@ pub async fn machine(engine: &Engine, name: &str) -> Result<Arc<Machine>, String
     machine.ok_or_else(|| no_unit(&name))
 }
 
+/// `name` is the number of a machine, or a unit as in [`real_name`].
 pub async fn locate(engine: &Engine, name: &str) -> Result<Value, String> {
-    let name = real_name(engine, name)?;
-    let machine = machine(engine, &name).await?;
-    let pid = machine.init_pid().ok_or_else(|| format!("the machine of unit {name:?} is down"))?;
+    let (machine, shown) = if name.contains('/') {
+        let name = real_name(engine, name)?;
+        (machine(engine, &name).await?, format!("the machine of unit {name:?}"))
+    } else {
+        let found = engine.machine(name).await.map_err(|error| format!("{error:#}"))?;
+        (found.ok_or_else(|| format!("machine {name} not found"))?, format!("machine {name}"))
+    };
+    let pid = machine.init_pid().ok_or_else(|| format!("{shown} is down"))?;
     Ok(json!({"machine": machine.spec().id, "init-pid": pid}))
 }
 

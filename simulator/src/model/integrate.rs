@@ -3,7 +3,7 @@
 
 use crate::charm::{Endpoint, Role, Scope};
 
-use super::{Life, Model, Relation, RelationEnd};
+use super::{Life, MachineState, Model, Relation, RelationEnd};
 
 /// Every application can be monitored over this endpoint without declaring it. It triggers no hooks.
 pub const IMPLICIT: &str = "juju-info";
@@ -122,7 +122,7 @@ impl Model {
     }
 
     /// Starts removing a relation; its units run their last hooks first.
-    pub fn remove_relation(&mut self, left: &str, right: &str) -> Result<(), String> {
+    pub fn remove_relation(&mut self, left: &str, right: &str, force: bool) -> Result<(), String> {
         let (lefts, rights) = (self.candidates(left)?, self.candidates(right)?);
         let fits = |end: &RelationEnd, ends: &[(RelationEnd, Scope)]| ends.iter().any(|(it, _)| it == end);
         let is_meant = |relation: &&Relation| match relation.ends.as_slice() {
@@ -137,7 +137,15 @@ impl Model {
             }
             [relation] => {
                 let id = relation.id;
+                let cannot_leave = |unit: &&String| {
+                    self.units.get(*unit).is_some_and(|unit| unit.agent.failed_hook().is_some())
+                        || self.machine(unit).is_some_and(|machine| machine.state == MachineState::Down)
+                };
+                let stuck: Vec<String> = relation.units.keys().filter(cannot_leave).cloned().collect();
                 self.end_relation(id);
+                for unit in stuck.iter().filter(|_| force) {
+                    self.leave_scope(id, unit);
+                }
                 Ok(())
             }
             several => {
@@ -187,8 +195,8 @@ mod tests {
         );
         let id = model.integrate("log", "web").unwrap();
         assert!(model.relations[&id].is_container_scoped);
-        assert_eq!(model.remove_relation("web", "log:host"), Ok(()));
+        assert_eq!(model.remove_relation("web", "log:host", false), Ok(()));
         assert!(!model.relations.contains_key(&id), "nobody had entered");
-        assert!(model.remove_relation("web", "log").unwrap_err().to_string().contains("not found"));
+        assert!(model.remove_relation("web", "log", false).unwrap_err().to_string().contains("not found"));
     }
 }

@@ -169,5 +169,8 @@ impl Model {
         self.applications.remove(name);
         self.relations.retain(|_, relation| !(relation.is_peer() && relation.end_of(name).is_some()));
         self.secrets.retain(|_, secret| secret.owner != super::SecretOwner::Application(name.to_owned()));
+        for secret in self.secrets.values_mut() {
+            secret.grants.remove(name);
+        }
     }
 }

@@ -226,7 +226,7 @@ impl Model {
         self.relations.remove(&id);
         // A grant lasts as long as its relation.
         for secret in self.secrets.values_mut() {
-            secret.grants.retain(|_, relation| *relation != id);
+            secret.grants.retain(|_, relation| *relation != Some(id));
         }
     }
 }

@@ -1,9 +1,12 @@
-//! Charm secrets (Juju 3 and later): content by revision, owners, readers, and the revision that each reader
+//! Secrets (Juju 3 and later): content by revision, owners, readers, and the revision that each reader
 //! is pinned to. Invariant: a consumer's pinned revision exists or was removed by the owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::{Model, application_of};
 
@@ -13,6 +16,8 @@ pub enum SecretOwner {
     /// All units of the application may read it; its leader manages it.
     Application(String),
     Unit(String),
+    /// A user secret: the operator manages it, and no unit.
+    Model,
 }
 
 /// How often a secret is due for rotation.
@@ -59,6 +64,17 @@ pub struct SecretRevision {
     pub expires_ms: Option<u64>,
     /// Whether the owner was notified (secret-remove) that nobody reads it any more.
     pub removal_told: bool,
+    /// In ms on the model's clock.
+    #[serde(default)]
+    pub created_ms: u64,
+}
+
+impl SecretRevision {
+    /// The content with its values as text.
+    pub fn decoded(&self) -> BTreeMap<String, String> {
+        let text = |value| String::from_utf8_lossy(&STANDARD.decode(value).unwrap_or_default()).into_owned();
+        self.content.iter().map(|(key, value)| (key.clone(), text(value))).collect()
+    }
 }
 
 /// A reader's view of a secret.
@@ -81,17 +97,78 @@ pub struct Secret {
     pub rotation: Option<Rotation>,
     pub revisions: BTreeMap<u64, SecretRevision>,
     pub latest: u64,
-    /// Applications and units that may read it, with the relation that each grant depends on.
-    pub grants: BTreeMap<String, u64>,
+    /// Applications and units that may read it, with the relation that each grant depends on, if any.
+    pub grants: BTreeMap<String, Option<u64>>,
     pub consumers: BTreeMap<String, Consumer>,
+    /// Whether revisions are removed once nobody reads them; only user secrets have this.
+    #[serde(default)]
+    pub auto_prunes: bool,
+    /// In ms on the model's clock.
+    #[serde(default)]
+    pub created_ms: u64,
+    #[serde(default)]
+    pub updated_ms: u64,
 }
 
 impl Secret {
+    /// A secret with a new id and no revision yet.
+    pub fn new(owner: SecretOwner, now_ms: u64) -> Self {
+        Self {
+            id: new_id(),
+            owner,
+            label: String::new(),
+            description: String::new(),
+            rotation: None,
+            revisions: BTreeMap::new(),
+            latest: 0,
+            grants: BTreeMap::new(),
+            consumers: BTreeMap::new(),
+            auto_prunes: false,
+            created_ms: now_ms,
+            updated_ms: now_ms,
+        }
+    }
+
+    /// Adds a revision, unless the content is empty or that of the latest one. An expiry applies to whichever
+    /// revision is then the latest.
+    pub fn update(&mut self, content: BTreeMap<String, String>, expires_ms: Option<u64>, now_ms: u64) {
+        self.updated_ms = now_ms;
+        let is_same = self.revisions.get(&self.latest).is_some_and(|latest| latest.content == content);
+        if !content.is_empty() && !is_same {
+            self.latest += 1;
+            let revision = SecretRevision { content, expires_ms, removal_told: false, created_ms: now_ms };
+            self.revisions.insert(self.latest, revision);
+        } else if let Some(latest) = self.revisions.get_mut(&self.latest).filter(|_| expires_ms.is_some()) {
+            latest.expires_ms = expires_ms;
+        }
+        self.prune();
+    }
+
+    /// Removes the revisions that nobody reads, if the operator has asked for that.
+    pub fn prune(&mut self) {
+        if self.auto_prunes {
+            let unread = self.unread_revisions();
+            self.revisions.retain(|revision, _| !unread.contains(revision));
+        }
+    }
+
+    /// The grants as Juju lists them.
+    pub fn access(&self, model_uuid: &str) -> Value {
+        let grant = |(subject, relation): (&String, &Option<u64>)| {
+            let kind = if subject.contains('/') { "unit" } else { "application" };
+            let target = format!("{kind}-{}", subject.replace('/', "-"));
+            let scope = relation.map_or_else(|| format!("model-{model_uuid}"), |id| format!("relation-{id}"));
+            json!({"target": target, "scope": scope, "role": "view"})
+        };
+        self.grants.iter().map(grant).collect()
+    }
+
     /// Whether the unit belongs to the owner and so needs no grant.
     pub fn is_owned_by(&self, unit: &str) -> bool {
         match &self.owner {
             SecretOwner::Unit(owner) => owner == unit,
             SecretOwner::Application(owner) => owner == application_of(unit),
+            SecretOwner::Model => false,
         }
     }
 
@@ -119,6 +196,7 @@ impl Model {
         match &secret.owner {
             SecretOwner::Unit(owner) => owner == unit,
             SecretOwner::Application(owner) => owner == application_of(unit) && self.is_leader(unit),
+            SecretOwner::Model => false,
         }
     }
 
@@ -138,7 +216,7 @@ impl Model {
 }
 
 /// A new secret id in Juju's format: 20 characters in base 32.
-pub fn new_id() -> String {
+fn new_id() -> String {
     const ALPHABET: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
     let mut bits = uuid::Uuid::new_v4().as_u128();
     let mut id = String::with_capacity(20);

@@ -32,15 +32,5 @@ pub fn add_unit(model: &mut Model, application: &str) -> String {
 
 /// An empty secret.
 pub fn secret(owner: SecretOwner) -> Secret {
-    Secret {
-        id: super::secret::new_id(),
-        owner,
-        label: String::new(),
-        description: String::new(),
-        rotation: None,
-        revisions: BTreeMap::new(),
-        latest: 1,
-        grants: BTreeMap::new(),
-        consumers: BTreeMap::new(),
-    }
+    Secret { latest: 1, ..Secret::new(owner, 0) }
 }

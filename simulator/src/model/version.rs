@@ -80,6 +80,11 @@ impl JujuVersion {
         self < Self::V4_0
     }
 
+    /// Secrets exist.
+    pub fn has_secrets(self) -> bool {
+        self > Self::V2_9
+    }
+
     /// Action parameters missing from the schema are rejected unless the schema allows them.
     pub fn refuses_extra_parameters(self) -> bool {
         self == Self::V4_0

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::model::{Life, Model, overlay};
-use crate::status::format_time;
+use crate::status::format_goal_time;
 
 use super::format::Printed;
 use super::{Answer, Call, ToolError};
@@ -106,7 +106,10 @@ fn goal_state_of(model: &Model, unit: &str) -> Value {
         let entry = relations.entry(own.endpoint.clone()).or_insert_with(|| json!({}));
         if let Value::Object(entry) = entry {
             let since = application.status.as_ref().map_or(model.now_ms(), |status| status.since_ms);
-            entry.insert(remote.application.clone(), json!({"status": status, "since": format_time(since)}));
+            entry.insert(
+                remote.application.clone(),
+                json!({"status": status, "since": format_goal_time(since)}),
+            );
             entry.extend(unit_goals(model, &remote.application));
         }
     }
@@ -119,7 +122,7 @@ fn unit_goals(model: &Model, application: &str) -> Map<String, Value> {
         .map(|unit| {
             let workload = unit.shown_workload();
             let status = if unit.life == Life::Dying { "dying" } else { workload.current.as_str() };
-            (unit.name.clone(), json!({"status": status, "since": format_time(workload.since_ms)}))
+            (unit.name.clone(), json!({"status": status, "since": format_goal_time(workload.since_ms)}))
         })
         .collect()
 }

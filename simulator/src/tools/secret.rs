@@ -1,11 +1,8 @@
 //! The secret tools that write: secret-add, -set, -remove, -grant and -revoke. Changes are collected and take
 //! effect when the hook succeeds; only the id is returned at once.
 
-use std::collections::BTreeMap;
-
 use crate::agent::context::SecretChange;
-use crate::model::secret::new_id;
-use crate::model::{Rotation, Secret, SecretOwner, SecretRevision, application_of};
+use crate::model::{Rotation, Secret, SecretOwner, application_of};
 
 use super::relation::relation_id;
 use super::{Answer, Call, ToolError, secret_arguments};
@@ -64,17 +61,13 @@ pub(super) fn add(call: &mut Call<'_>) -> Result<Answer, ToolError> {
     }
     let label = call.parsed.value("label").unwrap_or_default().to_owned();
     check_label(call, &label, None)?;
-    let secret = Secret {
-        id: new_id(),
-        owner,
+    let mut secret = Secret {
         label,
         description: call.parsed.value("description").unwrap_or_default().to_owned(),
         rotation: rotation.map(|name| Rotation { name, next_ms: now + name.interval_ms() }),
-        revisions: BTreeMap::from([(1, SecretRevision { content, expires_ms, removal_told: false })]),
-        latest: 1,
-        grants: BTreeMap::new(),
-        consumers: BTreeMap::new(),
+        ..Secret::new(owner, now)
     };
+    secret.update(content, expires_ms, now);
     let printed = format!("secret:{}\n", secret.id);
     put(call, secret);
     Ok(Answer::Text(printed))
@@ -97,13 +90,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         secret.rotation = rotation.map(|name| Rotation { name, next_ms: now + name.interval_ms() });
     }
     let expires_ms = secret_arguments::expiry_ms(call, now)?;
-    let is_same = secret.revisions.get(&secret.latest).is_some_and(|latest| latest.content == content);
-    if !content.is_empty() && !is_same {
-        secret.latest += 1;
-        secret.revisions.insert(secret.latest, SecretRevision { content, expires_ms, removal_told: false });
-    } else if let Some(latest) = secret.revisions.get_mut(&secret.latest).filter(|_| expires_ms.is_some()) {
-        latest.expires_ms = expires_ms;
-    }
+    secret.update(content, expires_ms, now);
     put(call, secret);
     Ok(Answer::Nothing)
 }
@@ -129,7 +116,7 @@ pub(super) fn grant(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         Some(unit) => unit.to_owned(),
         None => remote.ok_or_else(|| ToolError::failed("relation not found"))?,
     };
-    secret.grants.insert(subject, relation);
+    secret.grants.insert(subject, Some(relation));
     put(call, secret);
     Ok(Answer::Nothing)
 }

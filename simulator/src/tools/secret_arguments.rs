@@ -17,7 +17,7 @@ use super::{Call, ToolError, keyvalue};
 const CONTENT_BYTES_MAX: usize = 1_000_000;
 
 /// Parses `secret:ID`, `secret://MODEL/ID` or the plain id.
-pub(super) fn parse_id(text: &str) -> Result<String, ToolError> {
+pub(crate) fn parse_id(text: &str) -> Result<String, ToolError> {
     let rest = text.strip_prefix("secret:").unwrap_or(text);
     let id = rest.rsplit('/').next().unwrap_or(rest);
     if id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()) {
@@ -36,11 +36,22 @@ fn is_key(key: &str) -> bool {
 
 /// The content from `key=value` arguments and `--file`, with values in base64.
 pub(super) fn content(call: &Call<'_>, words: &[String]) -> Result<BTreeMap<String, String>, ToolError> {
+    read_content(call.parsed.value("file"), words, &|path| call.input(Input::AgentFile(path.to_owned())))
+}
+
+/// Reads a file that an argument names.
+type Reader<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, ToolError>;
+
+/// The same for any caller: the operator's commands take content as the tools do.
+pub(crate) fn read_content(
+    file: Option<&str>,
+    words: &[String],
+    read: Reader<'_>,
+) -> Result<BTreeMap<String, String>, ToolError> {
     let mut content = BTreeMap::new();
-    if let Some(path) = call.parsed.value("file") {
-        let text = call.input(Input::AgentFile(path.to_owned()))?;
-        for (key, value) in keyvalue::parse_file(&String::from_utf8_lossy(&text))? {
-            add(call, &mut content, &key, value)?;
+    if let Some(path) = file {
+        for (key, value) in keyvalue::parse_file(&String::from_utf8_lossy(&read(path)?))? {
+            add(read, &mut content, &key, value)?;
         }
     }
     for word in words {
@@ -48,7 +59,7 @@ pub(super) fn content(call: &Call<'_>, words: &[String]) -> Result<BTreeMap<Stri
         let Some((key, value)) = pair else {
             return Err(ToolError::usage(format!("key value {word:?} not valid")));
         };
-        add(call, &mut content, key, value.to_owned())?;
+        add(read, &mut content, key, value.to_owned())?;
     }
     if content.values().map(String::len).sum::<usize>() > CONTENT_BYTES_MAX {
         return Err(ToolError::usage(format!(
@@ -59,7 +70,7 @@ pub(super) fn content(call: &Call<'_>, words: &[String]) -> Result<BTreeMap<Stri
 }
 
 fn add(
-    call: &Call<'_>,
+    read: Reader<'_>,
     content: &mut BTreeMap<String, String>,
     key: &str,
     value: String,
@@ -70,7 +81,7 @@ fn add(
         }
         (name, value)
     } else if let Some(name) = key.strip_suffix("#file") {
-        (name, STANDARD.encode(call.input(Input::AgentFile(value))?))
+        (name, STANDARD.encode(read(&value)?))
     } else {
         (key, STANDARD.encode(value))
     };

@@ -1,13 +1,10 @@
 //! The secret tools that read: secret-get, secret-info-get and secret-ids.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Map, Value, json};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use serde_json::json;
 
 use crate::agent::context::{SecretChange, is_application_owned};
-use crate::model::Secret;
+use crate::model::{Secret, SecretRevision};
+use crate::status::format_rfc3339;
 use crate::yaml;
 
 use super::format::Printed;
@@ -70,26 +67,17 @@ pub(super) fn get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         call.context.secrets.push(SecretChange::Pin { id: secret.id.clone(), revision, label: own_label });
     }
     let missing = || not_found(&format!("{}/{revision}", secret.id));
-    let content = &secret.revisions.get(&revision).ok_or_else(missing)?.content;
-    print(content, key.as_deref())
+    print(secret.revisions.get(&revision).ok_or_else(missing)?, key.as_deref())
 }
 
-fn print(
-    content: &std::collections::BTreeMap<String, String>,
-    key: Option<&str>,
-) -> Result<Answer, ToolError> {
-    let decode = |text: &String| {
-        STANDARD.decode(text).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
-    };
-    let Some(key) = key else {
-        let map: Map<String, Value> =
-            content.iter().map(|(key, value)| (key.clone(), json!(decode(value)))).collect();
-        return Ok(Answer::Value(Printed::Value(Value::Object(map))));
-    };
-    let (name, is_raw) = key.strip_suffix("#base64").map_or((key, false), |name| (name, true));
+fn print(revision: &SecretRevision, key: Option<&str>) -> Result<Answer, ToolError> {
+    let decoded = revision.decoded();
+    let Some(key) = key else { return Ok(Answer::Value(Printed::Value(json!(decoded)))) };
+    let (name, content) =
+        key.strip_suffix("#base64").map_or((key, &decoded), |name| (name, &revision.content));
     let value =
         content.get(name).ok_or_else(|| ToolError::failed(format!("secret key value {name:?} not found")))?;
-    Ok(Answer::Value(Printed::Value(json!(if is_raw { value.clone() } else { decode(value) }))))
+    Ok(Answer::Value(Printed::Value(json!(value))))
 }
 
 pub(super) fn info_get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
@@ -113,25 +101,15 @@ pub(super) fn info_get(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         info["description"] = json!(secret.description);
     }
     if let Some(rotation) = secret.rotation {
-        info["rotates"] = time_text(rotation.next_ms);
+        info["rotates"] = json!(format_rfc3339(rotation.next_ms));
     }
     if let Some(at) = secret.revisions.get(&secret.latest).and_then(|latest| latest.expires_ms) {
-        info["expiry"] = time_text(at);
+        info["expiry"] = json!(format_rfc3339(at));
     }
     if !secret.grants.is_empty() {
-        let access = |(subject, relation): (&String, &u64)| {
-            let kind = if subject.contains('/') { "unit" } else { "application" };
-            let target = format!("{kind}-{}", subject.replace('/', "-"));
-            json!({"target": target, "scope": format!("relation-{relation}"), "role": "view"})
-        };
-        info["access"] = secret.grants.iter().map(access).collect();
+        info["access"] = call.store.read(|model| secret.access(&model.uuid));
     }
     Ok(Answer::Value(Printed::Value(json!({ secret.id: info }))))
-}
-
-fn time_text(at_ms: u64) -> Value {
-    let time = OffsetDateTime::from_unix_timestamp(i64::try_from(at_ms / 1_000).unwrap_or_default());
-    json!(time.ok().and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default())
 }
 
 pub(super) fn ids(call: &mut Call<'_>) -> Result<Answer, ToolError> {
