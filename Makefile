@@ -71,7 +71,14 @@ doc: basics ## build the API documentation: target/doc/etcd_charm/index.html
 
 test: setup lint doc sim image ## run all tests but the long ones, against real etcd
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+	@scripts/lint-python
 	@scripts/test
+	@JUJU= IMITATE=4.0 scripts/integration -q -m quick
+
+.PHONY: integration
+integration: setup sim ## run the integration tests on juju-sim as Juju 3.6 and 4.0 (JUJU=juju: on a real controller)
+	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+	@scripts/integration -v
 
 test-one: setup sim ## run one whole-model test: make test-one TEST=health_tells_the_truth
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
