@@ -1,29 +1,34 @@
-# The same build as `make charm`, for charmcraft and Charmhub. Name, summary and description are in metadata.yaml.
-# `make charm` packs one file for all three bases; charmcraft packs one per base, each with the same static binary.
+# The same build as `make charm`, for charmcraft and Charmhub. Run charmcraft in a fresh clone: it copies target/ and .cache/ too.
+# `make charm` packs one file for all bases; charmcraft packs one per base, each with a static binary.
 type: charm
+# Name, summary and description are in metadata.yaml: charmcraft refuses a project that has them in both files.
+title: etcd
 
 platforms:
   ubuntu@20.04:amd64:
   ubuntu@22.04:amd64:
   ubuntu@24.04:amd64:
+  ubuntu@26.04:amd64:
   ubuntu@20.04:arm64:
   ubuntu@22.04:arm64:
   ubuntu@24.04:arm64:
+  ubuntu@26.04:arm64:
   ubuntu@20.04:ppc64el:
   ubuntu@22.04:ppc64el:
   ubuntu@24.04:ppc64el:
+  ubuntu@26.04:ppc64el:
   ubuntu@20.04:s390x:
   ubuntu@22.04:s390x:
   ubuntu@24.04:s390x:
+  ubuntu@26.04:s390x:
 
 parts:
   charm:
     plugin: rust
     source: .
+    rust-cargo-parameters: [--config, .cargo/static.toml]
     rust-features: [tracing/release_max_level_debug]
     build-packages: [libprotobuf-dev, protobuf-compiler]
-    build-environment:
-      - RUSTFLAGS: -C target-feature=+crt-static -C force-unwind-tables=no
     organize:
       bin/dispatch: dispatch
     override-build: |

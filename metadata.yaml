@@ -21,18 +21,25 @@ peers:
 requires:
   certificates:
     interface: tls-certificates
+    # Not needed with certificate_authority=internal.
+    optional: true
 
 provides:
   db:
     interface: etcd
+    optional: true
   proxy:
     interface: etcd-proxy
+    optional: true
   prometheus:
     interface: prometheus-manual
+    optional: true
   grafana:
     interface: grafana-dashboard
+    optional: true
   nrpe-external-master:
     interface: nrpe-external-master
+    optional: true
     scope: container
 
 resources:

@@ -121,9 +121,41 @@ fn its_surface_is_the_one_in_the_sources() {
 
 #[test]
 fn it_names_every_ubuntu_it_runs_on() {
-    let manifest = String::from_utf8(read("manifest.yaml")).unwrap();
-    for base in ["20.04", "22.04", "24.04"] {
-        assert!(manifest.contains(&format!("channel: \"{base}\"")), "{base} is missing in\n{manifest}");
+    let manifest = parse(&read("manifest.yaml"));
+    let bases = manifest["bases"].as_array().unwrap().iter();
+    let bases: Vec<_> = bases.map(|base| base["channel"].as_str().unwrap()).collect();
+    assert_eq!(bases, ["20.04", "22.04", "24.04", "26.04"]);
+
+    let on_each = |base| ["amd64", "arm64", "ppc64el", "s390x"].map(|name| format!("ubuntu@{base}:{name}"));
+    let wanted: BTreeSet<_> = bases.into_iter().flat_map(on_each).collect();
+    let platforms: BTreeSet<_> =
+        charmcraft_yaml()["platforms"].as_object().unwrap().keys().cloned().collect();
+    assert_eq!(platforms, wanted, "the platforms in charmcraft.yaml");
+}
+
+fn parse(yaml: &[u8]) -> serde_json::Value {
+    etcd_charm::yaml::from_str(str::from_utf8(yaml).unwrap()).unwrap()
+}
+
+fn charmcraft_yaml() -> serde_json::Value {
+    parse(include_bytes!("../charmcraft.yaml"))
+}
+
+/// charmcraft packs `metadata.yaml` as it is, and does not compare the two.
+#[test]
+fn its_title_is_the_one_in_charmcraft_yaml() {
+    let title = charmcraft_yaml()["title"].as_str().unwrap().to_owned();
+    assert_eq!(parse(&read("metadata.yaml"))["display-name"], title);
+}
+
+/// Charmhub's review asks for this.
+#[test]
+fn every_endpoint_says_whether_it_is_optional() {
+    let metadata = parse(&read("metadata.yaml"));
+    for role in ["provides", "requires"] {
+        for (name, endpoint) in metadata[role].as_object().unwrap() {
+            assert!(endpoint["optional"].is_boolean(), "{name} in metadata.yaml has no key optional");
+        }
     }
 }
 

@@ -19,6 +19,7 @@ mod bench;
 mod booted;
 mod budgets;
 mod certificates;
+mod charmcraft;
 mod crashes;
 mod csr;
 mod dashboards;
