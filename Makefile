@@ -11,6 +11,7 @@ export ETCD_BINARIES := $(CURDIR)/.cache/etcd
 export ETCD_PACKAGES := $(CURDIR)/.cache/debs
 export CHARMCRAFT := $(CURDIR)/.cache/venv/bin/charmcraft
 export KUBE_APISERVER := $(CURDIR)/.cache/kubernetes/kube-apiserver
+export TOFU := $(CURDIR)/.cache/tofu/bin/tofu
 export OLDEST_PROTOC := $(CURDIR)/.cache/protoc/bin/protoc
 export JUJU_SIM := $(TARGET_DIR)/debug/juju-sim
 export JUJU_SIM_SNAPS := $(CURDIR)/.cache/snaps

@@ -1,0 +1,27 @@
+output "application" {
+  description = "The resource juju_application."
+  value       = juju_application.etcd
+}
+
+output "offers" {
+  description = "The offers of offered_endpoints."
+  value       = { for endpoint, offer in juju_offer.etcd : replace(endpoint, "-", "_") => { kind = "offer", url = offer.url } }
+}
+
+output "provides" {
+  description = "The endpoints that the charm provides."
+  value = {
+    db                   = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "db" }
+    grafana              = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "grafana" }
+    nrpe_external_master = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "nrpe-external-master" }
+    prometheus           = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "prometheus" }
+    proxy                = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "proxy" }
+  }
+}
+
+output "requires" {
+  description = "The endpoints that the charm requires."
+  value = {
+    certificates = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "certificates" }
+  }
+}
