@@ -21,7 +21,7 @@ export LC_ALL := C.UTF-8
 # Machines for the demo: light (namespaces) or full (booted, with systemd and snapd).
 MACHINES ?= light
 
-.PHONY: help setup basics charm sim image demo lint check doc test test-one test-versions test-full faults bench clean
+.PHONY: help setup basics charm sim image demo format lint unit check doc test test-one test-versions test-full faults bench clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.* ## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
@@ -55,16 +55,23 @@ demo: ## start a three-unit TLS cluster on this machine (MACHINES=full: on boote
 	$(if $(filter full,$(MACHINES)),@scripts/as-root $(JUJU_SIM) image)
 	@scripts/demo $(MACHINES)
 
+# OpenTofu comes with `make setup`.
+format: basics ## format the sources
+	@cargo fmt --all
+	@$(if $(wildcard $(TOFU)),$(TOFU) fmt -recursive terraform,echo 'format: terraform/ is left out: run "make setup"')
+
 lint: basics ## check formatting and run clippy; warnings are errors
 	@cargo fmt --all --check
 	@cargo clippy --locked --workspace --all-targets -- -D warnings
 
 # Needs neither root nor etcd. Runs fewer generated cases than `make test`, always from the same seed.
-check: export PROPTEST_RNG_SEED := 1
-check: export PROPTEST_CASES := 30
-check: lint ## run lint, unit tests and house rules; under a minute once built
+unit: export PROPTEST_RNG_SEED := 1
+unit: export PROPTEST_CASES := 30
+unit: basics ## run unit tests and house rules
 	@cargo test --locked --quiet --workspace --lib --test tidy -- --skip against_etcd
 	@cargo test --locked --quiet --workspace --test it -- are_those_of_
+
+check: lint unit ## run lint, unit tests and house rules; under a minute once built
 
 # Broken links are errors; private items are documented too.
 doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
