@@ -8,6 +8,7 @@ mod bundle;
 mod certificate;
 mod chain;
 mod request;
+mod unusual;
 mod usable;
 
 /// Debug output with only this field of a type: its keys are never logged.

@@ -11,6 +11,9 @@ use sha2::{Digest as _, Sha256};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+/// The object identifier of RSA keys.
+pub(super) const RSA: &str = "1.2.840.113549.1.1.1";
+
 /// Text that is not what was expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
@@ -55,6 +58,8 @@ pub struct Certificate {
     pub fingerprint: String,
     /// The subject's public key information, DER.
     pub public_key: Vec<u8>,
+    /// Its key is RSA, which decides the cipher suites that a server can use with it.
+    pub has_rsa_key: bool,
     pub(super) der: Vec<u8>,
 }
 
@@ -95,6 +100,7 @@ impl Certificate {
             is_ca: x509.is_ca(),
             fingerprint: Sha256::digest(der).iter().map(|byte| format!("{byte:02x}")).collect(),
             public_key: x509.public_key().raw.to_vec(),
+            has_rsa_key: x509.public_key().algorithm.algorithm.to_id_string() == RSA,
             der: der.to_vec(),
         })
     }
@@ -155,6 +161,9 @@ fn matches(pattern: &str, name: &str) -> bool {
 /// Whether the key belongs to the first certificate of the chain: [`PemError::WrongKey`] if both can be read
 /// but do not match. Supports RSA (PKCS#1, PKCS#8), ECDSA (SEC1, PKCS#8) and Ed25519 keys.
 pub fn key_matches(certificate_pem: &str, key_pem: &str) -> Result<(), PemError> {
+    if ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"].iter().any(|mark| key_pem.contains(mark)) {
+        return Err(PemError::BadKey("it is encrypted with a passphrase".to_owned()));
+    }
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())
         .map_err(|error| PemError::BadKey(error.to_string()))?;
     let chain = Certificate::parse_chain(certificate_pem)?;

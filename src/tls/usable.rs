@@ -11,6 +11,7 @@ use rustls::{CertificateError, RootCertStore};
 
 use super::bundle::Bundle;
 use super::certificate::{Certificate, PemError, key_matches, provider, seconds};
+use super::unusual;
 
 const DAY_S: i64 = 86_400;
 const NOT_SIGNED: &str = "it was not signed by the CA that came with it";
@@ -49,8 +50,11 @@ fn judge(certificate: &str, key: &str, ca: &str, wanted_sans: &[String], now_s: 
     };
     let chain = Certificate::parse_chain(certificate).map_err(unreadable("certificate"))?;
     let authorities = Certificate::parse_chain(ca).map_err(unreadable("CA"))?;
-    key_matches(certificate, key).map_err(unreadable("key"))?;
     let (leaf, intermediates) = chain.split_first().context(NOT_SIGNED)?;
+    if let Some(why) = unusual::in_leaf(leaf) {
+        bail!(why);
+    }
+    key_matches(certificate, key).map_err(unreadable("key"))?;
     ensure!(now_s <= leaf.not_after_s, "it expired {} days ago", (now_s - leaf.not_after_s) / DAY_S);
     if now_s < leaf.not_before_s {
         return Err(not_valid_yet(leaf, now_s));
@@ -63,6 +67,7 @@ fn judge(certificate: &str, key: &str, ca: &str, wanted_sans: &[String], now_s: 
     let missing: Vec<String> = wanted_sans.iter().filter(|name| !leaf.covers(name)).cloned().collect();
     ensure!(missing.is_empty(), "it does not cover {}", missing.join(", "));
     trusted(leaf, intermediates, &authorities, now_s)
+        .map_err(|error| unusual::in_chain(&chain, &authorities).map_or(error, Error::msg))
 }
 
 fn not_valid_yet(certificate: &Certificate, now_s: i64) -> Error {
@@ -99,7 +104,8 @@ fn signed(
     let der = |certificate: &Certificate| CertificateDer::from(certificate.der.clone());
     let mut roots = RootCertStore::empty();
     // Go does not accept a certificate that may not sign as a CA either.
-    roots.add_parsable_certificates(authorities.iter().filter(|ca| ca.is_ca).map(|ca| der(ca)));
+    let may_sign = authorities.iter().filter(|ca| ca.is_ca || unusual::is_version_1(ca));
+    roots.add_parsable_certificates(may_sign.map(|ca| der(ca)));
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider()))
         .build()
         .context(NOT_SIGNED)?;
@@ -110,6 +116,13 @@ fn signed(
         Err(rustls::Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         )) => bail!(NOT_SIGNED),
+        // Their own texts list every supported algorithm, byte by byte.
+        Err(rustls::Error::InvalidCertificate(
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        )) => bail!(
+            "the charm cannot verify its kind of signature; accepted: RSA or ECDSA with SHA-256 or SHA-384"
+        ),
         Err(error) => bail!("TLS rejects it: {error}"),
     }
 }
