@@ -23,8 +23,11 @@ pub struct AttachedSnap {
 /// The operator's attached files. If they cannot be used, the error says what to do, with commands for this
 /// `application`.
 pub async fn attached_snap(application: &str, tools: &Tools) -> Result<AttachedSnap> {
-    let (etcd, core) = tokio::join!(tools.resource("etcd"), tools.resource("core"));
-    let Some(etcd) = etcd else {
+    let (etcd, core) = tokio::join!(tools.resource("etcd"), tools.optional_resource("core"));
+    let remedy = || {
+        format!("cannot fetch the etcd resource; try again, or attach it: {}", attach(application, "etcd"))
+    };
+    let Some(etcd) = etcd.with_context(remedy)? else {
         bail!("no etcd snap is attached, or the file is empty; attach one: {}", attach(application, "etcd"));
     };
     let version = named(&etcd, "etcd", application).await?.parse();
@@ -59,8 +62,18 @@ mod tests {
 
     #[tokio::test]
     async fn the_suggested_command_names_this_application() {
-        let fake = FakeTools::new().tool("resource-get", "exit 1");
+        let fake = FakeTools::new().tool("resource-get", "echo 'ERROR resource not found' >&2; exit 1");
         let error = attached_snap("backup", &fake.tools()).await.unwrap_err().to_string();
         assert!(error.ends_with("attach one: juju attach-resource backup etcd=./etcd.snap"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_failed_download_is_reported_with_its_cause() {
+        let fake = FakeTools::new().tool("resource-get", "echo 'ERROR no space left on device' >&2; exit 1");
+        let error = format!("{:#}", attached_snap("etcd", &fake.tools()).await.unwrap_err());
+        assert!(
+            error.starts_with("cannot fetch the etcd resource") && error.contains("no space left"),
+            "{error}"
+        );
     }
 }

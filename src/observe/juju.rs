@@ -122,8 +122,8 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
 /// Attached files take precedence over the store: whoever attaches them has no store.
 pub(super) async fn source(facts: &Facts, lowest: Option<Minor>, tools: &Tools) -> Option<Source> {
     let attached = facts.attached.get_or_init(|| async {
-        let etcd = tools.resource("etcd").await?;
-        Some((etcd, tools.resource("core").await))
+        let etcd = tools.optional_resource("etcd").await?;
+        Some((etcd, tools.optional_resource("core").await))
     });
     match attached.await.clone() {
         Some((etcd, core)) => Some(Source::Files { etcd, core }),

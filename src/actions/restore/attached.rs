@@ -95,7 +95,8 @@ impl Attached {
 }
 
 pub(super) async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
-    tools.resource("snapshot").await.with_context(|| {
+    let fetched = tools.resource("snapshot").await;
+    fetched.context("cannot fetch the snapshot resource; fix the cause, then run restore again")?.with_context(|| {
         format!(
             "no snapshot is attached, or the file is empty: juju attach-resource {application} snapshot=FILE.gz, then run restore again"
         )
@@ -109,8 +110,15 @@ mod tests {
 
     #[tokio::test]
     async fn the_suggested_command_names_this_application() {
-        let fake = FakeTools::new().tool("resource-get", "exit 1");
+        let fake = FakeTools::new().tool("resource-get", "echo 'ERROR data not uploaded yet' >&2; exit 1");
         let error = resource("backup", &fake.tools()).await.unwrap_err().to_string();
         assert!(error.contains("juju attach-resource backup snapshot="), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_failed_download_is_not_taken_for_a_missing_snapshot() {
+        let fake = FakeTools::new().tool("resource-get", "echo 'ERROR unexpected EOF' >&2; exit 1");
+        let error = format!("{:#}", resource("etcd", &fake.tools()).await.unwrap_err());
+        assert!(error.contains("unexpected EOF") && !error.contains("no snapshot is attached"), "{error}");
     }
 }

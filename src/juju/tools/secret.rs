@@ -21,12 +21,17 @@ impl Tools {
         self.write_secret("secret-set", &[id], content).await
     }
 
-    /// The newest content, which this unit tracks from now on, by label or by id (`secret:…`); `None` if there
-    /// is no such secret.
+    /// The newest content, by label or by id (`secret:…`); `None` if there is no such secret. A label names
+    /// one of the application's own, and up to 3.1.6 Juju may refuse `--refresh` to the owner. Of another
+    /// secret, this unit tracks that revision from now on.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-get/>
     pub async fn secret_get(&self, name: &str) -> Result<Option<Databag>, ToolError> {
-        let by_label = (!name.starts_with("secret:")).then_some("--label");
-        found(self.ask("secret-get", by_label.into_iter().chain([name, "--refresh"]), parse::strings).await)
+        let args = if name.starts_with("secret:") {
+            vec![name, "--refresh"]
+        } else {
+            vec!["--label", name, "--peek"]
+        };
+        found(self.ask("secret-get", args, parse::strings).await)
     }
 
     /// The id of an owned secret, including `secret:`; `None` if there is none with that label.
@@ -99,6 +104,7 @@ mod tests {
             .tool("secret-info-get", r#"echo '{"cg8s5nt3c7ic76ba6lu0":{"revision":2,"label":"ca","owner":"application","rotation":"never"}}'"#);
         let tools = fake.tools();
         assert_eq!(tools.secret_get("ca").await.unwrap().unwrap()["ca-key"], "k");
+        assert_eq!(fake.calls(), ["secret-get|--format=json|--label|ca|--peek"]);
         assert_eq!(tools.secret_get("old").await.unwrap(), None);
         tools.secret_get("secret:cg8s5nt3c7ic76ba6lu0").await.unwrap().unwrap();
         let labelled: Vec<bool> = fake.calls().iter().map(|call| call.contains("--label")).collect();

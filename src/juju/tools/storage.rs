@@ -29,14 +29,26 @@ impl Tools {
     }
 
     /// A resource's file. It is not executable, and Juju overwrites it in place on a later upload: copy it
-    /// before relying on it. `None` if Juju has none or cannot deliver it now, or if it has 0 bytes, which by
-    /// convention means the same. A later upload triggers `upgrade-charm`.
+    /// before relying on it. `None` if Juju has none, or if it has 0 bytes, which by convention means the
+    /// same. A later upload triggers `upgrade-charm`.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/resource-get/>
-    pub async fn resource(&self, name: &str) -> Option<PathBuf> {
+    pub async fn resource(&self, name: &str) -> Result<Option<PathBuf>, ToolError> {
         let run = self.run("resource-get").arg(name).timeout(DOWNLOAD_TIMEOUT);
-        let path = PathBuf::from(finish("resource-get", run).await.ok()?.text().trim());
-        let file = std::fs::metadata(&path).ok()?;
-        (file.is_file() && file.len() > 0).then_some(path)
+        let path = match finish("resource-get", run).await {
+            Ok(output) => PathBuf::from(output.text().trim()),
+            Err(error) if error.is_not_found() || error.says("not uploaded yet") => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        Ok(std::fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() > 0).then_some(path))
+    }
+
+    /// The same for a resource that is usually absent. Juju's words for that vary between its versions, so
+    /// an unknown refusal is only logged.
+    pub async fn optional_resource(&self, name: &str) -> Option<PathBuf> {
+        self.resource(name).await.unwrap_or_else(|error| {
+            tracing::warn!(name, %error, "cannot fetch a resource; going on as if it were not attached");
+            None
+        })
     }
 }
 
@@ -74,8 +86,8 @@ mod tests {
             ),
         );
         let tools = fake.tools();
-        assert_eq!(tools.resource("etcd").await, Some(full));
-        assert_eq!(tools.resource("core").await, None);
-        assert_eq!(tools.resource("snapshot").await, None);
+        assert_eq!(tools.resource("etcd").await.unwrap(), Some(full));
+        assert_eq!(tools.resource("core").await.unwrap(), None);
+        assert_eq!(tools.resource("snapshot").await.unwrap(), None);
     }
 }
