@@ -57,7 +57,7 @@ pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::concern;
 pub use url::{host_of, port_of, tls_listener, url};
 pub use users::{ROOT, is_root};
-pub use version::{Minor, Version, VersionError};
+pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};
 #[cfg(test)]
 pub(crate) use wal::log_that_sets;
 pub use wal::{

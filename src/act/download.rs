@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::files::check_room;
 use crate::data::archive::hex;
-use crate::etcd::Version;
+use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
 use crate::host::directory::Workshop;
 use crate::host::{Release, Releases, files};
 use crate::juju::Proxies;
@@ -192,7 +192,10 @@ fn program(path: &Path) -> Option<&'static str> {
 
 /// `etcd Version: 3.5.16` is the first line of `etcd --version`.
 async fn version(etcd: &Path) -> Result<Version> {
-    let run = Run::new(etcd).arg("--version").timeout(Duration::from_secs(20));
+    let run = Run::new(etcd)
+        .arg("--version")
+        .env(UNSUPPORTED_ARCH, architecture())
+        .timeout(Duration::from_secs(20));
     let output = run.output().await.context("cannot run the release's etcd on this machine")?.text();
     let version = output.lines().find_map(|line| line.strip_prefix("etcd Version: "));
     let version = version.context("cannot tell the version of the release: its etcd does not report it")?;

@@ -331,7 +331,8 @@ fn copy_member(from: &Path, home: &Path) -> Result<()> {
 /// several members it must be the same minor version, so that each can be rolled back while there are others.
 /// A version for which members have to prepare first is not allowed.
 async fn check_version(world: &World, size: Size) -> Result<()> {
-    let version = Run::new("/usr/bin/etcd").arg("--version").output().await?.text();
+    let run = Run::new("/usr/bin/etcd").env(crate::etcd::UNSUPPORTED_ARCH, crate::etcd::architecture());
+    let version = run.arg("--version").output().await?.text();
     let version = version.lines().find_map(|line| line.strip_prefix("etcd Version: "));
     let package: Version =
         version.unwrap_or_default().parse().context("cannot tell the version of the package")?;

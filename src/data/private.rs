@@ -49,7 +49,7 @@ impl Private<'_> {
             .arg(self.programs.join("etcd"))
             .arg("--config-file")
             .arg(config)
-            .env("ETCD_UNSUPPORTED_ARCH", architecture())
+            .env(etcd::UNSUPPORTED_ARCH, etcd::architecture())
             .timeout(3 * self.patience)
             .status();
         let done = tokio::select! {
@@ -184,14 +184,4 @@ fn free_ports() -> std::io::Result<[u16; 2]> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let listeners = [listen()?, listen()?];
     Ok([listeners[0].local_addr()?.port(), listeners[1].local_addr()?.port()])
-}
-
-/// This machine's architecture as Go names it. On some, etcd starts only if it is told so, as the snap does.
-fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        "powerpc64" => "ppc64le",
-        same => same,
-    }
 }

@@ -3,6 +3,20 @@
 
 use std::str::FromStr;
 
+/// etcd 3.4 on arm64, and 3.4 and 3.5 on s390x, exit at once, even for `--version`, unless this variable
+/// names the [`architecture`].
+pub const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
+
+/// This machine's architecture, by its name in Go.
+pub fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        "powerpc64" => "ppc64le",
+        same => same,
+    }
+}
+
 /// A server's version, such as `3.5.16`; older versions sort first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 #[display("{major}.{minor}.{patch}")]

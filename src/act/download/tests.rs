@@ -12,8 +12,9 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use super::*;
 use crate::juju::{FakeTools, LogBuffer};
 
-/// A program that prints what etcd would print.
-const ETCD: &str = "#!/bin/sh\necho 'etcd Version: 3.5.16'\necho 'Git SHA: f20bbad'\n";
+/// A program that prints what etcd would print, on an architecture that it does not support.
+const ETCD: &str =
+    "#!/bin/sh -u\n: $ETCD_UNSUPPORTED_ARCH\necho 'etcd Version: 3.5.16'\necho 'Git SHA: f20bbad'\n";
 
 /// An entry: its path in the archive, its kind, its content.
 type Entry<'a> = (&'a str, tar::EntryType, &'a str);

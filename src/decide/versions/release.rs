@@ -8,6 +8,7 @@ use super::goal::{other_release, other_version, ready_release, refused_release, 
 use super::{v2_cleanup, version_skew};
 use crate::decide::server::service;
 use crate::decide::{Next, wording};
+use crate::etcd::{UNSUPPORTED_ARCH, architecture, port_of};
 use crate::options::{Options, WantedRelease};
 use crate::paths::{self, RELEASE};
 use crate::reason::{Reason, VersionReason};
@@ -19,7 +20,28 @@ pub(crate) fn unit_file(w: &World) -> Option<Next> {
     let template = include_str!("../../../templates/etcd-release.service");
     let text = template.replace("{current}", RELEASE).replace("{common}", paths::COMMON);
     let text = text.replace("{data}", &writable(&w.host.place));
+    let text = text
+        .replace("{capabilities}", capabilities(w))
+        .replace("{environment}", &environment(architecture()));
     (w.host.releases.unit.as_ref() != Some(&text)).then_some(Next::Do(Step::WriteReleaseUnit(text)))
+}
+
+/// Even root needs a capability for a port below 1024. The server has it only while it uses such a port, or
+/// is about to.
+fn capabilities(w: &World) -> &'static str {
+    let wanted = w.options.iter().flat_map(|options| [options.port, options.management_port]);
+    let file = w.host.valid_config();
+    let urls = file.iter().flat_map(|file| file.listen_client_urls.iter().chain(&file.listen_peer_urls));
+    let mut ports = wanted.chain(urls.filter_map(|url| port_of(url)));
+    if ports.any(|port| port < 1024) { "CAP_NET_BIND_SERVICE" } else { "" }
+}
+
+/// No line where no version needs one: every change of the file restarts the server.
+fn environment(architecture: &str) -> String {
+    match architecture {
+        "amd64" | "ppc64le" => String::new(),
+        other => format!("Environment={UNSUPPORTED_ARCH}={other}\n"),
+    }
 }
 
 /// Where its service may write: the two places between which data can move, and any others in an operator's
@@ -153,6 +175,29 @@ mod tests {
         let options = json!({"bin-source": "/srv/etcd.tar.gz", "source-sum": sum});
         w.options = Options::parse(options.as_object().unwrap());
         w
+    }
+
+    #[test]
+    fn the_service_may_bind_a_low_port_while_it_needs_one() {
+        let may_bind = |w: &World| {
+            let is_granted = |text: &str| text.contains("\nCapabilityBoundingSet=CAP_NET_BIND_SERVICE\n");
+            matches!(unit_file(w), Some(Next::Do(Step::WriteReleaseUnit(text))) if is_granted(&text))
+        };
+        let mut w = wants(SUM, &[]);
+        assert!(w.host.releases.unit.as_ref().unwrap().contains("\nCapabilityBoundingSet=\n"));
+        w.options.as_mut().unwrap().port = 443;
+        assert!(may_bind(&w));
+        w = wants(SUM, &[]);
+        let file = w.host.config_text().unwrap().replace(":2380", ":380");
+        w.host.config = Some(crate::world::ConfigFile::new(file));
+        assert!(may_bind(&w), "the old port is still open");
+    }
+
+    #[test]
+    fn the_service_names_an_architecture_that_etcd_does_not_support() {
+        assert_eq!(environment("arm64"), "Environment=ETCD_UNSUPPORTED_ARCH=arm64\n");
+        let text = wants(SUM, &[]).host.releases.unit.unwrap();
+        assert!(text.contains(&format!(".yml\n{}LimitNOFILE=", environment(architecture()))), "{text}");
     }
 
     #[test]
