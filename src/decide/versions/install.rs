@@ -8,10 +8,11 @@
 
 use super::{attached_snap, release, version_skew};
 use crate::decide::{Next, Waiting, wording};
+use crate::host::SnapError;
 use crate::options::{OptionError, Options};
 use crate::reason::{Reason, StartReason};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Reading, Source, Unready, World};
+use crate::world::{Data, Reading, Unready, World};
 
 /// Unlimited restarts: a server that cannot reach its peers yet must be retried for as long as it takes, and
 /// the unconfigured snap, which exits at once, must not use up systemd's start limit.
@@ -71,8 +72,8 @@ fn failure(w: &World) -> Option<Next> {
     let has_proxy = w.proxies.http.is_some()
         || w.proxies.https.is_some()
         || w.options.as_ref().is_ok_and(|options| options.snap_proxy.is_some());
-    let is_fetched = matches!(w.host.source, Some(Source::Channel(_)));
-    let hint = if is_fetched && !has_proxy { "if the store needs a proxy, set snap_proxy; " } else { "" };
+    let is_unreachable = error.contains(&SnapError::StoreUnreachable(String::new()).to_string());
+    let hint = if is_unreachable && !has_proxy { "if the store needs a proxy, set snap_proxy; " } else { "" };
     Some(Next::done(StartReason::NotInstalled { error: error.to_owned(), hint }))
 }
 
@@ -140,12 +141,25 @@ mod tests {
     fn an_unreachable_store_without_a_proxy_suggests_setting_one() {
         let mut w = first_hook(0);
         w.host.snapd.hold = Some(Hold::Held);
-        w.attempts.failed.insert(StepKind::InstallSnap, "cannot reach the store".into());
-        let told = "blocked Cannot install etcd: cannot reach the store; ";
+        w.attempts.failed.insert(StepKind::InstallSnap, "cannot reach the snap store: timeout".into());
+        let told = "blocked Cannot install etcd: cannot reach the snap store: timeout; ";
         let named = "if the store needs a proxy, set snap_proxy; the next hook will retry";
         assert_eq!(done(next(&w)).to_string(), format!("{told}{named}"));
         w.proxies.http = Some("http://10.0.0.9:3128".into());
         w.attempts.failed.insert(StepKind::SetSnapd, "not here".into());
         assert_eq!(done(next(&w)).to_string(), format!("{told}the next hook will retry"));
+    }
+
+    #[test]
+    fn no_proxy_is_suggested_for_another_fault() {
+        for (step, error) in [
+            (StepKind::PrepareRelease, "cannot copy /srv/etcd.tar.gz: No such file"),
+            (StepKind::InstallSnap, "cannot find that snap or channel in the store: 3.9/stable"),
+        ] {
+            let mut w = first_hook(0);
+            w.attempts.failed.insert(step, error.into());
+            let told = format!("blocked Cannot install etcd: {error}; the next hook will retry");
+            assert_eq!(done(failure(&w).unwrap()).to_string(), told);
+        }
     }
 }
