@@ -66,8 +66,9 @@ options:
     type: string
     default: ""
     description: |
-      Comma-separated TLS 1.2 cipher suites for clients and members, by their Go names, preferred ones first.
-      Empty uses Mozilla's intermediate list.
+      TLS 1.2 cipher suites for clients and members, by their names in Go or OpenSSL, preferred ones first, separated
+      by commas, colons or blanks. Suites of TLS 1.3 (always on) and DHE suites (never offered) are skipped. A list
+      without a modern suite for the server's key, RSA or ECDSA, is refused. Empty uses Mozilla's intermediate list.
   tls_min_version:
     type: string
     default: ""
@@ -78,8 +79,8 @@ options:
     type: string
     default: ""
     description: |
-      Comma-separated host names and IP addresses to add to the server certificates, for example those of a load
-      balancer.
+      Host names and IP addresses to add to the server certificates, for example those of a load balancer, separated
+      by commas, blanks or line breaks. Of a URL only the host counts.
   certificate_authority:
     type: string
     default: relation
@@ -97,13 +98,14 @@ options:
     type: string
     default: ""
     description: |
-      How etcd drops old revisions of keys automatically: periodic (by age), revision (by number), or empty for
-      not at all. Leave it empty for Kubernetes, which compacts on its own.
+      How etcd drops old revisions of keys automatically: periodic (by age) or revision (by number). Empty means
+      periodic if auto_compaction_retention is a time or a number below 1000, and no compaction if that is empty too.
+      Leave both empty for Kubernetes, which compacts on its own.
   auto_compaction_retention:
     type: string
     default: ""
     description: |
-      What automatic compaction keeps. With periodic: a time such as 1h, 30m or 90s, or a plain number of hours.
+      What automatic compaction keeps. With periodic: a time such as 30m, 1h30m or 7d, or a plain number of hours.
       With revision: a number of revisions such as 10000.
   enable_v2:
     type: string
@@ -137,8 +139,8 @@ options:
     type: string
     default: ""
     description: |
-      Checksum of the bin-source file, SHA-256 (64 hexadecimal digits) or SHA-1 (40). The release is installed
-      only if it matches.
+      Checksum of the bin-source file, SHA-256 (64 hexadecimal digits) or SHA-1 (40), alone or as a line of
+      sha256sum's output. The release is installed only if it matches.
   nagios_context:
     type: string
     default: juju

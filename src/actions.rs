@@ -144,7 +144,8 @@ impl Action {
     fn with(&self, given: Map<String, Value>) -> Result<Action> {
         let mut all = serde_json::to_value(self)?;
         for (name, value) in given {
-            let value = value.as_str().map(|text| Value::from(text.trim())).unwrap_or(value);
+            let value =
+                value.as_str().map(|text| Value::from(crate::options::typed::bare(text))).unwrap_or(value);
             if !value.is_null() && value != "" && name != "action" {
                 all[&name] = value;
                 Action::deserialize(&all).context(name)?;

@@ -3,18 +3,20 @@
 //! An invalid value is never passed on: [`Options::parse`] returns either all options or every problem found.
 
 mod calendar;
+mod compaction;
 mod error;
 mod nagios;
 mod release;
+mod sans;
 mod snapd;
+pub mod typed;
 
 pub use calendar::Calendar;
+pub use compaction::AutoCompaction;
 pub use error::OptionError;
 pub use nagios::Nagios;
 pub use release::{Checksum, ReleaseSource, WantedRelease};
 pub use snapd::{SnapdRefresh, is_plain_url};
-
-use std::net::IpAddr;
 
 use serde_json::{Map, Value};
 
@@ -22,6 +24,8 @@ use crate::etcd::{self, Channel};
 
 /// Where plain HTTP is served, on 127.0.0.1.
 pub const INSECURE_PORT: u16 = 4001;
+/// etcd maps its whole quota into memory when it starts, and exits if the address space is too small.
+const QUOTA_BYTES_MAX: i64 = 1 << 44;
 
 /// All options, checked. `config.yaml` describes them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,15 +86,6 @@ pub enum WantedChannel {
     Named(Channel),
 }
 
-/// Automatic compaction by time or by number of revisions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AutoCompaction {
-    /// `periodic` or `revision`.
-    pub mode: String,
-    /// A duration (`1h`, `30m`) or a count.
-    pub retention: String,
-}
-
 /// The `enable_v2` option.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnableV2 {
@@ -136,6 +131,7 @@ impl Reader<'_> {
         let bind_with_insecure_http =
             self.insecure_http(&[("port", port), ("management_port", management_port)]);
         let (heartbeat_interval_ms, election_timeout_ms) = self.timing();
+        let (tls_cipher_suites, tls_min_version) = self.tls();
         let channel = self.channel();
         Options {
             release: self.release(),
@@ -148,8 +144,8 @@ impl Reader<'_> {
             snapshot_count: self.snapshot_count(),
             bind_to_all_interfaces: self.boolean("bind_to_all_interfaces", true),
             bind_with_insecure_http,
-            tls_cipher_suites: self.cipher_suites(),
-            tls_min_version: self.tls_min_version(),
+            tls_cipher_suites,
+            tls_min_version,
             debug: self.boolean("debug", false),
             quota_backend_bytes: self.quota(),
             auto_compaction: self.auto_compaction(),
@@ -163,8 +159,8 @@ impl Reader<'_> {
                 &[("auto", EnableV2::Auto), ("true", EnableV2::On), ("false", EnableV2::Off)],
             ),
             snapd_refresh: self.snapd_refresh(),
-            snap_proxy: self.proxy("snap_proxy"),
-            snap_store_proxy: self.proxy("snap_proxy_url"),
+            snap_proxy: self.proxy("snap_proxy", snapd::proxy),
+            snap_store_proxy: self.proxy("snap_proxy_url", snapd::store_proxy),
             nagios: Nagios::of(&self.text("nagios_context"), &self.text("nagios_servicegroups")),
         }
     }
@@ -184,20 +180,21 @@ impl Reader<'_> {
     fn text(&self, option: &str) -> String {
         match self.values.get(option) {
             None | Some(Value::Null) => String::new(),
-            Some(Value::String(text)) => text.trim().to_owned(),
+            Some(Value::String(text)) => typed::bare(text).to_owned(),
             Some(other) => other.to_string(),
         }
-    }
-
-    fn list(&self, option: &str) -> Vec<String> {
-        let text = self.text(option);
-        text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
     }
 
     /// What one of these words stands for; the first is the default.
     fn word<T: Copy>(&mut self, option: &'static str, words: &[(&str, T)]) -> T {
         let text = self.text(option);
-        let found = words.iter().find(|(word, _)| text.is_empty() || text == *word);
+        let lower = text.to_lowercase();
+        let meant = match lower.as_str() {
+            "yes" | "on" | "1" => "true",
+            "no" | "off" | "0" => "false",
+            other => other,
+        };
+        let found = words.iter().find(|(word, _)| meant.is_empty() || meant == *word);
         let accepted = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
         let read = found.ok_or_else(|| format!("{text:?}; accepted: {}", accepted()));
         self.checked(option, read, &words[0]).1
@@ -262,7 +259,7 @@ impl Reader<'_> {
 
     fn channel(&mut self) -> WantedChannel {
         let text = self.text("channel");
-        let read = match text.as_str() {
+        let read = match text.to_lowercase().as_str() {
             "" | "auto" => Ok(WantedChannel::Auto),
             _ => text.parse().map(WantedChannel::Named),
         };
@@ -279,15 +276,16 @@ impl Reader<'_> {
         if calendar.is_none() {
             let accepted =
                 "accepted: empty, or times in systemd's calendar notation such as Sat 02:00, in UTC";
-            self.refuse("upgrade_window", format!("{text:?}; {accepted}"));
+            self.refuse("upgrade_window", format!("{text:?}{}; {accepted}", calendar::fault(&text)));
         } else if *channel == WantedChannel::Auto {
             self.refuse("upgrade_window", "it needs a channel, such as channel=3.5/stable");
         }
         calendar
     }
 
-    fn proxy(&mut self, option: &'static str) -> Option<String> {
-        let read = snapd::proxy(&self.text(option));
+    fn proxy(&mut self, option: &'static str, read: fn(&str) -> Result<String, String>) -> Option<String> {
+        let text = Some(self.text(option)).filter(|text| !text.is_empty())?;
+        let read = read(&text).map(Some);
         self.checked(option, read, None)
     }
 
@@ -298,41 +296,45 @@ impl Reader<'_> {
 
     fn snapshot_count(&mut self) -> Option<u64> {
         let text = self.text("snapshot_count");
-        if text.is_empty() || text == "auto" {
+        if text.is_empty() || text.eq_ignore_ascii_case("auto") {
             return None;
         }
-        let count = text.parse().ok().filter(|count| *count > 0);
+        let count = typed::whole_number(&text).map(i64::unsigned_abs).filter(|count| *count > 0);
         if count.is_none() {
             self.refuse("snapshot_count", format!("{text:?}; accepted: auto, or a whole number above 0"));
         }
         count
     }
 
-    fn cipher_suites(&mut self) -> Vec<String> {
-        let wanted = self.list("tls_cipher_suites");
+    /// The cipher suites, and the lowest version.
+    fn tls(&mut self) -> (Vec<String>, Option<String>) {
+        // OpenSSL separates them with colons.
+        let list = self.text("tls_cipher_suites").replace(':', ",");
+        let wanted: Vec<String> = typed::items(&list).map(str::to_owned).collect();
+        let version = self.tls_min_version();
         if wanted.is_empty() {
-            return wanted;
+            return (wanted, version);
         }
-        self.checked("tls_cipher_suites", etcd::check_cipher_suites(&wanted), Vec::new())
+        if version.as_deref() == Some("TLS1.3") {
+            // etcd refuses to start with both.
+            self.refuse("tls_min_version", "TLS1.3 cannot be combined with tls_cipher_suites");
+        }
+        (self.checked("tls_cipher_suites", etcd::check_cipher_suites(&wanted), Vec::new()), version)
     }
 
     fn extra_sans(&mut self) -> Vec<String> {
-        let names = self.list("extra_sans");
-        if let Some(name) = names.iter().find(|name| !can_be_certified(name)) {
-            self.refuse("extra_sans", format!("{name:?} is neither a host name nor an IP address"));
-        }
-        names
+        self.checked("extra_sans", sans::read(&self.text("extra_sans")), Vec::new())
     }
 
+    /// Also as OpenSSL (`TLSv1.2`, `tls1_2`) and Kubernetes (`VersionTLS12`) write it.
     fn tls_min_version(&mut self) -> Option<String> {
         let text = self.text("tls_min_version");
-        let read = match text.as_str() {
-            "" => Ok(None),
-            // etcd refuses to start if a cipher list is combined with TLS 1.3 only.
-            "TLS1.3" if !self.list("tls_cipher_suites").is_empty() => {
-                Err("TLS1.3 cannot be combined with tls_cipher_suites".to_owned())
-            }
-            "TLS1.2" | "TLS1.3" => Ok(Some(text)),
+        let plain = text.to_lowercase().replace([' ', '.', '_', '-'], "");
+        let number = ["versiontls", "tlsv", "tls", "v"].iter().find_map(|name| plain.strip_prefix(name));
+        let read = match number.unwrap_or(&plain) {
+            _ if text.is_empty() => Ok(None),
+            "12" => Ok(Some("TLS1.2".to_owned())),
+            "13" => Ok(Some("TLS1.3".to_owned())),
             _ => Err(format!("{text:?}; accepted: TLS1.2, TLS1.3 or empty")),
         };
         self.checked("tls_min_version", read, None)
@@ -343,31 +345,18 @@ impl Reader<'_> {
         if bytes < 0 {
             let problem = format!("{bytes}; accepted: 0 (etcd's default) or a size in bytes");
             self.refuse("quota_backend_bytes", problem);
+        } else if bytes > QUOTA_BYTES_MAX {
+            let problem =
+                format!("{bytes} bytes are more than etcd can map; accepted: up to {QUOTA_BYTES_MAX}");
+            self.refuse("quota_backend_bytes", problem);
         }
         bytes
     }
 
     fn auto_compaction(&mut self) -> Option<AutoCompaction> {
-        const MODE: &str = "auto_compaction_mode";
-        const RETENTION: &str = "auto_compaction_retention";
-        let (mode, retention) = (self.text(MODE), self.text(RETENTION));
-        let number = |text: &str| text.parse::<u64>().ok();
-        let count = number(&retention).is_some();
-        let duration = retention.strip_suffix(['h', 'm', 's']).and_then(number).is_some_and(|n| n > 0);
-        let (option, problem) = match mode.as_str() {
-            "" if retention.is_empty() || retention == "0" => return None,
-            "revision" if count => return Some(AutoCompaction { mode, retention }),
-            "periodic" if count || duration => return Some(AutoCompaction { mode, retention }),
-            "" => (MODE, format!("needed with {RETENTION}; accepted: periodic, revision")),
-            "revision" => (RETENTION, format!("{retention:?}; accepted with mode revision: a whole number")),
-            "periodic" => {
-                let accepted = "accepted with mode periodic: hours as a number, or 1h, 30m, 90s";
-                (RETENTION, format!("{retention:?}; {accepted}"))
-            }
-            _ => (MODE, format!("{mode:?}; accepted: periodic, revision or empty")),
-        };
-        self.refuse(option, problem);
-        None
+        let read =
+            compaction::read(&self.text("auto_compaction_mode"), &self.text("auto_compaction_retention"));
+        read.map_err(|error| self.errors.push(error)).unwrap_or_default()
     }
 
     fn snapd_refresh(&mut self) -> SnapdRefresh {
@@ -375,24 +364,6 @@ impl Reader<'_> {
         let text = if is_set { self.text("snapd_refresh") } else { "max".to_owned() };
         self.checked("snapd_refresh", snapd::refresh(&text), SnapdRefresh::Default)
     }
-}
-
-/// Whether a client can verify it in a certificate: an IP address, or a host name whose first label may be a
-/// wildcard.
-fn can_be_certified(text: &str) -> bool {
-    text.parse::<IpAddr>().is_ok() || is_host_name(text)
-}
-
-/// Labels of letters, digits, hyphens and underscores.
-fn is_host_name(text: &str) -> bool {
-    let label = |label: &str| {
-        let usual = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-        (1..=63).contains(&label.len())
-            && label.chars().all(usual)
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-    };
-    text.len() <= 253 && text.strip_prefix("*.").unwrap_or(text).split('.').all(label)
 }
 
 #[cfg(test)]

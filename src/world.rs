@@ -6,6 +6,7 @@
 mod attempts;
 mod authority;
 mod certificates;
+pub mod ciphers;
 mod clients;
 mod config_file;
 mod credentials;

@@ -9,6 +9,7 @@ use super::report::{Report, Results};
 use crate::etcd::{Error, patience};
 use crate::juju::UnitName;
 use crate::observe::Local;
+use crate::options::typed;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -44,7 +45,7 @@ pub(super) async fn run(unit: &UnitName, look: &Local, parameters: &Parameters) 
 fn revision(given: &Value) -> Result<Option<i64>> {
     let number = match given {
         Value::String(text) if text.is_empty() => return Ok(None),
-        Value::String(text) => text.parse().ok(),
+        Value::String(text) => typed::whole_number(text),
         // Juju may pass whole numbers as floating point: `5.0`, or `1e+06` as text.
         _ => given.as_i64().or_else(|| {
             let whole = given.as_f64().filter(|number| number.fract() == 0.0)?;
@@ -97,7 +98,7 @@ mod tests {
     #[test]
     fn a_revision_is_accepted_in_every_form_that_juju_uses() {
         assert_eq!(revision(&json!("")).unwrap(), None);
-        for value in [json!(1_000_000), json!("1000000"), json!(1e6)] {
+        for value in [json!(1_000_000), json!("1000000"), json!("1,000,000"), json!(1e6)] {
             assert_eq!(revision(&value).unwrap(), Some(1_000_000));
         }
         for value in

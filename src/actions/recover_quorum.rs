@@ -17,6 +17,7 @@ use crate::decide::disasters::recovery_plan::{self, Consent, Plan};
 use crate::decide::disasters::survey::{Log, Survey};
 use crate::juju::{Tools, UnitName};
 use crate::observe::{self, Facts};
+use crate::options::typed;
 use crate::publish;
 use crate::state::recovery::Recovery;
 use crate::world::{Heard, OwnServer, World};
@@ -127,7 +128,9 @@ async fn once_answering(mut seen: Seen, tools: &Tools) -> Result<Seen> {
 
 /// Units whose data the operator gives up.
 fn without(named: &str, own: &UnitName) -> Result<BTreeSet<UnitName>> {
-    let units = named.split([',', ' ']).filter(|name| !name.is_empty()).map(|name| {
+    let units = typed::items(named).map(|name| {
+        // `juju status` marks the leader with an asterisk.
+        let name = name.trim_end_matches('*');
         let unit = name.parse::<UnitName>().ok().filter(|unit| own.has_sibling(name) && unit != own);
         unit.with_context(|| {
             format!(
@@ -209,5 +212,11 @@ mod tests {
             tell_others(&kept, mark.as_ref(), &w, &fake.tools()).await.unwrap();
             assert_eq!(fake.calls().len(), calls, "{kept:?} {mark:?}");
         }
+    }
+
+    #[test]
+    fn units_can_be_pasted_from_the_status() {
+        let read = |named: &str| without(named, &"etcd/0".parse().unwrap()).unwrap();
+        assert_eq!(read("etcd/1*\netcd/2"), read("etcd/1,etcd/2"));
     }
 }

@@ -32,9 +32,16 @@ impl Report {
 /// Where files for operators go, since `juju scp` starts there.
 pub(super) const HOME: &str = "/home/ubuntu";
 
+/// A path in which `~` stands for [`HOME`], as it does for `juju ssh` and `juju scp`.
+pub(super) fn expanded(path: &str) -> String {
+    let rest = path.strip_prefix("~ubuntu").or(path.strip_prefix('~'));
+    let rest = rest.filter(|rest| rest.is_empty() || rest.starts_with('/'));
+    rest.map_or_else(|| path.to_owned(), |rest| format!("{HOME}{rest}"))
+}
+
 /// The parameter `target`, which must name an existing directory.
 pub(super) fn target(given: &str) -> Result<PathBuf> {
-    let path = PathBuf::from(given);
+    let path = PathBuf::from(expanded(given));
     ensure!(
         path.is_absolute() && path.is_dir(),
         "target: {given} is not a directory on this unit; accepted: one such as {HOME}"

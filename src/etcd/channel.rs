@@ -4,7 +4,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::version::Minor;
+use super::version::{Minor, Version};
 
 /// Where to install etcd's snap from, such as `3.4/stable`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum Track {
 
 /// The stability level, in snapd's words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
-#[strum(serialize_all = "lowercase")]
+#[strum(serialize_all = "lowercase", ascii_case_insensitive)]
 pub enum Risk {
     /// For production.
     Stable,
@@ -43,10 +43,16 @@ pub enum Risk {
 
 /// Text that is not a channel of etcd's snap.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "cannot use {0:?} as a channel; accepted: 3.4, 3.4/stable, latest/edge, stable, 3.5/edge/fix-1 (risks: stable, candidate, beta, edge)"
-)]
-pub struct ChannelError(String);
+pub enum ChannelError {
+    /// It has none of the forms.
+    #[error(
+        "cannot use {0:?} as a channel; accepted: 3.4, 3.4/stable, latest/edge, stable, 3.5/edge/fix-1 (risks: stable, candidate, beta, edge)"
+    )]
+    Unreadable(String),
+    /// It names a patch, which no channel does.
+    #[error("{0} is a patch, but a channel has only the newest one: set {minor}/stable, or use bin-source", minor = .0.minor_version())]
+    Patch(Version),
+}
 
 impl Channel {
     /// What is installed on a machine without etcd if nobody has chosen a channel: the same as under the
@@ -64,10 +70,11 @@ impl Channel {
 impl FromStr for Channel {
     type Err = ChannelError;
 
-    /// `TRACK`, `RISK`, `TRACK/RISK`, `RISK/BRANCH` or `TRACK/RISK/BRANCH`, as snapd reads them.
+    /// `TRACK`, `RISK`, `TRACK/RISK`, `RISK/BRANCH` or `TRACK/RISK/BRANCH`, as snapd reads them. Track and
+    /// risk may be in any case, and followed by the colon that `snap info` prints.
     fn from_str(text: &str) -> Result<Channel, ChannelError> {
         let read = || {
-            let mut parts = text.trim().split('/').peekable();
+            let mut parts = text.trim().trim_end_matches(':').split('/').map(str::trim).peekable();
             let has_track = parts.peek()?.parse::<Risk>().is_err();
             let track = if has_track { Track::parse(parts.next()?)? } else { Track::Latest };
             let risk = parts.next().map_or(Ok(Risk::Stable), str::parse).ok()?;
@@ -77,7 +84,8 @@ impl FromStr for Channel {
             };
             parts.next().is_none().then_some(Channel { track, risk, branch })
         };
-        read().ok_or_else(|| ChannelError(text.to_owned()))
+        let patch = || text.split('/').next()?.parse().ok().map(ChannelError::Patch);
+        read().ok_or_else(|| patch().unwrap_or_else(|| ChannelError::Unreadable(text.to_owned())))
     }
 }
 
@@ -90,7 +98,10 @@ fn branch(text: &str) -> Option<String> {
 
 impl Track {
     fn parse(text: &str) -> Option<Track> {
-        if text == "latest" { Some(Track::Latest) } else { text.parse().ok().map(Track::Minor) }
+        if text.eq_ignore_ascii_case("latest") {
+            return Some(Track::Latest);
+        }
+        text.strip_prefix(['v', 'V']).unwrap_or(text).parse().ok().map(Track::Minor)
     }
 }
 
@@ -120,6 +131,9 @@ mod tests {
             ("3.5/edge", "3.5/edge"),
             ("latest/edge/branch", "latest/edge/branch"),
             ("edge/fix-1", "latest/edge/fix-1"),
+            ("v3.5/Stable", "3.5/stable"),
+            ("Latest/EDGE/Fix", "latest/edge/Fix"),
+            ("3.5 / stable:", "3.5/stable"),
             (" 3.6/candidate ", "3.6/candidate"),
         ];
         for (text, canonical) in cases {
@@ -135,7 +149,6 @@ mod tests {
             "",
             "/",
             "3",
-            "3.4.1",
             "3.4/",
             "/stable",
             "3.4/nonsense",

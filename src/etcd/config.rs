@@ -208,6 +208,9 @@ pub struct OnDisk {
     /// Entries between two raft snapshots; 0 for etcd's default.
     #[serde(deserialize_with = "null_is_default")]
     pub snapshot_count: u64,
+    /// The suites of TLS 1.2; empty for Go's own.
+    #[serde(deserialize_with = "null_is_default")]
+    pub cipher_suites: Vec<String>,
     /// The v2 store is on.
     #[serde(deserialize_with = "null_is_default")]
     pub enable_v2: bool,

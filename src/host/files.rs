@@ -120,11 +120,16 @@ pub fn make_dir(path: impl AsRef<Path>, mode: u32) -> Result<Written> {
 /// The same, but leaves an existing directory unchanged, since it is somebody else's.
 pub fn make_missing_dir(path: impl AsRef<Path>, mode: u32) -> Result<Written> {
     let path = path.as_ref();
-    if let Some(parent) = path.parent() {
-        fs::create_dir_all(parent)?;
+    if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
+        make_missing_dir(parent, 0o755)?;
     }
     match DirBuilder::new().mode(mode).create(path) {
-        Ok(()) => Ok(Written::Changed),
+        // The umask may have removed permissions. A link that has taken its place is not followed.
+        Ok(()) => {
+            let flags = (OFlags::DIRECTORY | OFlags::NOFOLLOW).bits().cast_signed();
+            let made = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
+            made.set_permissions(Permissions::from_mode(mode)).map(|()| Written::Changed)
+        }
         Err(error) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(Written::Same),
         Err(error) => Err(error),
     }

@@ -7,12 +7,17 @@ use time::{Duration, OffsetDateTime};
 const DAYS_AHEAD: i64 = 40 * 366;
 /// 1 January 2026: a time that had passed by then never comes.
 const FIRST_S: u64 = 1_767_225_600;
-const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-const WORDS: [(&str, &str); 4] = [
+pub(super) const WEEKDAYS: [&str; 7] =
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+const WORDS: [(&str, &str); 8] = [
     ("hourly", "*-*-* *:00"),
     ("daily", "*-*-* 00:00"),
     ("weekly", "mon *-*-* 00:00"),
     ("monthly", "*-*-01 00:00"),
+    ("quarterly", "*-01,04,07,10-01 00:00"),
+    ("semiannually", "*-01,07-01 00:00"),
+    ("yearly", "*-01-01 00:00"),
+    ("annually", "*-01-01 00:00"),
 ];
 
 /// Recurring times.
@@ -34,12 +39,22 @@ struct Field(Vec<(u32, u32, u32)>);
 impl Calendar {
     /// `None` if it is not valid, or if no such time will ever come.
     pub fn parse(text: &str) -> Option<Calendar> {
-        let text = text.trim().to_ascii_lowercase();
-        let text = WORDS.iter().find(|(word, _)| *word == text).map_or(text.as_str(), |(_, long)| *long);
+        Calendar::read(text).filter(|calendar| calendar.next(FIRST_S).is_some())
+    }
+
+    fn read(text: &str) -> Option<Calendar> {
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_lowercase();
+        // A blank after a comma ends the weekdays, unless another one follows.
+        let join =
+            |text: String, day: &&str| text.replace(&format!(", {}", &day[..3]), &format!(",{}", &day[..3]));
+        let text = WEEKDAYS.iter().fold(text, join);
+        let text = text.strip_prefix("oncalendar=").unwrap_or(&text);
+        let text = text.strip_suffix(" utc").or(text.strip_suffix(" gmt")).unwrap_or(text);
+        let text = WORDS.iter().find(|(word, _)| *word == text).map_or(text, |(_, long)| *long);
         if text.is_empty() {
             return None;
         }
-        let mut words = text.strip_suffix(" utc").unwrap_or(text).split_whitespace().peekable();
+        let mut words = text.split_whitespace().peekable();
         let weekdays = match words.peek() {
             Some(word) if word.starts_with(|letter: char| letter.is_ascii_alphabetic()) => {
                 weekdays(words.next()?)?
@@ -50,7 +65,7 @@ impl Calendar {
         let (years, months, days) = date.map_or_else(|| date_of("*-*-*"), date_of)?;
         let (hours, minutes) = words.next().map_or_else(|| time_of("00:00"), time_of)?;
         let calendar = Calendar { weekdays, years, months, days, hours, minutes };
-        (words.next().is_none() && calendar.next(FIRST_S).is_some()).then_some(calendar)
+        words.next().is_none().then_some(calendar)
     }
 
     /// The first such time after `after_s` (both Unix time, in seconds).
@@ -74,6 +89,26 @@ impl Calendar {
 
     fn minutes(&self) -> impl Iterator<Item = u32> {
         (0..24 * 60).filter(|minute| self.hours.has(minute / 60) && self.minutes.has(minute % 60))
+    }
+}
+
+/// What is wrong with text that is not a [`Calendar`], as words that follow it; none if that is unclear.
+pub(super) fn fault(text: &str) -> &'static str {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let Some((last, others)) = words.split_last() else { return "" };
+    let is_zone =
+        last.contains('/') || (last.len() >= 3 && last.bytes().all(|byte| byte.is_ascii_uppercase()));
+    let is_span = last.split_once('-').is_some_and(|(from, to)| time_of(from).and(time_of(to)).is_some());
+    if Calendar::read(text).is_some() {
+        " never comes"
+    } else if words.len() == 5 && !text.contains(':') {
+        " is in cron's notation"
+    } else if is_zone && Calendar::read(&others.join(" ")).is_some() {
+        " has a time zone"
+    } else if is_span {
+        " has an end, but a window always lasts an hour"
+    } else {
+        ""
     }
 }
 
@@ -112,18 +147,18 @@ impl Field {
     }
 }
 
-/// `sat`, `mon..fri`, `mon,thursday`.
+/// `sat`, `mon..fri`, `mon-fri`, `mon,thursday`.
 fn weekdays(text: &str) -> Option<Field> {
     let day = |text: &str| {
         let is_it = |name: &str| name == text || (text.len() == 3 && name.starts_with(text));
         u32::try_from(WEEKDAYS.iter().position(|name| is_it(name))?).ok()
     };
     let part = |part: &str| {
-        let (first, last) = part.split_once("..").unwrap_or((part, part));
+        let (first, last) = part.split_once("..").or(part.split_once('-')).unwrap_or((part, part));
         let (first, last) = (day(first)?, day(last)?);
         (first <= last).then_some((first, last, 1))
     };
-    text.split(',').map(part).collect::<Option<_>>().map(Field)
+    text.trim_end_matches(',').split(',').map(part).collect::<Option<_>>().map(Field)
 }
 
 /// With or without the year.
@@ -170,6 +205,11 @@ mod tests {
             ("weekly", "2026-01-05 00:00"),
             ("monthly", "2026-02-01 00:00"),
             ("hourly", "2026-01-01 13:00"),
+            ("Mon-Fri 03:30", "2026-01-02 03:30"),
+            ("Sat, 02:00", "2026-01-03 02:00"),
+            ("daily UTC", "2026-01-02 00:00"),
+            ("quarterly", "2026-04-01 00:00"),
+            ("yearly", "2027-01-01 00:00"),
         ] {
             let found = Calendar::parse(text).and_then(|calendar| calendar.next(NOW_S)).unwrap_or_default();
             let found = OffsetDateTime::from_unix_timestamp(found.cast_signed()).unwrap();

@@ -15,7 +15,12 @@ impl Nagios {
     pub(super) fn of(context: &str, service_groups: &str) -> Nagios {
         let context = Some(plain(context, "-_.")).filter(|text| !text.is_empty());
         let context = context.unwrap_or_else(|| "juju".to_owned());
-        let groups = Some(plain(service_groups, "-_., ")).filter(|text| !text.trim().is_empty());
+        let lines: Vec<&str> = service_groups
+            .split(['\n', '\t', ';'])
+            .map(|line| line.trim().trim_end_matches(','))
+            .filter(|line| !line.is_empty())
+            .collect();
+        let groups = Some(plain(&lines.join(","), "-_., ")).filter(|text| !text.trim().is_empty());
         Nagios { service_groups: groups.unwrap_or_else(|| context.clone()), context }
     }
 }
@@ -36,6 +41,7 @@ mod tests {
         };
         assert_eq!(both("juju", ""), ("juju".into(), "juju".into()));
         assert_eq!(both("", "a, b"), ("juju".into(), "a, b".into()));
+        assert_eq!(both("", "a,\r\nb\nc; d").1, "a,b,c,d");
         assert_eq!(both("../x\ny", " "), ("..xy".into(), "..xy".into()));
     }
 }

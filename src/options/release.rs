@@ -4,7 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::OptionError;
+use super::{OptionError, typed};
 
 /// A release tarball and its checksum.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,17 +81,30 @@ impl fmt::Debug for ReleaseSource {
 pub(super) fn read(source: &str, sum: &str) -> Result<Option<WantedRelease>, OptionError> {
     const SUMS: &str = "the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)";
     const SOURCES: &str = "http://…, https://…, file:///… or an absolute path";
-    let (option, problem) = match (location(source), Checksum::parse(sum)) {
+    let (option, problem) = match (location(&typed::url(source)), checksum(sum)) {
         _ if source.is_empty() && sum.is_empty() => return Ok(None),
         _ if source.is_empty() => {
             ("bin-source", "needed with source-sum; accepted: the URL or path of a tarball".to_owned())
         }
         _ if sum.is_empty() => ("source-sum", format!("needed with bin-source; accepted: {SUMS}")),
-        (Some(source), Some(sum)) => return Ok(Some(WantedRelease { source, sum })),
+        (Some(source), Ok(sum)) => return Ok(Some(WantedRelease { source, sum })),
         (None, _) => ("bin-source", format!("not the address of a tarball; accepted: {SOURCES}")),
-        (Some(_), None) => ("source-sum", format!("{sum:?}; accepted: {SUMS}")),
+        (Some(_), Err(fault)) => ("source-sum", format!("{fault}; accepted: {SUMS}")),
     };
     Err(OptionError { option, problem })
+}
+
+/// The one checksum in the text, which may be a line from `sha256sum` or `openssl dgst`, or `sha256:…`.
+fn checksum(text: &str) -> Result<Checksum, String> {
+    let words = || text.split(|c: char| c.is_whitespace() || matches!(c, ':' | '='));
+    let mut sums: Vec<Checksum> = words().filter_map(Checksum::parse).collect();
+    let digits = words().filter(|word| word.bytes().all(|byte| byte.is_ascii_hexdigit())).map(str::len).max();
+    match (sums.pop(), digits) {
+        (Some(sum), _) if sums.is_empty() => Ok(sum),
+        (Some(_), _) => Err(format!("it has {} checksums", sums.len() + 1)),
+        (None, Some(digits @ 32..)) => Err(format!("it has {digits} digits")),
+        (None, _) => Err(format!("{text:?}")),
+    }
 }
 
 fn location(text: &str) -> Option<ReleaseSource> {
@@ -146,5 +159,16 @@ mod tests {
         let source = ReleaseSource::Url("https://user:secret@host:8443/a/b.tgz?token=secret".into());
         assert_eq!(source.to_string(), "https://host:8443/a/b.tgz");
         assert!(!format!("{source:?}").contains("secret"));
+    }
+
+    #[test]
+    fn a_checksum_is_found_in_the_output_of_other_tools() {
+        for form in ["{}  etcd.tar.gz", "{} *etcd.tar.gz", "sha256:{}", "SHA2-256(etcd.tar.gz)= {}"] {
+            let wanted = read("HTTPS://host/A", &form.replace("{}", SUM)).unwrap().unwrap();
+            assert_eq!(wanted.sum, Checksum::Sha256(SUM.to_lowercase()), "{form}");
+            assert_eq!(wanted.source, ReleaseSource::Url("https://host/A".into()));
+        }
+        assert_eq!(checksum(&format!("{SUM}  a\n{SUM}  b")).unwrap_err(), "it has 2 checksums");
+        assert_eq!(checksum(&SUM.repeat(2)).unwrap_err(), "it has 128 digits");
     }
 }

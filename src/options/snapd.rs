@@ -1,5 +1,8 @@
 //! Settings for snapd: when it refreshes, and through which proxies.
 
+use std::net::Ipv6Addr;
+
+use super::{calendar, typed};
 use crate::host::RefreshTimer;
 
 /// The `snapd_refresh` option.
@@ -14,24 +17,45 @@ pub enum SnapdRefresh {
 }
 
 pub(super) fn refresh(text: &str) -> Result<SnapdRefresh, String> {
-    match text {
+    let timer = in_snapds_notation(text);
+    match timer.as_str() {
         "" => Ok(SnapdRefresh::Default),
         "max" => Ok(SnapdRefresh::Monthly),
-        _ => RefreshTimer::parse(text).map(SnapdRefresh::Timer).ok_or_else(|| {
+        _ => RefreshTimer::parse(&timer).map(SnapdRefresh::Timer).ok_or_else(|| {
             format!("{text:?}; accepted: max, empty, or a snapd timer such as sun5,23:00-01:00")
         }),
     }
 }
 
-/// A proxy's address. snapd shows it to every program on the machine, so it must not contain a password.
-pub(super) fn proxy(text: &str) -> Result<Option<String>, &'static str> {
-    match text {
-        "" => Ok(None),
-        _ if is_plain_url(text) => Ok(Some(text.trim_end_matches('/').to_owned())),
-        _ => Err(
-            "not the address of a proxy; accepted: http://HOST:PORT or https://HOST:PORT, without a password",
-        ),
-    }
+/// snapd takes only lower case, three letters for a day, and commas instead of blanks.
+fn in_snapds_notation(text: &str) -> String {
+    let short = |text: String, day: &&str| text.replace(day, &day[..3]);
+    let text = calendar::WEEKDAYS.iter().fold(text.to_lowercase().replace('–', "-"), short);
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let tight = |text: String, sign: &&str| {
+        text.replace(&format!(" {sign}"), sign).replace(&format!("{sign} "), sign)
+    };
+    [",", "-", "~"].iter().fold(words, tight).replace(' ', ",")
+}
+
+/// An HTTP proxy's address. Without a scheme it is plain HTTP, as for every program that reads `http_proxy`.
+pub(super) fn proxy(text: &str) -> Result<String, String> {
+    if text.contains("://") { store_proxy(text) } else { store_proxy(&format!("http://{text}")) }
+}
+
+/// A store proxy's address. snapd shows it to every program on the machine, so it must not contain a
+/// password; nor does the refusal repeat it.
+pub(super) fn store_proxy(text: &str) -> Result<String, String> {
+    let url = typed::url(text);
+    let fault = match url.trim_end_matches('/').split_once("://") {
+        _ if is_plain_url(&url) => return Ok(url.trim_end_matches('/').to_owned()),
+        _ if url.contains('@') => "it has a user or password, which snapd would show to every program",
+        None => "it does not say whether to use http or https",
+        Some((scheme, _)) if !matches!(scheme, "http" | "https") => "its scheme is neither http nor https",
+        Some((_, rest)) if rest.contains('/') => "it has a path",
+        Some(_) => "its host or port is not valid",
+    };
+    Err(format!("{fault}; accepted: http://HOST:PORT or https://HOST:PORT"))
 }
 
 /// `http://HOST` or `https://HOST`, optionally with a port, and nothing else.
@@ -43,7 +67,8 @@ pub fn is_plain_url(text: &str) -> bool {
         _ => (rest, None),
     };
     let usual = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let is_ipv6 = host.starts_with('[') && host.ends_with(']') && host.len() > 2;
+    let is_ipv6 =
+        host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')?.parse::<Ipv6Addr>().ok()).is_some();
     let fits = !host.is_empty() && (is_ipv6 || host.chars().all(usual));
     fits && port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port > 0))
 }
@@ -67,6 +92,7 @@ mod tests {
             "http://a/b",
             "ftp://a",
             "http://a b",
+            "http://[a:b@c]",
         ] {
             assert!(!is_plain_url(bad), "{bad}");
         }

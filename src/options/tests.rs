@@ -76,12 +76,92 @@ fn large_integers_may_arrive_as_floats() {
     assert_eq!(parse(json!({"quota_backend_bytes": 8e9})).unwrap().quota_backend_bytes, 8_000_000_000);
 }
 
+/// Options as `name=value`, separated by `&`.
+fn given(settings: &str) -> Result<Options, Vec<String>> {
+    parse(settings.split('&').filter_map(|setting| setting.split_once('=')).collect())
+}
+
 #[test]
-fn names_and_addresses_are_distinguished_from_other_text() {
-    for good in ["etcd.example.com", "*.example.com", "a_b", "10.0.0.1", "fd00::1"] {
-        assert!(can_be_certified(good), "{good}");
+fn a_value_with_one_meaning_works_like_the_clean_one() {
+    const SUITES: &str =
+        "tls_cipher_suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
+    for (typed, clean) in [
+        ("channel=\u{feff}\"v3.5/Stable\"\r\n", "channel=3.5/stable"),
+        ("channel=Auto&snapshot_count=AUTO&snapd_refresh=Max&auto_compaction_mode=off", ""),
+        ("enable_v2=False", "enable_v2=false"),
+        ("enable_v2=yes", "enable_v2=true"),
+        ("certificate_authority=Internal", "certificate_authority=internal"),
+        ("snapshot_count=10,000", "snapshot_count=10000"),
+        ("tls_min_version=TLSv1.2", "tls_min_version=TLS1.2"),
+        ("tls_min_version=VersionTLS13", "tls_min_version=TLS1.3"),
+        ("tls_min_version=1.3", "tls_min_version=TLS1.3"),
+        (
+            "tls_cipher_suites=TLS_AES_256_GCM_SHA384:ECDHE-ECDSA-AES128-GCM-SHA256:DHE-RSA-AES128-SHA:AES128-SHA",
+            SUITES,
+        ),
+        (&SUITES.replace(',', "\n"), SUITES),
+        ("extra_sans=a b\n[fd00::1]", "extra_sans=a,b,fd00::1"),
+        ("snapd_refresh=Sunday5, 23:00 – 01:00", "snapd_refresh=sun5,23:00-01:00"),
+        ("snapd_refresh=Mon 10:00,, Fri 15:00", "snapd_refresh=mon,10:00,,fri,15:00"),
+        ("snap_proxy=10.0.0.9:3128", "snap_proxy=http://10.0.0.9:3128"),
+        ("snap_proxy_url=HTTPS://store/", "snap_proxy_url=https://store"),
+        (
+            "channel=3.5&upgrade_window=OnCalendar=Sat, Sun 2:00 GMT",
+            "channel=3.5&upgrade_window=Sat,Sun 02:00",
+        ),
+    ] {
+        assert_eq!(given(typed), Ok(given(clean).unwrap()), "{typed:?}");
     }
-    for bad in ["a b", "-a", "a..b", "https://a", "a*", "10.0.0.1:2379", "ä", "", "*."] {
-        assert!(!can_be_certified(bad), "{bad}");
+}
+
+#[test]
+fn a_retention_reaches_etcd_in_its_own_notation() {
+    for (mode, retention, expected) in [
+        ("Periodic", "1h30m", "periodic 90m"),
+        ("periodic", "5m0s", "periodic 5m"),
+        ("periodic", "1d", "periodic 24h"),
+        ("periodic", "1.5H", "periodic 90m"),
+        ("periodic", "90 seconds", "periodic 90s"),
+        ("periodic", "120m", "periodic 120m"),
+        ("periodic", "0s", "periodic 0"),
+        ("periodic", "2000", "periodic 2000"),
+        ("", "8", "periodic 8"),
+        ("", "1h", "periodic 1h"),
+        ("revision", "10,000", "revision 10000"),
+    ] {
+        let read = compaction::read(mode, retention).unwrap().unwrap();
+        assert_eq!(format!("{} {}", read.mode, read.retention), expected, "{mode} {retention}");
     }
+}
+
+#[test]
+fn a_value_that_is_unclear_or_would_stop_etcd_is_refused_with_its_cause() {
+    for (typed, cause) in [
+        ("auto_compaction_retention=10000", "10000 may be hours or revisions"),
+        ("auto_compaction_retention=1M", "hours as a number, or a time such as"),
+        ("auto_compaction_retention=9999999h", "1 second to 292 years"),
+        ("auto_compaction_retention=5ms", "1 second to 292 years"),
+        ("auto_compaction_mode=periodic&auto_compaction_retention=9999999", "1 second to 292 years"),
+        ("auto_compaction_mode=revision&auto_compaction_retention=9999999999999999999", "a whole number"),
+        ("snapshot_count=10.000", "a whole number above 0"),
+        (
+            "channel=v3.5.16/stable",
+            "3.5.16 is a patch, but a channel has only the newest one: set 3.5/stable",
+        ),
+        ("tls_min_version=TLSv1.1", "accepted: TLS1.2, TLS1.3 or empty"),
+        ("snap_proxy=me:secret@proxy:3128", "it has a user or password"),
+        ("snap_proxy=socks5://proxy:1080", "its scheme is neither http nor https"),
+        ("snap_proxy=http://proxy/proxy.pac", "it has a path"),
+        ("snap_proxy=http://proxy:70000", "its host or port is not valid"),
+        ("snap_proxy_url=store", "it does not say whether to use http or https"),
+        ("upgrade_window=0 2 * * 6", "is in cron's notation"),
+        ("upgrade_window=Sat 02:00 Europe/Berlin", "has a time zone"),
+        ("upgrade_window=Sat 02:00-04:00", "has an end"),
+        ("upgrade_window=*-02-30", "never comes"),
+    ] {
+        let told = given(typed).unwrap_err().join("; ");
+        assert!(told.contains(cause) && !told.contains("secret"), "{typed}: {told}");
+    }
+    let told = parse(json!({"quota_backend_bytes": 8_i64 << 50})).unwrap_err().concat();
+    assert!(told.contains("more than etcd can map"), "{told}");
 }

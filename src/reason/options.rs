@@ -49,6 +49,12 @@ reasons! {
             {kept}: set that, or at least {needed}",
         meaning: "this quota would stop all writes. The option is in bytes: 8 GiB are 8589934592",
         remedy: "set a larger value, or [make the database smaller](../how-to/full-database.md) first";
+    CiphersForAnotherKey { key: &'static str = "ECDSA", suite: &'static str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256" }
+        Blocked: "tls_cipher_suites: no modern suite for the server's {key} key, so TLS 1.2 clients could \
+            not connect; the list is not used: add {suite}",
+        meaning: "each suite works with one kind of key, and the list must fit the server's present key and \
+            its next one. etcd keeps its old list, or gets the default if that does not fit either",
+        remedy: "add the suite in the status, or reset the option";
     TooOldForTls { version: Version = "3.4.23" }
         Blocked: "tls_min_version: etcd {version} cannot disable TLS 1.2, which needs 3.4.25 or later: \
             upgrade etcd, or set tls_min_version=TLS1.2",

@@ -48,7 +48,11 @@ const OPTIONS: &[Row] = &[
         &["tls_min_version=TLS1.3", "tls_cipher_suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"],
         "tls_min_version: TLS1.3 cannot be combined with tls_cipher_suites",
     ),
-    (&["extra_sans=not a name"], "extra_sans: \"not a name\" is neither a host name nor an IP address"),
+    (&["extra_sans=a..b"], "extra_sans: \"a..b\" is neither a host name nor an IP address"),
+    (
+        &["extra_sans=10.1.2.300"],
+        "extra_sans: \"10.1.2.300\" is not an IP address: it needs four numbers from 0 to 255",
+    ),
     (&["certificate_authority=mine"], "certificate_authority: \"mine\"; accepted: relation, internal"),
     (&["quota_backend_bytes=-1"], "quota_backend_bytes: -1; accepted: 0 (etcd's default) or a size in bytes"),
     (
@@ -61,11 +65,11 @@ const OPTIONS: &[Row] = &[
     ),
     (
         &["auto_compaction_mode=periodic", "auto_compaction_retention=soon"],
-        "auto_compaction_retention: \"soon\"; accepted with mode periodic: hours as a number, or 1h, 30m, 90s",
+        "auto_compaction_retention: \"soon\"; accepted with mode periodic: hours as a number, or a time such as 30m, 1h30m, 7d",
     ),
     (
-        &["auto_compaction_retention=1h"],
-        "auto_compaction_mode: needed with auto_compaction_retention; accepted: periodic, revision",
+        &["auto_compaction_retention=10000"],
+        "auto_compaction_mode: needed, since auto_compaction_retention 10000 may be hours or revisions; accepted: periodic, revision",
     ),
     (
         &["snapd_refresh=weekly"],
@@ -73,11 +77,11 @@ const OPTIONS: &[Row] = &[
     ),
     (
         &["snap_proxy=http://user:password@10.0.0.9:3128"],
-        "snap_proxy: not the address of a proxy; accepted: http://HOST:PORT or https://HOST:PORT, without a password",
+        "snap_proxy: it has a user or password, which snapd would show to every program; accepted: http://HOST:PORT or https://HOST:PORT",
     ),
     (
         &["snap_proxy_url=10.0.0.9"],
-        "snap_proxy_url: not the address of a proxy; accepted: http://HOST:PORT or https://HOST:PORT, without a password",
+        "snap_proxy_url: it does not say whether to use http or https; accepted: http://HOST:PORT or https://HOST:PORT",
     ),
     (&["enable_v2=maybe"], "enable_v2: \"maybe\"; accepted: auto, true, false"),
     (
@@ -134,8 +138,8 @@ const ACTIONS: &[Row] = &[
         "target: backups is not an absolute path; accepted: one such as /home/ubuntu/etcd-snapshots",
     ),
     (
-        &["snapshot", "target=~/backups"],
-        "target: ~/backups is not an absolute path; accepted: one such as /home/ubuntu/etcd-snapshots",
+        &["snapshot", "target=~other/backups"],
+        "target: ~other/backups is not an absolute path; accepted: one such as /home/ubuntu/etcd-snapshots",
     ),
     (
         &["snapshot", "target=/etc/hostname"],

@@ -84,7 +84,10 @@ const AT_START: [(&str, &str); 13] = [
     ("auto_compaction_retention=5000", "auto-compaction-retention: '5000'"),
     ("enable_v2=true", "enable-v2: true"),
     ("debug=true", "log-level: debug"),
-    ("tls_cipher_suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "- TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"),
+    (
+        "tls_cipher_suites=ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:AES128-SHA",
+        "- TLS_RSA_WITH_AES_128_CBC_SHA\n",
+    ),
     ("bind_with_insecure_http=true", "http://127.0.0.1:4001"),
     ("bind_to_all_interfaces=false", "https://127.0.0.1:3379"),
     ("port=3379", ":3379\n"),
@@ -175,6 +178,7 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     model.configure("quota_backend_bytes=8192");
     model.wait_all_blocked("quota_backend_bytes: 8192 bytes are too few");
     model.etcdctl("etcd/0", "put still writable");
+    suites_for_another_key_lock_nobody_out(&model);
 
     let (management_port, others) = at_start.split_last().unwrap();
     settle(&others.iter().map(|(option, _)| *option).collect::<Vec<_>>());
@@ -190,6 +194,16 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     assert_eq!(restarts(3), 2);
     assert_eq!(listens(&model, "etcd/0"), ["2379", "2380"]);
     model.assert_no_hook_failed();
+}
+
+fn suites_for_another_key_lock_nobody_out(model: &Model) {
+    let in_common = |command: &str| model.shell("etcd/0", &format!("cd /var/snap/etcd/common; {command}"));
+    let has_rsa_key = in_common("openssl x509 -in server.crt -noout -text").contains("rsaEncryption");
+    let other = if has_rsa_key { "ECDSA" } else { "RSA" };
+    model.configure(&format!("tls_cipher_suites=TLS_ECDHE_{other}_WITH_AES_128_GCM_SHA256"));
+    model.wait_all_blocked("tls_cipher_suites: no modern suite for the server's ");
+    let curl = "curl -fsS --tls-max 1.2 --cacert ca.crt --cert client.crt --key client.key";
+    assert!(in_common(&format!("{curl} https://127.0.0.1:2379/version")).contains("etcdserver"));
 }
 
 /// A store proxy on the unit itself: snapd only asks it for its identity.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::actions::report::{HOME, Results};
+use crate::actions::report::{HOME, Results, expanded};
 use crate::host::{Written, files};
 use crate::juju::{Tools, UnitName};
 
@@ -21,6 +21,7 @@ impl Target {
     /// Creates the directory if it does not exist, as a private one. An existing one keeps its owner and
     /// mode.
     pub(super) fn prepare(target: &str) -> Result<Target> {
+        let target = &expanded(target);
         let path = Path::new(target);
         if !path.is_absolute() {
             bail!("target: {target} is not an absolute path; accepted: one such as {HOME}/etcd-snapshots");
@@ -54,12 +55,15 @@ impl Target {
 /// Results common to all archives.
 pub(super) fn archive_results(unit: &UnitName, path: &Path, bytes: u64, sha256: String) -> Results {
     let path = path.display();
+    let source = format!("{unit}:{path}");
+    // Only a NUL byte cannot be quoted, and no path has one.
+    let source = shlex::try_quote(&source).unwrap_or_default();
     Results::from([
         ("snapshot.path".to_owned(), path.to_string()),
         ("snapshot.size".to_owned(), human(bytes)),
         ("snapshot.size-bytes".to_owned(), bytes.to_string()),
         ("snapshot.sha256".to_owned(), sha256),
-        ("copy.cmd".to_owned(), format!("juju scp {unit}:{path} .")),
+        ("copy.cmd".to_owned(), format!("juju scp {source} .")),
     ])
 }
 
@@ -116,7 +120,8 @@ mod tests {
             refused("snapshots"),
             "target: snapshots is not an absolute path; accepted: one such as /home/ubuntu/etcd-snapshots"
         );
-        assert!(refused("~/snapshots").contains("is not an absolute path"));
+        assert!(refused("~other/snapshots").contains("is not an absolute path"));
+        assert_eq!(["~/a", "~ubuntu/a"].map(expanded), ["/home/ubuntu/a"; 2]);
         assert!(refused(file.to_str().unwrap()).contains("is not a directory; choose a directory"));
         assert!(
             refused(&format!("{}/in/it", file.display())).contains("choose one that this unit can write to")
@@ -130,7 +135,7 @@ mod tests {
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o7777;
         let fresh = home.path().join("a/b");
         let target = Target::prepare(fresh.to_str().unwrap()).unwrap();
-        assert_eq!(mode(&fresh), 0o700);
+        assert_eq!((mode(&home.path().join("a")), mode(&fresh)), (0o755, 0o700));
         std::fs::set_permissions(&fresh, std::fs::Permissions::from_mode(0o750)).unwrap();
         let again = Target::prepare(fresh.to_str().unwrap()).unwrap();
         assert_eq!(mode(&fresh), 0o750);
@@ -144,6 +149,25 @@ mod tests {
         assert!(target.keep_if(Ok(())).is_ok() && fresh.exists());
         assert!(target.keep_if::<()>(Err(anyhow!("no space"))).is_err());
         assert!(!fresh.exists() && !home.path().join("a").exists() && home.path().exists());
+    }
+
+    /// The umask belongs to the whole process, so the test above runs in one of its own.
+    #[test]
+    fn the_way_to_a_new_target_is_open_under_any_umask() {
+        let test = "target::tests::a_new_target_is_private_and_an_existing_one_is_unchanged";
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", r#"umask 077; exec "$0" "$1""#]).arg(std::env::current_exe().unwrap()).arg(test);
+        let told = String::from_utf8(shell.output().unwrap().stdout).unwrap();
+        assert!(told.contains("ok. 1 passed"), "{told}");
+    }
+
+    #[test]
+    fn the_copy_command_can_be_pasted_into_a_shell() {
+        let unit = "etcd/0".parse().unwrap();
+        let command =
+            |path: &str| archive_results(&unit, Path::new(path), 1, String::new())["copy.cmd"].clone();
+        assert_eq!(command("/srv/etcd-1_a.tar.gz"), "juju scp etcd/0:/srv/etcd-1_a.tar.gz .");
+        assert_eq!(command("/my $backups/a.gz"), "juju scp 'etcd/0:/my $backups/a.gz' .");
     }
 
     #[tokio::test]

@@ -168,6 +168,7 @@ pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
     release::release_blocker(w, options)
         .or_else(|| service::why_too_old_for_tls(w, options))
         .or_else(|| service::why_not_v2(w, options))
+        .or_else(|| service::why_ciphers_stay(w, options))
         .or_else(|| service::why_quota_stays(w, options))
         .or_else(|| attached_snap::snap_blocker(w))
         .or_else(|| upgrade::upgrade_blocker(w))

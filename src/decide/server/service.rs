@@ -10,14 +10,12 @@ use super::ports::{self, Ports, peer_url};
 use super::{addresses, starting};
 use crate::decide::versions::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
-use crate::etcd::{
-    ClientTls, ClusterState, Compaction, Member, Settings, Version, cipher_suites, quota_bytes, url,
-};
+use crate::etcd::{ClientTls, ClusterState, Compaction, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, OwnServer, V2Store, World, quota};
+use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
 
 /// The port that etcd's documentation uses for metrics.
 const METRICS_PORT: u16 = 2381;
@@ -174,11 +172,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
             .as_ref()
             .map(|rule| Compaction { mode: rule.mode.clone(), retention: rule.retention.clone() }),
         // Left out of the file if etcd accepts only TLS 1.3, which has its own suites.
-        cipher_suites: if options.tls_cipher_suites.is_empty() {
-            cipher_suites::DEFAULT.iter().map(|&suite| suite.to_owned()).collect()
-        } else {
-            options.tls_cipher_suites.clone()
-        },
+        cipher_suites: ciphers::wanted(w, &options.tls_cipher_suites),
         tls_min_version: options.tls_min_version.clone(),
         enable_v2: serves_v2(w, options),
         debug: options.debug,
@@ -217,6 +211,13 @@ pub(crate) fn why_quota_stays(w: &World, options: &Options) -> Option<Reason> {
         OptionReason::QuotaTooSmall { bytes: quota_bytes(option), needed, kept: quota::wanted(w, option) }
             .into(),
     )
+}
+
+/// The status of a member that does not use the option's cipher suites, since none is for its key.
+pub(crate) fn why_ciphers_stay(w: &World, options: &Options) -> Option<Reason> {
+    let suite = ciphers::missing(w, &options.tls_cipher_suites)?;
+    let key = if suite.contains("_RSA_") { "RSA" } else { "ECDSA" };
+    Some(OptionReason::CiphersForAnotherKey { key, suite }.into())
 }
 
 /// Requests to the old store crash etcd 3.6.
@@ -309,6 +310,20 @@ mod tests {
         other.record.version = "3.6.16".parse().ok();
         let told = "blocked enable_v2: etcd/0 runs 3.6.16, which crashes if another member serves the v2 store: set enable_v2=auto";
         assert_eq!(look(&w), (false, Some(told.to_owned())));
+    }
+
+    #[test]
+    fn cipher_suites_for_another_key_are_reported_and_not_written() {
+        let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+        w.host.credentials.as_mut().unwrap().server_certificate =
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tls/fixtures/ecdsa.crt")).into();
+        w.options.as_mut().unwrap().tls_cipher_suites = vec!["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".into()];
+        assert_eq!(own_file(&w).as_deref(), w.host.config_text());
+        let told = why_option_waits(&w).unwrap().status().to_string();
+        assert!(
+            told.starts_with("blocked tls_cipher_suites: no modern suite for the server's ECDSA key"),
+            "{told}"
+        );
     }
 
     #[test]
