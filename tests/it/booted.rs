@@ -126,6 +126,8 @@ mod long {
         for unit in model.units("etcd") {
             assert_confined(&model, &unit);
         }
+        model.configure("port=443").settle(2);
+        assert_ne!(model.shell("etcd/1", "ss -Hltn sport = :443"), "");
         assert!(model.etcdctl("etcd/1", "get kept").contains("here"));
     }
 }
