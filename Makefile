@@ -71,7 +71,7 @@ unit: basics ## run unit tests and house rules
 	@cargo test --locked --quiet --workspace --lib --test tidy -- --skip against_etcd
 	@cargo test --locked --quiet --workspace --test it -- are_those_of_
 
-check: lint unit ## run lint, unit tests and house rules; under a minute once built
+check: lint unit ## run lint, unit tests and house rules
 
 # Broken links are errors; private items are documented too.
 doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
