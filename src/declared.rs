@@ -23,14 +23,23 @@ fn endpoints_are_those_of_metadata_yaml() {
             metadata[section].as_object().unwrap().keys().map(String::as_str).collect();
         let described = Endpoint::ALL.iter().filter(|one| one.description().role == role);
         assert_eq!(described.map(|one| one.name()).collect::<BTreeSet<_>>(), listed, "{section}");
+        for name in listed {
+            // Charmhub's review asks for it.
+            assert!(metadata[section][name]["optional"].is_boolean(), "{name} has no key optional");
+        }
     }
 }
 
 #[test]
-fn the_reference_describes_every_endpoint() {
+fn the_reference_and_the_terraform_module_name_every_endpoint() {
     let page = include_str!("../docs/reference/endpoints.md");
     for name in Endpoint::ALL.iter().map(|one| one.name()) {
         assert!(page.contains(&format!("`{name}`")), "docs/reference/endpoints.md lacks `{name}`");
+        let output = format!("endpoint = \"{name}\"");
+        assert!(
+            include_str!("../terraform/outputs.tf").contains(&output),
+            "terraform/outputs.tf lacks {name}"
+        );
     }
 }
 

@@ -148,17 +148,6 @@ fn its_title_is_the_one_in_charmcraft_yaml() {
     assert_eq!(parse(&read("metadata.yaml"))["display-name"], title);
 }
 
-/// Charmhub's review asks for this.
-#[test]
-fn every_endpoint_says_whether_it_is_optional() {
-    let metadata = parse(&read("metadata.yaml"));
-    for role in ["provides", "requires"] {
-        for (name, endpoint) in metadata[role].as_object().unwrap() {
-            assert!(endpoint["optional"].is_boolean(), "{name} in metadata.yaml has no key optional");
-        }
-    }
-}
-
 /// A directory with only the charm's `dispatch` in it, ready to run.
 fn folder_with_dispatch() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
