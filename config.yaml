@@ -92,8 +92,8 @@ options:
     default: 0
     description: |
       Database size in bytes at which etcd raises the NOSPACE alarm and stops accepting writes. 0 uses etcd's
-      default, 2 GiB. etcd advises against more than 8 GiB (8589934592). A value below 1 MiB, or one lowered to less
-      than the database's size plus a tenth, is refused, and the old quota stays.
+      default, 2 GiB. etcd advises against more than 8 GiB (8589934592). A value below 1 MiB or above 16 TiB, or one
+      lowered to less than the database's size plus a tenth, is refused, and the old quota stays.
   auto_compaction_mode:
     type: string
     default: ""
