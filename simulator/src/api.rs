@@ -277,6 +277,8 @@ pub enum Lab {
     HideRelation { relation: String },
     /// Answer questions about a relation again
     RevealRelation { relation: String },
+    /// Have network-get answer for a relation (db:7) as if it led to another model: with a public address
+    CrossModel { relation: String },
 }
 
 /// One line of an answer.

@@ -10,7 +10,7 @@ use crate::agent::kill_plan::{Each, KillPlan};
 use crate::agent::{AgentRequest, Engine};
 use crate::api::Lab;
 use crate::machine::Sending;
-use crate::model::{Lease, MachineState};
+use crate::model::{Lease, MachineState, Relation};
 
 use super::replies::{no_application, no_unit};
 use super::units::{agent, agent_ended, machine, real_name};
@@ -53,8 +53,9 @@ pub async fn carry_out(engine: &Arc<Engine>, fault: Lab) -> Result<Value, String
             done(machine(engine, &unit).await?.limit_disk(Some(free_kib)).await)
         }
         Lab::FreeDisk { unit } => done(machine(engine, &unit).await?.limit_disk(None).await),
-        Lab::HideRelation { relation } => hide_relation(engine, &relation, true),
-        Lab::RevealRelation { relation } => hide_relation(engine, &relation, false),
+        Lab::HideRelation { relation } => change_relation(engine, &relation, |it| it.is_hidden = true),
+        Lab::RevealRelation { relation } => change_relation(engine, &relation, |it| it.is_hidden = false),
+        Lab::CrossModel { relation } => change_relation(engine, &relation, |it| it.is_cross_model = true),
     }
 }
 
@@ -170,11 +171,11 @@ fn lead(engine: &Engine, unit: &str) -> Result<Value, String> {
 }
 
 /// `name` is what `relation-ids` prints; the text before the colon is ignored, as in Juju.
-fn hide_relation(engine: &Engine, name: &str, is_hidden: bool) -> Result<Value, String> {
+fn change_relation(engine: &Engine, name: &str, change: fn(&mut Relation)) -> Result<Value, String> {
     let number = name.rsplit(':').next().and_then(|number| number.parse::<u64>().ok());
     engine.store.try_update(|model| {
         let relation = number.and_then(|number| model.relations.get_mut(&number));
-        relation.ok_or_else(|| format!("relation {name:?} not found"))?.is_hidden = is_hidden;
+        change(relation.ok_or_else(|| format!("relation {name:?} not found"))?);
         Ok(Value::Null)
     })
 }

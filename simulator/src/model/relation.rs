@@ -76,6 +76,9 @@ pub struct Relation {
     /// it.
     #[serde(default)]
     pub is_hidden: bool,
+    /// `network-get` answers for it as for a relation to another model.
+    #[serde(default)]
+    pub is_cross_model: bool,
     /// Units that ever entered it.
     pub units: BTreeMap<String, RelationUnit>,
     pub applications: BTreeMap<String, Bag>,

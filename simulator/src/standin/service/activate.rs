@@ -25,6 +25,9 @@ use super::unit::{Host, JobResult};
 use crate::standin::units::spec::{Command, Kind};
 use crate::standin::units::words;
 
+/// A test names settings here, such as `ProtectProc`, whose mounts the machine refuses, as some containers do.
+const REFUSED_MOUNTS: &str = "/etc/juju-sim/refused-mounts";
+
 /// The result of one part of an activation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
@@ -213,6 +216,12 @@ impl Life {
     /// that.
     fn launch(&self, command: &Command) -> (i32, oneshot::Receiver<Exit>) {
         let program = command.words.first().map_or("", String::as_str);
+        let refused = std::fs::read_to_string(REFUSED_MOUNTS).unwrap_or_default();
+        if refused.split_whitespace().any(|key| self.service.own_mounts.contains(&key)) {
+            self.log("Failed to set up mount namespacing: Permission denied".to_owned());
+            self.log(format!("Failed at step NAMESPACE spawning {program}: Permission denied"));
+            return ended_with(226);
+        }
         match self.start(command) {
             Ok(Started { pid, exit, output }) => {
                 let name = program.rsplit('/').next().unwrap_or_default().to_owned();
@@ -232,9 +241,7 @@ impl Life {
                     self.log(format!("Failed to locate executable {program}: {reason}"));
                 }
                 self.log(format!("Failed at step EXEC spawning {program}: {reason}"));
-                let (sender, exit) = oneshot::channel();
-                sender.send(Exit::Code(203)).ok();
-                (0, exit)
+                ended_with(203)
             }
         }
     }
@@ -275,6 +282,13 @@ impl Life {
     }
 }
 
+/// A command that has ended before its program ran.
+fn ended_with(code: i32) -> (i32, oneshot::Receiver<Exit>) {
+    let (sender, exit) = oneshot::channel();
+    sender.send(Exit::Code(code)).ok();
+    (0, exit)
+}
+
 /// Copies a process's output to the journal until every writer has closed it.
 async fn keep_output(host: Rc<Host>, output: PipeReader, unit: String, program: String, pid: i32) {
     let Ok(receiver) = pipe::Receiver::from_owned_fd(OwnedFd::from(output)) else { return };
@@ -289,6 +303,7 @@ fn describe(exit: Exit) -> String {
     match exit {
         Exit::Code(1) => "code=exited, status=1/FAILURE".to_owned(),
         Exit::Code(203) => "code=exited, status=203/EXEC".to_owned(),
+        Exit::Code(226) => "code=exited, status=226/NAMESPACE".to_owned(),
         Exit::Code(code) => format!("code=exited, status={code}/n/a"),
         Exit::Signal(number) => {
             let name = Signal::try_from(number).map_or("?", Signal::as_str);

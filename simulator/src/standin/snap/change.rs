@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::arguments::Arguments;
 use super::channel::Channel;
+use super::failure::task;
 use super::meta::Meta;
 use super::state::{Installed, Revision, State, Store, place};
 use super::unpack::{content, unpack};
@@ -90,6 +91,7 @@ fn put_to_use(state: &mut State, source: Source, arguments: &Arguments, done: &s
     let mut snap = state.snaps.get(&meta.name).cloned().unwrap_or_default();
     snap.classic |= arguments.classic;
     check(&meta, &snap, arguments)?;
+    fetch_prerequisites(state, &meta)?;
     let text = tracking.as_ref().map(|channel| told(&meta.name, &meta.version, channel, done));
     let text = text.unwrap_or_else(|| format!("{} {} {done}", meta.name, meta.version));
     let number = number.unwrap_or_else(|| {
@@ -126,6 +128,25 @@ fn check(meta: &Meta, snap: &Installed, arguments: &Arguments) -> Done {
     }
     if !is_classic && arguments.classic {
         return Err(error(format!("snap \"{name}\" is not compatible with --classic")));
+    }
+    Ok(())
+}
+
+/// An application needs its base and the snap `snapd`, even if it comes from a file. snapd asks the store for
+/// them in this order, and reports the first that it does not get.
+fn fetch_prerequisites(state: &mut State, meta: &Meta) -> Done {
+    if meta.kind.as_ref().is_some_and(|kind| kind != "app") {
+        return Ok(());
+    }
+    for (what, name) in [("snap base", meta.base.as_deref().unwrap_or("core")), ("system snap", "snapd")] {
+        if state.snaps.contains_key(name) || state.prerequisites.contains(name) {
+            continue;
+        }
+        if store::is_offline(Path::new(store::DIRECTORY)) {
+            let why = format!("cannot install {what} \"{name}\": persistent network error");
+            return Err(task(&format!("Ensure prerequisites for \"{}\" are available", meta.name), why));
+        }
+        state.prerequisites.insert(name.to_owned());
     }
     Ok(())
 }

@@ -19,6 +19,10 @@ pub struct Meta {
     pub version: String,
     #[serde(default)]
     pub summary: String,
+    /// `base`, `os`, `snapd`, …; an application need not say that it is one.
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    pub base: Option<String>,
     #[serde(default = "strict")]
     pub confinement: String,
     #[serde(default)]

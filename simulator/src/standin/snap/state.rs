@@ -72,6 +72,9 @@ impl Installed {
 #[serde(default)]
 pub struct State {
     pub snaps: BTreeMap<String, Installed>,
+    /// Bases and the snap `snapd`, if they came from the store with another snap. Only their names are kept:
+    /// snaps run on the machine's own files here.
+    pub prerequisites: BTreeSet<String>,
     /// `snap set system`.
     pub system: BTreeMap<String, String>,
     /// Stores whose assertion was acknowledged (`snap ack`).

@@ -54,9 +54,14 @@ fn not_available(name: &str, channel: &Channel, all: &[Release]) -> String {
     )
 }
 
+/// Whether nothing can be fetched.
+pub fn is_offline(directory: &Path) -> bool {
+    directory.join(".offline").exists()
+}
+
 /// All releases of a snap, by track and risk.
 pub fn releases(directory: &Path, name: &str) -> Done<Vec<Release>> {
-    if directory.join(".offline").exists() {
+    if is_offline(directory) {
         return Err(error("unable to contact snap store"));
     }
     let mut found = Vec::new();

@@ -54,6 +54,8 @@ pub struct ServiceSpec {
     pub start_timeout: Duration,
     pub stop_timeout: Duration,
     pub open_files: Option<u64>,
+    /// The settings in effect that ask for mounts of its own.
+    pub own_mounts: Vec<&'static str>,
 }
 
 /// Settings common to all units.
@@ -240,8 +242,28 @@ fn service(all: &Assignments) -> Result<ServiceSpec, String> {
         }),
         stop_timeout: limit("TimeoutStopSec").unwrap_or(usual),
         open_files: last("LimitNOFILE").and_then(|text| text.split(':').next()?.parse().ok()),
+        own_mounts: own_mounts(all),
         kind,
     })
+}
+
+fn own_mounts(all: &Assignments) -> Vec<&'static str> {
+    const KEYS: [&str; 12] = [
+        "InaccessiblePaths",
+        "PrivateDevices",
+        "PrivateTmp",
+        "ProtectControlGroups",
+        "ProtectHome",
+        "ProtectKernelLogs",
+        "ProtectKernelModules",
+        "ProtectKernelTunables",
+        "ProtectProc",
+        "ProtectSystem",
+        "ReadOnlyPaths",
+        "ReadWritePaths",
+    ];
+    let is_on = |value: &str| !["no", "false", "off", "0", "default"].contains(&value);
+    KEYS.into_iter().filter(|key| all.last("Service", key).is_some_and(is_on)).collect()
 }
 
 fn check_start(kind: Kind, restart: &str, count: usize) -> Result<(), String> {
