@@ -60,8 +60,8 @@ storage:
   data:
     type: block
     description: |
-      A separate block device for etcd's data, mounted at /media/etcd. It is formatted only if it is empty;
-      an existing file system is never overwritten.
+      A separate block device for etcd's data, mounted at /media/etcd. It is formatted only if it is empty
+      or, like a new encrypted volume, reads as random bytes; a file system is never overwritten.
     minimum-size: 1G
     multiple:
       range: 0-1

@@ -379,9 +379,9 @@ impl World {
         self.unit.member_name()
     }
 
-    /// Marks the storage with this id as being formatted. Another model's storage may have the same id, and
+    /// How records name the storage with this id. Another model's storage may have the same id, and
     /// this machine may have belonged to it.
-    pub fn formatting_mark(&self, id: &str) -> String {
+    pub fn storage_mark(&self, id: &str) -> String {
         format!("{id} {}", self.model)
     }
 

@@ -20,10 +20,12 @@ const PARTIAL_LOG: &str = "member/.wal.partial";
 
 /// The mark written first tells a run after a crash that the half-formatted device was empty.
 pub(super) async fn format(id: &str, device: &Path, world: &World) -> Result<()> {
-    let mark = world.formatting_mark(id);
+    let mark = world.storage_mark(id);
     let is_marked = StateFile::Formatting.text()?.as_ref() == Some(&mark);
-    match volume::probe(device).await?.content {
-        Content::Blank => StateFile::Formatting.write_text(&mark)?,
+    let now = volume::probe(device).await?;
+    let is_as_decided = world.storage.as_ref().and_then(|attached| attached.device.known()) == Some(&now);
+    match now.content {
+        Content::Blank | Content::Noise if is_as_decided => StateFile::Formatting.write_text(&mark)?,
         Content::Unrecognized if is_marked => {}
         _ => bail!("{} is no longer empty, so it was not formatted", device.display()),
     }
@@ -35,6 +37,12 @@ pub(super) async fn format(id: &str, device: &Path, world: &World) -> Result<()>
 /// before anything is mounted.
 pub(super) async fn mount(unit: &str, rules: &str, world: &World) -> Result<()> {
     StateFile::Formatting.remove()?;
+    // A full disk must not keep etcd from its data on another one.
+    if let Some(attached) = &world.storage
+        && let Err(error) = StateFile::UsedVolumes.add_line(&world.storage_mark(&attached.id))
+    {
+        tracing::warn!(error = %format!("{error:#}"), "could not record that the storage is in use");
+    }
     if let Reading::Known(Some(_)) = world.host.snap {
         Snap::new("etcd").connect("removable-media").await.context("cannot let etcd use the storage")?;
     }
@@ -58,10 +66,7 @@ pub(super) fn claim(owner: &Owner) -> Result<()> {
 /// The record is written first: if the file system cannot be labelled, there is nothing else to recognize it
 /// by.
 pub(super) async fn adopt(device: &Path, uuid: &str, label: bool) -> Result<()> {
-    let known = StateFile::AdoptedVolumes.text()?.unwrap_or_default();
-    if !known.lines().any(|line| line == uuid) {
-        StateFile::AdoptedVolumes.write_text(&format!("{known}{uuid}\n"))?;
-    }
+    StateFile::AdoptedVolumes.add_line(uuid)?;
     if label {
         volume::label(device, STORAGE_LABEL).await?;
     }

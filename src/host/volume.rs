@@ -1,5 +1,8 @@
 //! Block devices and their content. Invariant: a device counts as empty only if no tool recognizes its
-//! content and its first and last bytes are zero; only such a device is ever formatted, and never with force.
+//! content and its first and last bytes are zero, or if it shows nothing but random bytes; it is never
+//! formatted with force.
+
+mod noise;
 
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -29,6 +32,8 @@ const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(120);
 pub enum Content {
     /// Empty: no signature, and both ends are zero.
     Blank,
+    /// No signature, and no sign that anybody has written to it: it reads as random bytes.
+    Noise,
     /// Not empty, but without a known signature.
     Unrecognized,
     /// A file system.
@@ -73,10 +78,16 @@ pub async fn probe(path: &Path) -> Result<Device> {
     // Low-level and uncached: the device's current content.
     let run = Run::new("blkid").args(["-p", "-o", "export", "--"]).arg(path).env("LC_ALL", "C.UTF-8");
     let output = run.status().await.context("cannot look for signatures")?;
+    let cannot_read = || format!("cannot read {}", path.display());
     let content = match output.code {
         Some(0) => content(&output.text()),
-        Some(2) if has_empty_ends(path).with_context(|| format!("cannot read {}", path.display()))? => {
-            Content::Blank
+        Some(2) if has_empty_ends(path).with_context(cannot_read)? => Content::Blank,
+        // blkid has the same exit code if it could not look.
+        Some(2)
+            if output.stderr.trim().is_empty()
+                && noise::has_no_structure(path).with_context(cannot_read)? =>
+        {
+            Content::Noise
         }
         Some(2) => Content::Unrecognized,
         // Two signatures at once: it is impossible to say which one is valid.

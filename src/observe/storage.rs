@@ -32,7 +32,8 @@ pub(super) fn volume() -> Result<Volume> {
         mounted,
         unit: text(MountUnit::new(STORAGE).path())?,
         rules: text(etcd_service().dropin_path(STORAGE_RULES))?,
-        adopted: StateFile::AdoptedVolumes.text()?.unwrap_or_default().lines().map(str::to_owned).collect(),
+        adopted: StateFile::AdoptedVolumes.lines()?,
+        used: StateFile::UsedVolumes.lines()?,
         formatting: StateFile::Formatting.text()?,
     })
 }

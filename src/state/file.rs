@@ -1,5 +1,6 @@
 //! The files themselves.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -63,6 +64,8 @@ pub enum StateFile {
     Recovery,
     /// UUIDs of file systems that were mounted for etcd before this charm took over, one per line.
     AdoptedVolumes,
+    /// Storage that was ever mounted here, one per line.
+    UsedVolumes,
     /// The running server has not read its configuration yet: where it still answers.
     RestartDue,
     /// A run of this unit has taken the restart lock and not released it yet.
@@ -103,6 +106,21 @@ impl StateFile {
     /// Its text; `None` only if the file does not exist.
     pub fn text(self) -> Result<Option<String>> {
         record::text(self.path())
+    }
+
+    /// Its lines; none if the file does not exist.
+    pub fn lines(self) -> Result<BTreeSet<String>> {
+        Ok(self.text()?.unwrap_or_default().lines().map(str::to_owned).collect())
+    }
+
+    /// Adds a line durably, unless it has that line.
+    pub fn add_line(self, line: &str) -> Result<()> {
+        let text = self.text()?.unwrap_or_default();
+        if text.lines().any(|known| known == line) {
+            Ok(())
+        } else {
+            self.write_text(&format!("{text}{line}\n"))
+        }
     }
 
     /// Writes its text durably.

@@ -33,6 +33,8 @@ pub struct Volume {
     pub rules: Option<String>,
     /// UUIDs of file systems that were mounted here before this charm took over and that it uses.
     pub adopted: BTreeSet<String>,
+    /// The marks of the instances that were ever mounted here.
+    pub used: BTreeSet<String>,
     /// The mark of the instance that was found empty and is being formatted.
     pub formatting: Option<String>,
 }

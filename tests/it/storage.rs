@@ -112,8 +112,23 @@ fn the_data_there_is_restored(model: &Model) {
     assert_eq!(model.get("etcd/1", "kept"), "yes");
 }
 
+/// How a new encrypted volume reads, at least at its start: filling all of it would take long.
+const NOISE: &str = "dd if=/dev/urandom of=$D bs=1M count=8 conv=notrunc,fsync status=none";
+
+#[test]
+fn a_new_volume_that_reads_as_random_bytes_is_formatted() {
+    let model = Model::new(PRESENT);
+    // No hook touches the device before etcd is installed.
+    model.deploy_etcd_with(1, &["--storage", "data=loop,1G", "--config", "bin-source=/none"]);
+    model.wait_all_blocked("source-sum");
+    model.shell("etcd/0", &format!("D={}; ! blkid -p $D && {NOISE}", device(&model, "data/0")));
+    model.configure("certificate_authority=internal").reset("bin-source");
+    settle_there(&model, "etcd/0");
+    model.assert_no_hook_failed();
+}
+
 /// What other programs leave on a device: a few bytes at its start, or a whole file system.
-const FOREIGN: [(&str, &str, &str); 6] = [
+const FOREIGN: [(&str, &str, &str); 7] = [
     ("swap", "mkswap $D", "holds swap and was not touched"),
     ("ext4 with an etcd tree", "mkfs.ext4 -q -d $T $D", "holds ext4 and was not touched"),
     (
@@ -128,6 +143,7 @@ const FOREIGN: [(&str, &str, &str); 6] = [
     ),
     ("LVM", "python3 -c \"$LVM\" $D", "holds LVM2_member"),
     ("bytes that nobody knows", "at 70000 'somebodys data'", "holds unknown data"),
+    ("random bytes where this unit had its data", NOISE, "holds unknown data"),
 ];
 
 /// The label of an LVM physical volume in the second sector, with its checksum: "On-disk layout" in lvm2's

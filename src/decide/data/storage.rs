@@ -1,7 +1,7 @@
 //! Storage `data`: a separate device for etcd's data, attached at deployment or later.
 //!
-//! - Only an empty device is formatted: it has no signature, and both its ends are zero. Only a file system
-//!   with the charm's label is mounted, by UUID. Anything else is left alone and reported.
+//! - Only an empty device is formatted; `formatting` says which count as empty. Only a file system with the
+//!   charm's label is mounted, by UUID. Anything else is left alone and reported.
 //! - etcd runs on the storage or, until its data has been moved there, where it was before; never on both. It
 //!   requires the mount (`RequiresMountsFor`, and a check right before it starts), so it never starts on the
 //!   bare mount point.
@@ -12,6 +12,7 @@
 mod data;
 mod detaching;
 mod elsewhere;
+mod formatting;
 mod joining;
 
 pub(crate) use detaching::{is_in_use, keeps};
@@ -243,10 +244,10 @@ fn unmounted(w: &World, attached: &Attached, device: &Device) -> Use {
             let unit = MountUnit::new(STORAGE).text(UNIT, uuid);
             Ok(Some(Step::MountStorage { unit, rules: RULES }))
         }
-        Content::Blank | Content::Unrecognized if w.host.place.is_on_storage() => Err(another_device(id)),
-        Content::Blank => Ok(Some(format)),
-        // Found empty by an earlier run that was killed while formatting.
-        Content::Unrecognized if w.host.volume.formatting == Some(w.formatting_mark(id)) => Ok(Some(format)),
+        Content::Blank | Content::Noise | Content::Unrecognized if w.host.place.is_on_storage() => {
+            Err(another_device(id))
+        }
+        content if formatting::is_free(w, id, content) => Ok(Some(format)),
         content => Err(not_ours(id, device, content)),
     }
 }
@@ -263,7 +264,7 @@ fn not_ours(id: &str, device: &Device, content: &Content) -> DataReason {
         }
         Content::FileSystem { kind, .. } => (kind.as_str(), String::new()),
         Content::Other(what) => (what.as_str(), String::new()),
-        Content::Unrecognized | Content::Blank => ("unknown data", String::new()),
+        Content::Unrecognized | Content::Noise | Content::Blank => ("unknown data", String::new()),
     };
     DataReason::DeviceNotOurs { id: id.to_owned(), path: path.to_string(), what: what.to_owned(), remedy }
 }

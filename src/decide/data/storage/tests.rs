@@ -1,6 +1,5 @@
 //! Devices, the owners of the data on them, and what happens when they come and go.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::*;
@@ -19,7 +18,7 @@ fn ours(uuid: &str) -> Content {
     Content::FileSystem { kind: "ext4".into(), label: STORAGE_LABEL.into(), uuid: uuid.into() }
 }
 
-fn attach(w: &mut World, content: Content) {
+pub(super) fn attach(w: &mut World, content: Content) {
     let device = Device { path: PathBuf::from("/dev/sdb"), number: (8, 16), content };
     w.storage = Some(Attached { id: ID.into(), device: Reading::Known(device) });
 }
@@ -35,8 +34,7 @@ pub(super) fn mount(w: &mut World, data: Data, owner: Option<Owner>) {
         }),
         unit: Some(MountUnit::new(STORAGE).text(UNIT, UUID)),
         rules: Some(RULES.into()),
-        adopted: BTreeSet::new(),
-        formatting: None,
+        ..Volume::default()
     };
 }
 
@@ -162,7 +160,7 @@ fn without_its_storage_a_member_is_not_started() {
     leaving.event = Event::Leaving("stop".into());
     leaving.etcd.membership = Membership::NobodyToAsk;
     assert!(matches!(next(&leaving), Next::Do(Step::MountStorage { .. })), "others may need its data");
-    for wrong in [Content::Blank, Content::Unrecognized, ours("another")] {
+    for wrong in [Content::Blank, Content::Noise, Content::Unrecognized, ours("another")] {
         attach(&mut w, wrong);
         assert!(told(&w).starts_with("blocked storage data/0 does not have etcd's data"), "{}", told(&w));
     }

@@ -222,8 +222,14 @@ pub(super) fn check_format(w: &World, id: &str, device: &Path) -> Verdict {
     demand(w.host.volume.mounted.is_none(), "a file system is mounted")?;
     let mark = w.host.volume.formatting.as_deref().and_then(|mark| mark.split_once(' '));
     let begun = mark == Some((id, w.model.as_str()));
-    let is_free = found.content == Content::Blank || (begun && found.content == Content::Unrecognized);
-    demand(is_free, "the device may hold data")
+    let is_it = |mark: &String| mark.split_once(' ') == Some((id, w.model.as_str()));
+    let was_used = w.host.volume.used.iter().any(is_it) || w.host.volume.unit.is_some();
+    match found.content {
+        Content::Blank => Ok(()),
+        Content::Noise => demand(begun || !was_used, "its random bytes may be this unit's data"),
+        Content::Unrecognized => demand(begun, "the device may hold data"),
+        Content::FileSystem { .. } | Content::Other(_) => Err("the device has a signature".into()),
+    }
 }
 
 pub(super) fn check_unmount(w: &World) -> Verdict {

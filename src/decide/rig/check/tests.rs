@@ -5,14 +5,15 @@ use crate::decide::rig::worlds::{CLUSTER, member, peer_of, ready, settled, three
 use crate::decide::{Next, Waiting, why_hook_fails};
 use crate::etcd::{ClusterState, MemberId, Settings};
 use crate::event::Event;
+use crate::host::volume::{Content, Device};
 use crate::juju::Status;
 use crate::paths::{self, COMMON, DATA, NRPE_PLUGINS};
 use crate::reason::{MembershipReason, OptionReason, Reason};
 use crate::state::restore::Journal;
 use crate::step::{Removal, Step};
 use crate::world::{
-    ConfigFile, Data, Health, Inside, Leadership, Membership, Mounted, OwnServer, Owner, Peer, Place,
-    Reading, Service, SetAside, World,
+    Attached, ConfigFile, Data, Health, Inside, Leadership, Membership, Mounted, OwnServer, Owner, Peer,
+    Place, Reading, Service, SetAside, World,
 };
 
 fn refusal(w: &World, next: &Next) -> String {
@@ -281,7 +282,17 @@ fn only_a_removed_member_is_recorded_as_dispensable() {
 fn only_empty_devices_are_formatted_and_only_unused_storage_is_unmounted() {
     let w = ready(0);
     let format = Step::FormatStorage { id: "data/0".into(), device: "/dev/sdb".into() };
-    assert!(refused(&w, format).contains("not attached"));
+    assert!(refused(&w, format.clone()).contains("not attached"));
+    let luks = Content::Other("crypto_LUKS".into());
+    for (content, why) in
+        [(Content::Noise, "random"), (Content::Unrecognized, "hold data"), (luks, "signature")]
+    {
+        let mut w = ready(0);
+        let device = Reading::Known(Device { path: "/dev/sdb".into(), number: (8, 16), content });
+        w.storage = Some(Attached { id: "data/0".into(), device });
+        w.host.volume.used.insert("data/0 m".into());
+        assert!(refused(&w, format.clone()).contains(why), "{why}");
+    }
     assert!(refused(&on_storage("etcd/0"), Step::UnmountStorage).contains("etcd is running on it"));
     let claim = Owner { unit: "etcd/0".into(), model: "m".into(), ..Owner::default() };
     assert!(refused(&on_storage("etcd/8"), Step::ClaimStorage(claim)).contains("the last copy"));

@@ -222,6 +222,8 @@ pub(crate) enum Volume {
     Blank,
     /// Found empty by a run that was killed while formatting it.
     Begun,
+    /// It reads as random bytes; whether it was mounted here before.
+    Noise(bool),
     Foreign,
     Unreadable,
     /// Formatted by the charm, but not mounted.

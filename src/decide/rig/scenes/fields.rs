@@ -42,7 +42,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
             upgrade_refused, room, roster,
         }),
-        texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, formatting }),
+        texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
         }),

@@ -17,12 +17,14 @@ const UNIT: &str = include_str!("../../../../templates/media-etcd.mount");
 
 pub(super) fn volume() -> impl Strategy<Value = Volume> {
     use Volume::{
-        Begun, Beside, Blank, Foreign, MountedUnreadable, OfAnother, Own, Taken, Unclaimed, Unmounted,
+        Begun, Beside, Blank, Foreign, MountedUnreadable, Noise, OfAnother, Own, Taken, Unclaimed, Unmounted,
         Unreadable,
     };
     let attached = vec![
         Blank,
         Begun,
+        Noise(false),
+        Noise(true),
         Foreign,
         Unreadable,
         Unmounted,
@@ -64,6 +66,7 @@ impl Machine {
             Volume::None | Volume::Taken => None,
             Volume::Blank => Some(Content::Blank),
             Volume::Begun => Some(Content::Unrecognized),
+            Volume::Noise(_) => Some(Content::Noise),
             Volume::Foreign => Some(Content::Other("LVM2_member".into())),
             _ => Some(ours()),
         };
@@ -75,7 +78,9 @@ impl Machine {
                 _ => Reading::Known(Device { path, number: (8, 16), content }),
             },
         });
-        w.host.volume.formatting = (self.volume == Volume::Begun).then(|| w.formatting_mark("data/0"));
+        w.host.volume.formatting = (self.volume == Volume::Begun).then(|| w.storage_mark("data/0"));
+        w.host.volume.used =
+            (self.volume == Volume::Noise(true)).then(|| w.storage_mark("data/0")).into_iter().collect();
         let known = |data: Data, owner: Option<Owner>| Reading::Known(Inside { data, owner });
         let inside = match self.volume {
             Volume::Beside => Some(known(Data::Empty, Some(own))),
