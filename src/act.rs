@@ -66,7 +66,7 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
 pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), StepError> {
     let rebuild = || Rebuild::prepare(&world.host, tools);
     match step {
-        Step::InstallSnap(source) => Ok(snap::install(source, tools).await?),
+        Step::InstallSnap(source) => Ok(snap::install(source, world, tools).await?),
         Step::PrepareRelease { wanted, proxies } => release::prepare(wanted, proxies, world, tools).await,
         Step::SwitchRelease(release) => release::switch(release, world).await,
         Step::RemoveSnap => remove_snap::remove(world).await,

@@ -1,8 +1,9 @@
 //! etcd's snap and its service.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use super::{StepError, download};
 use crate::etcd::{Channel, Track, Version};
@@ -18,7 +19,7 @@ const SNAPD_COMES_UP_S: u64 = 20;
 
 /// The snap starts its service immediately, without a configuration, so the charm stops it until there is
 /// one.
-pub(super) async fn install(source: &Source, tools: &Tools) -> Result<()> {
+pub(super) async fn install(source: &Source, world: &World, tools: &Tools) -> Result<()> {
     // Unpacking takes a while, and without this the operator would see Juju's own "installing charm
     // software".
     let status = Status::maintenance(format!("Installing etcd from {source}"));
@@ -27,14 +28,29 @@ pub(super) async fn install(source: &Source, tools: &Tools) -> Result<()> {
     match source {
         Source::Channel(channel) if etcd.installed()?.is_some() => become_another(&etcd, channel).await?,
         Source::Channel(channel) => etcd.install(&channel.to_string()).await?,
-        Source::Files { etcd: file, core } => {
-            if let Some(core) = core {
-                Snap::new("core").install_file(core).await?;
-            }
-            etcd.install_file(file).await?;
-        }
+        Source::Files { etcd, core } => install_files(etcd, core.as_deref(), world).await?,
     }
     host::etcd_service().disable_now().await.context("cannot stop the freshly installed service")
+}
+
+/// Installs the resources. Whoever attaches them has no store, and needs to know how else to provide the snaps
+/// that snapd asks it for. snapd names only the first, and the base comes first.
+pub(super) async fn install_files(etcd: &Path, core: Option<&Path>, world: &World) -> Result<()> {
+    if let Some(core) = core {
+        Snap::new("core").install_file(core).await.context("cannot install the core resource")?;
+    }
+    let installed = Snap::new("etcd").install_file(etcd).await;
+    let Err(error @ SnapError::Lacks { name, .. }) = &installed else {
+        return installed.context("cannot install the etcd resource");
+    };
+    let then = match name.as_str() {
+        "snapd" => "copy both files to this machine, and there run snap ack snapd_*.assert and snap install snapd_*.snap".to_owned(),
+        base => format!(
+            "then juju attach-resource {} core=./{base}_REVISION.snap (the machine needs the snap snapd too)",
+            world.unit.application()
+        ),
+    };
+    bail!("{error}: run snap download {name} where a store can be reached, {then}")
 }
 
 /// Replaces a snap without data. snapd would start an enabled service, which has nothing to run on.

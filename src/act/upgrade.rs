@@ -130,10 +130,11 @@ async fn replace_in_turn(
 }
 
 async fn replace(files: &AttachedSnap, target: &Installation, world: &World) -> Result<(), StepError> {
+    let put_in_place = async || snap::install_files(&files.etcd, files.core.as_deref(), world).await;
     if world.host.config.is_none() || world.host.has_no_data() {
         // Nothing can run yet, and snapd would start an enabled service.
         snap::stop_service().await?;
-        put_in_place(files).await?;
+        put_in_place().await?;
         return Ok(snap::stop_service().await?);
     }
     let minor = files.version.minor_version();
@@ -142,18 +143,11 @@ async fn replace(files: &AttachedSnap, target: &Installation, world: &World) -> 
     let old = rollback::installed()?;
     leave_for(minor, save_first, world).await?;
     let pending = PendingUpgrade::new(target, old.clone(), None);
-    let replaced = replace_etcd::replace(pending, async || put_in_place(files).await, world).await;
+    let replaced = replace_etcd::replace(pending, put_in_place, world).await;
     let is_back = rollback::installed().is_ok_and(|now| now.revision == old.revision);
     let Err(why) = replaced else { return Ok(()) };
     let back = format!("; the unit is back on revision {} ({})", old.revision, old.version);
     Err(StepError::Failed(format!("{why}{}", if is_back { back.as_str() } else { "" })))
-}
-
-async fn put_in_place(files: &AttachedSnap) -> Result<()> {
-    if let Some(core) = &files.core {
-        Snap::new("core").install_file(core).await.context("cannot install the core resource")?;
-    }
-    Snap::new("etcd").install_file(&files.etcd).await.context("cannot install the etcd resource")
 }
 
 /// The minor version that this unit's server leaves if it is replaced by one of `to`; one that does not run has

@@ -32,6 +32,14 @@ pub enum SnapError {
     /// The store has no such snap in that channel for this machine. The message may name existing channels.
     #[error("cannot find that snap or channel in the store: {0}")]
     ChannelNotFound(String),
+    /// Another snap has to be installed first, and snapd could not fetch it.
+    #[error("snapd needs the snap {name}, which this machine lacks, and cannot fetch it ({cause})")]
+    Lacks {
+        /// A base, or `snapd`.
+        name: String,
+        /// Why the store did not provide it.
+        cause: String,
+    },
     /// The snap with this name is not on this machine.
     #[error("cannot use snap {0}: it is not installed")]
     NotInstalled(String),
@@ -272,6 +280,8 @@ fn refusal(name: &str, message: String) -> SnapError {
         "daemon is restarting",
     ]) {
         SnapError::Busy(message)
+    } else if let Some((name, cause)) = lacking(&message) {
+        SnapError::Lacks { name: name.to_owned(), cause: cause.to_owned() }
     } else if says(&["is not installed", "not installed (see", "no matching snaps installed"]) {
         SnapError::NotInstalled(name.to_owned())
     } else if says(&["unknown flag", "unknown command"]) {
@@ -301,6 +311,14 @@ fn refusal(name: &str, message: String) -> SnapError {
     } else {
         SnapError::Other(message)
     }
+}
+
+/// The snap and the cause in `… (cannot install snap base "core18": CAUSE)`. Source: `prereqError` in snapd.
+fn lacking(message: &str) -> Option<(&str, &str)> {
+    let beginnings = ["cannot install snap base \"", "cannot install system snap \""];
+    let (_, rest) = beginnings.iter().find_map(|words| message.split_once(words))?;
+    let (name, cause) = rest.split_once("\": ")?;
+    Some((name, cause.strip_suffix(')').unwrap_or(cause)))
 }
 
 #[cfg(test)]

@@ -108,6 +108,7 @@ fn errors_are_distinguished_by_their_messages() {
         SnapError::NotInstalled { .. } => "absent",
         SnapError::Busy { .. } => "busy",
         SnapError::Unsupported { .. } => "old",
+        SnapError::Lacks { .. } => "lacks",
         SnapError::Other { .. } => "other",
         SnapError::Unreadable { .. }
         | SnapError::NotMounted { .. }
@@ -131,6 +132,10 @@ fn errors_are_distinguished_by_their_messages() {
         (
             "busy",
             "cannot communicate with server: Post \"http://localhost/v2/snaps/etcd\": dial unix /run/snapd.socket: connect: connection refused",
+        ),
+        (
+            "lacks",
+            "cannot perform the following tasks: - Ensure prerequisites for \"etcd\" are available (cannot install snap base \"core18\": persistent network error)",
         ),
         ("old", "unknown flag `hold'"),
         ("other", "cannot perform the following tasks: - Run install hook of \"etcd\" snap (exit status 1)"),
