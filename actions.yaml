@@ -2,7 +2,8 @@ health:
   description: |
     Show the health of each member: id, name, URLs, healthy or why not, raft leader, learner, size and version of
     the database, known problems of its etcd version (advice), alarms, days until the first certificate or CA in use
-    expires, and copies of earlier data kept on this unit. Fails if the cluster is unhealthy.
+    expires, copies of earlier data kept on this unit, and what its machine does not allow of a release's sandbox.
+    Fails if the cluster is unhealthy.
   params: {}
   additionalProperties: false
 snapshot:

@@ -11,6 +11,7 @@ pub mod package;
 pub mod record;
 mod refresh_timer;
 mod releases;
+pub mod sandbox;
 mod snap;
 pub mod snap_file;
 mod systemd;

@@ -12,6 +12,7 @@ use crate::options::WantedRelease;
 use crate::paths::{RESTART_RULES, STORAGE_RULES};
 use crate::state::installation::Installation;
 use crate::state::upgrade::{Change, PendingUpgrade};
+use crate::step::StepKind;
 use crate::world::versions::is_first_on;
 use crate::world::{OwnServer, Reading, Service, World};
 
@@ -37,6 +38,12 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
         let switched = releases.switch_to(new);
         switched.with_context(|| format!("cannot switch to the release in {}", releases.path(new).display()))
     };
+    // The machine may allow more or less by now, and a refusal would be taken for the new release's fault.
+    if let Some(unit) =
+        world.host.releases.unit.as_ref().filter(|_| !world.attempts.refused(StepKind::SwitchRelease))
+    {
+        fit_sandbox(unit).await;
+    }
     let (change, old) = before(world);
     match old.filter(|_| matches!(world.etcd.own_server, OwnServer::Answering(_))) {
         None => {
@@ -97,6 +104,15 @@ pub(super) async fn write_unit(text: &str, world: &World) -> Result<()> {
     if world.host.service == Service::Running && world.host.releases.current.is_some() {
         files::mark_restart(world)?;
     }
+    // First: no later run would do it after a crash.
+    fit_sandbox(text).await;
     files::write(host::RELEASE_UNIT, text, 0o644)?;
     host::etcd_service().daemon_reload().await.context("cannot reload systemd")
+}
+
+/// If that fails the sandbox stays as it is, and the server's own start shows whether it works.
+async fn fit_sandbox(unit: &str) {
+    if let Err(error) = host::sandbox::fit(&host::release_service(), unit).await {
+        tracing::warn!(error = %format!("{error:#}"), "could not find out which sandbox this machine allows");
+    }
 }

@@ -6,6 +6,7 @@ use super::report::{Report, Results};
 use super::{alarms, cluster};
 use crate::clock;
 use crate::etcd::{self, Member};
+use crate::host;
 use crate::observe::{self, Local};
 use crate::world::{Health, Membership, OwnServer};
 
@@ -48,6 +49,7 @@ async fn report(look: &Local) -> Result<Report> {
         results.insert("old-data.mib".to_owned(), look.host.kept.mib().to_string());
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
+    results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
     let alarms = alarms::told(&look.etcd.alarms);
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
     let failure = if let Some(cause) = without_quorum {
@@ -67,6 +69,16 @@ async fn report(look: &Local) -> Result<Report> {
 fn offer(look: &Local) -> Option<String> {
     let snap = look.host.snap.known()?.as_ref().filter(|_| look.host.releases.current.is_none())?;
     look.host.store_check.as_ref()?.advice(snap)
+}
+
+/// Only a release has a sandbox of the charm's.
+fn reduced_sandbox(look: &Local) -> Option<String> {
+    look.host.releases.current.as_ref()?;
+    match host::sandbox::left_out(&host::release_service()) {
+        Ok(names) if names.is_empty() => None,
+        Ok(names) => Some(format!("reduced, since this unit's machine does not allow {}", names.join(", "))),
+        Err(error) => Some(format!("unknown: {error:#}")),
+    }
 }
 
 /// The line that scripts know from `etcdctl cluster-health`.

@@ -43,6 +43,7 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
     }
     let log = if is_given_up(&state) || lifetime.is_short() { Some(log().await) } else { None };
     lifetime.words = log.as_deref().map(words);
+    lifetime.is_sandbox_refused = log.as_deref().is_some_and(host::sandbox::was_refused);
     let service = condition(&state, service.unit(), lifetime.words.as_deref().unwrap_or_default());
     let damage = log.as_deref().and_then(etcd::damage);
     let is_removed = log.as_deref().is_some_and(etcd::was_removed);

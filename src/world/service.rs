@@ -38,6 +38,8 @@ pub struct Lifetime {
     pub words: Option<String>,
     /// systemd has not given up: it keeps restarting the server, with its current files.
     pub is_retried: bool,
+    /// It keeps exiting because systemd cannot set up its sandbox.
+    pub is_sandbox_refused: bool,
 }
 
 impl Lifetime {

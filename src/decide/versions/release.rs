@@ -15,7 +15,8 @@ use crate::reason::{Reason, VersionReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, Place, Service, World, versions};
 
-/// The charm owns the service of releases, and therefore its unit file.
+/// The charm owns the service of releases, and therefore its unit file. Writing it also fits its sandbox to
+/// the machine, so it is written once more if systemd cannot set that up.
 pub(crate) fn unit_file(w: &World) -> Option<Next> {
     let template = include_str!("../../../templates/etcd-release.service");
     let text = template.replace("{current}", RELEASE).replace("{common}", paths::COMMON);
@@ -23,7 +24,12 @@ pub(crate) fn unit_file(w: &World) -> Option<Next> {
     let text = text
         .replace("{capabilities}", capabilities(w))
         .replace("{environment}", &environment(architecture()));
-    (w.host.releases.unit.as_ref() != Some(&text)).then_some(Next::Do(Step::WriteReleaseUnit(text)))
+    if w.host.releases.unit.as_ref() != Some(&text) {
+        return Some(Next::Do(Step::WriteReleaseUnit(text)));
+    }
+    let is_refused = matches!(w.host.service, Service::Failing(_)) && w.host.lifetime.is_sandbox_refused;
+    let is_due = is_refused && !w.attempts.done(StepKind::WriteReleaseUnit);
+    if is_due { Next::unless_failed(w, Step::WriteReleaseUnit(text)) } else { None }
 }
 
 /// Even root needs a capability for a port below 1024. The server has it only while it uses such a port, or
@@ -191,6 +197,17 @@ mod tests {
         let file = w.host.config_text().unwrap().replace(":2380", ":380");
         w.host.config = Some(crate::world::ConfigFile::new(file));
         assert!(may_bind(&w), "the old port is still open");
+    }
+
+    #[test]
+    fn a_refused_sandbox_is_fitted_once_and_the_server_started_again() {
+        let mut w = wants(SUM, &[]);
+        (w.host.service, w.etcd.own_server) = (Service::Failing("it ended".into()), OwnServer::Down);
+        assert_eq!(unit_file(&w), None);
+        (w.host.lifetime.is_sandbox_refused, w.host.lifetime.is_retried) = (true, true);
+        assert!(matches!(next(&w), Next::Do(Step::WriteReleaseUnit(_))));
+        w.attempts.done.insert(StepKind::WriteReleaseUnit);
+        assert_eq!(next(&w), Next::Do(Step::StartService));
     }
 
     #[test]

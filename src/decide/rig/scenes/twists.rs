@@ -152,7 +152,7 @@ pub(super) const FOUND: [Twist; 41] = [
     }),
     twist("the server keeps exiting", |w| {
         let words = Some("panic".into());
-        w.host.lifetime = Lifetime { restarts: 9, up_s: 1, reading_s: 0, words, is_retried: true };
+        w.host.lifetime = Lifetime { restarts: 9, up_s: 1, words, is_retried: true, ..Lifetime::default() };
     }),
     twist("the server should have answered long ago", |w| w.host.lifetime.up_s = 900),
     twist("no restart rules", |w| w.host.drop_in = None),
