@@ -44,11 +44,15 @@ const TELL_STEP_AFTER: Duration = Duration::from_secs(10);
 /// Observes the world, brings it closer to what it should be, and tells Juju. After an error only a retry of
 /// the whole hook can help.
 pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
-    state::move_in()?;
-    if event == Event::UpdateStatus && fast_path::all_is_well(context, tools).await {
+    if event == Event::UpdateStatus
+        && state::move_in().is_ok()
+        && fast_path::all_is_well(context, tools).await
+    {
         return Ok(());
     }
+    // Before anything can fail: Juju does not repeat what it has announced with a hook that is skipped.
     let hook = remembered::begin(context, tools)?;
+    state::move_in()?;
     let tools = &hook.tools;
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;

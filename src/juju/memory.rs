@@ -6,8 +6,8 @@
 //! [`Hook::announces`] has the table. Leadership, the expected units and the application's own data are
 //! always asked for.
 //!
-//! Attached storage is always asked for too; `upgrade-charm`, `stop`, detaching storage and actions read
-//! everything. A databag is read before it is written, and if it is not as remembered, the run observes
+//! Attached storage is always asked for too; `update-status`, `upgrade-charm`, `stop`, detaching storage and
+//! actions read everything. A databag is read before it is written, and if it is not as remembered, the run observes
 //! everything again. Only a successful hook leaves a note, which expires with a reboot, after a day, and with
 //! another charm, Juju or agent.
 
@@ -111,11 +111,14 @@ impl Hook {
         if self.is(&["install", "upgrade-charm", "stop"]) || self.name.ends_with("-storage-detaching") {
             return true;
         }
+        // It finds what no hook of this charm was told: subnets in the model's settings, an option that was
+        // changed back during a hook, whatever an operator has taken over with `juju debug-hooks`.
+        if self.is(&["update-status"]) {
+            return true;
+        }
         match question {
-            Question::Options => self.is(&["config-changed"]),
-            // Also run when an address or a binding has changed. Changes to subnets in the model's settings
-            // come without a hook.
-            Question::Network(None) => self.is(&["config-changed", "update-status"]),
+            // Also run when an address or a binding has changed.
+            Question::Options | Question::Network(None) => self.is(&["config-changed"]),
             Question::Network(Some(id)) => self.is(&["config-changed"]) || self.is_of(id),
             // A relation appears with its `created` and disappears with its last `departed` or its `broken`.
             Question::Relations(endpoint) => {
@@ -125,7 +128,7 @@ impl Hook {
             }
             // The agent counts a unit as present from its `joined` to its `departed`.
             Question::Members(id) => self.is_of(id) && !self.is_changed(),
-            Question::RemoteApplication(_) => false,
+            Question::RemoteApplication(_) | Question::Ports => false,
             // Only this unit writes its own databag; the agent itself caches a member's from one `changed` to
             // the next.
             Question::Databag(id, unit) => {
@@ -134,7 +137,6 @@ impl Hook {
             // Another leader may have written to this application's databag.
             Question::ApplicationDatabag(id, name) => self.is_of(id) || name == self.unit.application(),
             Question::Storage => self.is_of_storage(),
-            Question::Ports => self.is(&["update-status"]),
         }
     }
 
@@ -174,6 +176,8 @@ pub struct Memory {
     hook: Hook,
     /// Juju is asked for each remembered answer too, and the hook fails if they differ.
     pub(super) is_verified: bool,
+    /// Juju has reported other options than those that were remembered.
+    pub(super) has_new_options: bool,
     earlier: Answers,
     now: Answers,
     /// Questions that this hook answered from memory.
@@ -196,6 +200,7 @@ impl Memory {
         Memory {
             hook,
             is_verified,
+            has_new_options: false,
             earlier,
             now: Answers::default(),
             recalled: BTreeSet::new(),
@@ -218,6 +223,8 @@ impl Memory {
     /// Records Juju's answer.
     pub(super) fn learn(&mut self, tool: &str, args: &[&str], answer: &Value) {
         self.recalled.remove(&key(tool, args));
+        let differs = self.earlier.asked.get(&key(tool, args)).is_some_and(|earlier| earlier != answer);
+        self.has_new_options |= differs && Question::parse(tool, args) == Some(Question::Options);
         if Question::parse(tool, args).is_some_and(|question| self.hook.keeps(&question, answer)) {
             self.now.asked.insert(key(tool, args), answer.clone());
         }

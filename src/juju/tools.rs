@@ -5,6 +5,7 @@
 mod action;
 #[cfg(test)]
 pub(super) mod fake;
+mod network;
 mod relation;
 mod remembering;
 mod secret;
@@ -20,8 +21,7 @@ use serde_json::{Map, Value};
 use tracing::Level;
 
 use super::memory::Memory;
-use super::names::{NameError, RelationId, UnitName};
-use super::network::{Network, NetworkReply};
+use super::names::{NameError, UnitName};
 use super::status::Status;
 use super::{parse, shown};
 use crate::process::{Output, ProcessError, Run};
@@ -171,18 +171,6 @@ impl Tools {
         let pairs =
             changes.iter().map(|(key, value)| format!("{key}={}", value.as_deref().unwrap_or_default()));
         self.tell("leader-set", pairs).await
-    }
-
-    /// The addresses of an endpoint's binding, or for one relation, since others may reach this unit
-    /// elsewhere across models. An error means that the binding has no address yet, or that the relation no
-    /// longer exists.
-    /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/network-get/>
-    pub async fn network(&self, endpoint: &str, relation: Option<&RelationId>) -> Result<Network, ToolError> {
-        let relation = relation.map(ToString::to_string);
-        let which = relation.iter().flat_map(|id| ["-r", id.as_str()]);
-        let args = which.chain([endpoint]).collect::<Vec<_>>();
-        let answer: Option<NetworkReply> = self.ask("network-get", args, parse::typed).await?;
-        Ok(answer.unwrap_or_default().into())
     }
 
     /// The units that the application should have. Always asks the controller.

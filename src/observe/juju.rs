@@ -58,11 +58,10 @@ impl Facts {
 /// this run could fix, Juju has to retry the hook.
 pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Facts> {
     let unit = &context.unit;
-    let (leader, config, addresses, peers, related, storage, goal) = tokio::join!(
+    let (leader, config, cluster, related, storage, goal) = tokio::join!(
         tools.is_leader(),
         tools.config(),
-        addresses::read(tools),
-        peers(context, tools),
+        cluster(context, tools),
         relations::read(context, tools),
         storage(tools),
         tools.goal_state(),
@@ -78,11 +77,11 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     for one in &unread {
         tracing::warn!("{one}");
     }
-    let mut peers = peers?;
+    let (mut peers, addresses) = cluster?;
     if let Some(goal) = &goal {
         compare(&mut peers, goal, unit, tools).await;
     }
-    let (addresses, unknown) = addresses?.choose(&UnitRecord::read(&peers.own), &related);
+    let (addresses, unknown) = addresses.choose(&UnitRecord::read(&peers.own), &related);
     let request = addresses::request(unit, &addresses, unknown.as_deref(), options.as_ref().ok());
     peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
     let event = if peers.leaving.contains(unit) { event.while_leaving() } else { event };
@@ -185,9 +184,17 @@ fn dying(goal: &GoalState) -> BTreeSet<UnitName> {
     goal.units.iter().filter(|(_, status)| *status == "dying").map(|(unit, _)| unit.clone()).collect()
 }
 
-async fn peers(context: &Context, tools: &Tools) -> Result<Peers> {
+/// The other units and this unit's addresses: the questions about both name the peer relation.
+async fn cluster(context: &Context, tools: &Tools) -> Result<(Peers, addresses::Bindings)> {
     let ids = relations::listed(context, tools, "cluster").await.context("cannot list the peer relation")?;
-    let Some(relation) = ids.into_iter().next() else { return Ok(Peers::default()) };
+    let own = context.relation.as_ref().map(|relation| &relation.id);
+    let (peers, addresses) =
+        tokio::join!(peers(ids.first().cloned(), context, tools), addresses::read(own, ids.first(), tools));
+    Ok((peers?, addresses?))
+}
+
+async fn peers(relation: Option<RelationId>, context: &Context, tools: &Tools) -> Result<Peers> {
+    let Some(relation) = relation else { return Ok(Peers::default()) };
     let (own, application, units) = tokio::join!(
         tools.relation_get_own(&relation, &context.unit),
         tools.relation_get_app(&relation, context.unit.application()),

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::remembered;
 use crate::clock;
 use crate::decide::reports::monitoring;
 use crate::decide::{self, steady};
@@ -46,7 +47,9 @@ impl LastCheck {
                 Warning::Filling { .. } | Warning::RelationUnread { .. } | Warning::DataStays { .. }
             )
         };
-        if tools.has_written() || !world.attempts.failed.is_empty() || warnings.iter().any(may_end) {
+        // Juju runs no further hook if an option is changed back before this one ends.
+        let is_provisional = tools.has_written() || tools.has_new_options();
+        if is_provisional || !world.attempts.failed.is_empty() || warnings.iter().any(may_end) {
             return None;
         }
         Some(LastCheck {
@@ -81,7 +84,9 @@ pub fn forget() -> std::io::Result<()> {
 /// Whether the last status was healthy and everything behind it still holds.
 pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let now_s = clock::now_s();
-    let Some(last) = LastCheck::read().filter(|last| last.valid_s.contains(&now_s)) else { return false };
+    // After a hook that failed and was skipped, the last status may be older than what Juju has announced.
+    let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
+    let Some(last) = LastCheck::read().filter(holds) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
     let voters = steady::voters(&look.host, &look.etcd, now_s);
     let Some(members) = voters.filter(|members| members.len() == last.voters) else { return false };
@@ -120,6 +125,18 @@ mod tests {
         let changes = [("token".to_owned(), Some("t".to_owned()))].into();
         tools.relation_set_app(&"cluster:0".parse().unwrap(), &changes).await.unwrap();
         assert_eq!(LastCheck::of(&w, &healthy(3), &tools), None);
+    }
+
+    #[tokio::test]
+    async fn options_that_may_have_been_changed_back_are_followed_by_a_full_check() {
+        let mut earlier = Answers::default();
+        for (port, is_full) in [(1, false), (2, true), (2, false)] {
+            let fake = FakeTools::new().tool("config-get", &format!("echo '{{\"port\":{port}}}'"));
+            let tools = fake.tools().remembering(Memory::new(&context(), earlier, false));
+            tools.config().await.unwrap();
+            assert_eq!(LastCheck::of(&settled(0, &three()), &healthy(3), &tools).is_none(), is_full);
+            earlier = tools.answers().0;
+        }
     }
 
     /// The disk was full when this unit should have written the files for another CA.

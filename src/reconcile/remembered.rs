@@ -84,6 +84,11 @@ fn begin_at(path: &Path, context: &Context, tools: &Tools, now_s: u64) -> Result
     Ok(Hook { tools, note: path.to_owned(), bound, since_s })
 }
 
+/// Whether the last run has left a note, as only a successful hook does.
+pub fn has_note() -> bool {
+    Path::new(NOTE).exists()
+}
+
 /// Called before an action that may change what Juju was told.
 pub fn forget() -> Result<()> {
     Ok(files::remove_if_exists(NOTE)?)

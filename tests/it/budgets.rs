@@ -110,7 +110,11 @@ fn a_deploy_and_the_hooks_after_it_keep_to_their_budget() {
         let calls = |unit: &str| runs[unit].iter().map(|(_, calls)| calls.len()).sum::<usize>();
         format!("{hook} on a follower {}\n{hook} {}\n", calls("etcd/2"), calls("etcd/0"))
     };
-    assert!(idle.iter().all(|(_, runs)| most(runs) <= budget("any hook that has nothing to do")), "{idle:?}");
+    let mut others = idle.iter().filter(|(hook, _)| *hook != "update-status full");
+    assert!(
+        others.all(|(_, runs)| most(runs) <= budget("any other hook that has nothing to do")),
+        "{idle:?}"
+    );
     let counted: String = idle.iter().map(row).collect();
     assert!(BUDGETS.ends_with(&counted), "budgets.txt should end with:\n{counted}\n{idle:?}");
     model.assert_no_hook_failed();
@@ -177,6 +181,7 @@ fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
     for ((hook, one), (_, fifty)) in with_one.iter().zip(&costs(&model, "fifty")) {
         let more = match *hook {
             "config-changed" => budget("more for fifty applications in config-changed"),
+            "update-status" => budget("more for fifty applications in a full update-status"),
             _ => budget("more for fifty applications"),
         };
         assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
@@ -211,13 +216,13 @@ fn every_remembered_answer_is_jujus(kind: Kind) {
     model.deploy_consumer("first");
     model.deploy_consumer("second");
     model.wait_all_idle();
-    assert_at_rest(&model);
+    assert_at_rest(&model, "deployed");
     model.configure("port=3379");
     model.add_units(1).settle(4);
-    assert_at_rest(&model);
+    assert_at_rest(&model, "grown");
     model.run(&["remove-application", "second", "--no-prompt"]);
     model.remove_units(&["etcd/1"], 3);
-    assert_at_rest(&model);
+    assert_at_rest(&model, "shrunk");
     model.run(&["lab", "kill-hook", "etcd/2", "--call", "6"]);
     model.configure("port=2379").settle(3);
     model.make_leader("etcd/3");
@@ -227,7 +232,7 @@ fn every_remembered_answer_is_jujus(kind: Kind) {
     model.wait_idle("etcd");
     integrate_again(&model);
     model.settle(3);
-    assert_at_rest(&model);
+    assert_at_rest(&model, "related");
     model.assert_no_hook_failed();
     let log = model.log();
     assert!(!log.contains("remembered answers are outdated"), "a databag differed from what was remembered");
@@ -244,13 +249,13 @@ fn every_remembered_answer_is_jujus_3_6() {
     every_remembered_answer_is_jujus(PRESENT);
 }
 
-/// While hooks are pending an answer may be older than Juju's; once all have run, none is.
-fn assert_at_rest(model: &Model) {
+/// While hooks are pending an answer may be older than Juju's; once all have run, none is. `word` must be new,
+/// or Juju runs no hook that would show it.
+fn assert_at_rest(model: &Model, word: &str) {
     model.wait_all_idle();
-    forget_status(model);
     let older = |log: &str| log.lines().filter(|line| line.contains("is older than Juju's")).count();
     let before = older(&model.log());
-    let checks = runs_of(model, || model.check_all());
+    let checks = runs_of(model, || say(model, "first/0", "db", word));
     let limit = budget("questions of a hook that changes something") + budget("confirmed");
     assert!(most(&checks) > limit, "remembered answers are not being verified: {checks:?}");
     let log = model.log();

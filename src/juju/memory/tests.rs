@@ -103,7 +103,6 @@ async fn a_hook_asks_again_for_what_it_announces() {
     assert_asks("leader-elected", None, &[]).await;
     let networks = ["network-get cluster", "network-get -r db:2 db"];
     assert_asks("config-changed", None, &[&networks[..], &["config-get"]].concat()).await;
-    assert_asks("update-status", None, &["network-get cluster", "opened-ports"]).await;
     assert_asks("data-storage-attached", None, &["storage-list data"]).await;
     let one = ["relation-get -r cluster:0 - etcd/1"];
     assert_asks("cluster-relation-changed", Some(("cluster:0", "etcd/1")), &one).await;
@@ -122,8 +121,8 @@ async fn a_hook_asks_again_for_what_it_announces() {
 }
 
 #[tokio::test]
-async fn an_upgraded_charm_and_a_departing_unit_ask_everything() {
-    for hook in ["install", "upgrade-charm", "stop", "data-storage-detaching"] {
+async fn a_full_check_an_upgraded_charm_and_a_departing_unit_ask_everything() {
+    for hook in ["update-status", "install", "upgrade-charm", "stop", "data-storage-detaching"] {
         assert_eq!(calls(&context("start", None), &context(hook, None)).await.len(), 18, "{hook}");
     }
 }

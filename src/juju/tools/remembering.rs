@@ -25,6 +25,11 @@ impl Tools {
         self.remember(|memory| memory.has_written()).unwrap_or_default()
     }
 
+    /// Whether this hook has read other options than the last one.
+    pub fn has_new_options(&self) -> bool {
+        self.remember(|memory| memory.has_new_options).unwrap_or_default()
+    }
+
     /// From now on everything is asked again.
     pub fn forget_answers(&self) {
         self.remember(Memory::forget_answers);
@@ -53,13 +58,23 @@ impl Tools {
     }
 
     pub(super) async fn answer(&self, tool: &str, args: &[&str]) -> Result<Value, ToolError> {
+        self.answer_as(tool, args, args).await
+    }
+
+    /// `asked`: how this hook has to ask for what is remembered under `args`.
+    pub(super) async fn answer_as(
+        &self,
+        tool: &str,
+        args: &[&str],
+        asked: &[&str],
+    ) -> Result<Value, ToolError> {
         let Some(earlier) = self.remember(|memory| memory.recall(tool, args)).flatten() else {
-            let answer = self.ask_juju(tool, args).await?;
+            let answer = self.ask_juju(tool, asked).await?;
             self.remember(|memory| memory.learn(tool, args, &answer));
             return Ok(answer);
         };
         if self.remember(|memory| memory.is_verified) == Some(true) {
-            let now = self.ask_juju(tool, args).await?;
+            let now = self.ask_juju(tool, asked).await?;
             self.remember(|memory| memory.verify(tool, args, &earlier, &now));
         }
         Ok(earlier)

@@ -7,6 +7,9 @@
 //! their own) and link-local ones last. A relation across models may reach a unit at another address: each
 //! unit publishes it in its peer databag (`client-address-TAG`) once its certificate covers it, and all units
 //! pass it on.
+//!
+//! This unit's own addresses never depend on the hook, although `network-get` answers for a hook's relation
+//! unless it is given another.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,15 +28,36 @@ use crate::world::{Addresses, Reading, Related};
 pub(super) struct Bindings {
     cluster: Reading<Network>,
     db: Reading<Network>,
+    /// Juju would only answer for a consumer's relation, which may lead to another model.
+    is_db_of_consumer: bool,
     hostname: String,
 }
 
-/// A unit without an address yet is a fact, not an error.
-pub(super) async fn read(tools: &Tools) -> Result<Bindings> {
-    let (cluster, db) = tokio::join!(tools.network("cluster", None), tools.network("db", None));
+/// A unit without an address yet is a fact, not an error. `own`: the hook's relation.
+pub(super) async fn read(
+    own: Option<&RelationId>,
+    peers: Option<&RelationId>,
+    tools: &Tools,
+) -> Result<Bindings> {
+    // A departing unit may have left its peer relation, and the first versions of Juju 4 answer only for a
+    // relation's own endpoint.
+    let ask = async |endpoint: &str| {
+        if let Some(peers) = peers.filter(|peers| own.is_some_and(|own| own != *peers))
+            && let Ok(network) = tools.binding(endpoint, peers).await
+        {
+            return (Ok(network), false);
+        }
+        (tools.network(endpoint, None).await, own.is_some_and(|own| own.endpoint() == endpoint))
+    };
+    let ((cluster, _), (db, is_db_of_consumer)) = tokio::join!(ask("cluster"), ask("db"));
     let hostname = files::text("/proc/sys/kernel/hostname").context("cannot read the host name")?;
     let hostname = hostname.unwrap_or_default().trim().to_owned();
-    Ok(Bindings { cluster: readable(cluster, "cluster"), db: readable(db, "db"), hostname })
+    Ok(Bindings {
+        cluster: readable(cluster, "cluster"),
+        db: readable(db, "db"),
+        is_db_of_consumer,
+        hostname,
+    })
 }
 
 fn readable<T>(read: Result<T, ToolError>, what: &str) -> Reading<T> {
@@ -54,12 +78,20 @@ impl Bindings {
     pub(super) fn choose(self, known: &UnitRecord, related: &[Related]) -> (Addresses, Option<String>) {
         let told = related.iter().filter_map(|one| one.ingress.why_unknown());
         let unknown = self.cluster.why_unknown().or(self.db.why_unknown()).or_else(|| told.min());
+        let unknown = unknown.or(self.is_db_of_consumer.then_some("db: Juju answers only for a relation"));
         let unknown = unknown.map(ToOwned::to_owned);
-        let [cluster, db] = [self.cluster, self.db].map(|one| one.known().cloned().unwrap_or_default());
+        let [cluster, mut db] = [self.cluster, self.db].map(|one| one.known().cloned().unwrap_or_default());
+        let known_client = known.client_url.as_deref().map(host_of).or(known.address.as_deref());
+        if self.is_db_of_consumer {
+            // Only the machine's own addresses are the same for every relation.
+            let own = db.bind.iter().map(|one| JujuHost::Address(one.address));
+            let ingress = own.chain(known_client.map(|host| JujuHost::Name(host.to_owned()))).collect();
+            db = Network { ingress, egress: Vec::new(), ..db };
+        }
         let told = related.iter().filter_map(|one| one.ingress.known()?.clone());
         let all = [&cluster, &db].into_iter().flat_map(every_address).chain(told).collect();
         let peer = cluster.reached_at(known.peer_url.as_deref().map(host_of));
-        let client = db.reached_at(known.client_url.as_deref().map(host_of).or(known.address.as_deref()));
+        let client = db.reached_at(known_client);
         let addresses = Addresses {
             peer_bind: cluster.listens_at(peer.as_deref()),
             client_bind: db.listens_at(client.as_deref()),
@@ -101,7 +133,7 @@ pub(super) fn request(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::juju::Bound;
+    use crate::juju::{Bound, FakeTools};
 
     fn network(bind: &str, ingress: &str, egress: &str) -> Network {
         Network {
@@ -120,7 +152,8 @@ mod tests {
     }
 
     fn chosen(cluster: Reading<Network>, db: Reading<Network>) -> (Addresses, Option<String>) {
-        Bindings { cluster, db, hostname: "machine".to_owned() }.choose(&UnitRecord::default(), &[])
+        Bindings { cluster, db, is_db_of_consumer: false, hostname: "machine".to_owned() }
+            .choose(&UnitRecord::default(), &[])
     }
 
     #[test]
@@ -164,7 +197,8 @@ mod tests {
     #[test]
     fn the_certificate_covers_the_address_for_another_model() {
         let seen_at = |ingress: Reading<Option<String>>| {
-            let bindings = Bindings { cluster: cluster(), db: db(), hostname: String::new() };
+            let bindings =
+                Bindings { cluster: cluster(), db: db(), is_db_of_consumer: false, hostname: String::new() };
             let elsewhere = Related { ingress, ..crate::decide::rig::worlds::consumer("db:7") };
             bindings.choose(&UnitRecord::default(), &[elsewhere])
         };
@@ -173,6 +207,28 @@ mod tests {
         assert_eq!((addresses.client.as_deref(), unknown), (Some("10.2.0.2"), None), "for this model");
         let (_, unknown) = seen_at(Reading::Unknown("no address yet".to_owned()));
         assert_eq!(unknown.as_deref(), Some("no address yet"), "nothing is requested meanwhile");
+    }
+
+    /// `for_peers`: what `network-get` does first if it is asked about `db` for the peer relation.
+    async fn in_a_hook_across_models(peers: Option<&str>, for_peers: &str) -> (Addresses, Option<String>) {
+        let script = format!(
+            r#"at=203.0.113.5; case "$*" in *cluster) at=10.0.0.5;; *cluster:0*) {for_peers} at=10.0.0.5;; esac
+            echo '{{"bind-addresses":[{{"addresses":[{{"value":"10.0.0.5"}}]}}],"ingress-addresses":["'$at'"]}}'"#
+        );
+        let fake = FakeTools::new().tool("network-get", &script);
+        let (own, peers) = ("db:7".parse().ok(), peers.map(|id| id.parse().unwrap()));
+        read(own.as_ref(), peers.as_ref(), &fake.tools()).await.unwrap().choose(&UnitRecord::default(), &[])
+    }
+
+    #[tokio::test]
+    async fn a_units_own_address_does_not_depend_on_the_hooks_relation() {
+        let (usual, unknown) = in_a_hook_across_models(Some("cluster:0"), "").await;
+        assert_eq!((usual.client.as_deref(), unknown), (Some("10.0.0.5"), None));
+        for (peers, for_peers) in [(None, ""), (Some("cluster:0"), "exit 1;")] {
+            let (addresses, unknown) = in_a_hook_across_models(peers, for_peers).await;
+            assert_eq!(addresses, usual);
+            assert!(unknown.is_some(), "no certificate is requested for fewer names");
+        }
     }
 
     /// Several addresses in one space, in Juju's order, all on the machine.
@@ -186,7 +242,12 @@ mod tests {
     }
 
     fn at(all: &[(&str, bool)], known: &UnitRecord) -> Addresses {
-        let bindings = Bindings { cluster: several(all), db: several(all), hostname: String::new() };
+        let bindings = Bindings {
+            cluster: several(all),
+            db: several(all),
+            is_db_of_consumer: false,
+            hostname: String::new(),
+        };
         bindings.choose(known, &[]).0
     }
 
