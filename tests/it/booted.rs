@@ -129,5 +129,13 @@ mod long {
         model.configure("port=443").settle(2);
         assert_ne!(model.shell("etcd/1", "ss -Hltn sport = :443"), "");
         assert!(model.etcdctl("etcd/1", "get kept").contains("here"));
+
+        // systemd cannot hide a path that it cannot resolve, and fails as in a container that refuses the mount.
+        let refused = "rm -r /etc/ssl/private; ln -s private /etc/ssl/private; systemctl restart etcd-release
+            until systemctl show -p NRestarts etcd-release | grep -q '=[3-9]'; do sleep 0.2; done";
+        model.shell("etcd/0", &format!("timeout 60 sh -c \"{refused}\""));
+        model.check("etcd/0").settle(2);
+        let told = crate::surroundings::sandbox(&model).unwrap();
+        assert!(told.ends_with("does not allow InaccessiblePaths"), "{told}");
     }
 }

@@ -56,6 +56,7 @@ mod snapshots;
 mod sources;
 mod starting;
 mod storage;
+mod surroundings;
 mod taking_over;
 mod unreadable;
 mod upgrading;
