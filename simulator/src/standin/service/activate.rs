@@ -218,7 +218,7 @@ impl Life {
         let program = command.words.first().map_or("", String::as_str);
         let refused = std::fs::read_to_string(REFUSED_MOUNTS).unwrap_or_default();
         if refused.split_whitespace().any(|key| self.service.own_mounts.contains(&key)) {
-            self.log("Failed to set up mount namespacing: Permission denied".to_owned());
+            self.log("Failed to set up mount namespacing: Permission denied");
             self.log(format!("Failed at step NAMESPACE spawning {program}: Permission denied"));
             return ended_with(226);
         }
