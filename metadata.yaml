@@ -7,8 +7,8 @@ description: |
   their credentials, reports health, and handles day-two operations: snapshots and
   restores, rolling upgrades, certificate rotation, dead members, lost quorum.
 
-  It needs a certificate authority: relate one such as easyrsa, or set
-  certificate_authority=internal. `juju refresh` replaces the earlier charm of the same name.
+  It needs a certificate authority: set certificate_authority=internal,
+  or relate one. `juju refresh` replaces the earlier charm of the same name.
 tags:
   - database
   - keystore

@@ -74,10 +74,10 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::SetSnapd(options) => Ok(snap::set_snapd(options, world).await?),
         Step::HoldSnap => Ok(snap::hold(world).await?),
         Step::WriteDropIn(text) => Ok(snap::write_drop_in(text).await?),
-        Step::MakeRequest { common_name, sans } => Ok(authority::make_request(common_name, sans, world)?),
-        Step::RenewClientRequests { make, forget } => {
-            Ok(authority::renew_client_requests(make, forget, world)?)
+        Step::MakeRequest { common_name, sans, key } => {
+            Ok(authority::make_request(common_name, sans, *key, world).await?)
         }
+        Step::RenewClientRequests { make, forget } => Ok(authority::for_clients(make, forget, world).await?),
         Step::MakeAuthority => Ok(StateFile::Draft.write_record(&issuing::make(world.unit.application())?)?),
         Step::SignOwn => Ok(authority::sign_own(world, tools).await?),
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),

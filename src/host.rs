@@ -11,6 +11,7 @@ pub mod package;
 pub mod record;
 mod refresh_timer;
 mod releases;
+mod rsa_key;
 pub mod sandbox;
 mod snap;
 pub mod snap_file;
@@ -23,6 +24,7 @@ pub use files::Written;
 pub use open_files::open_files;
 pub use refresh_timer::RefreshTimer;
 pub use releases::{Release, Releases};
+pub use rsa_key::rsa_key;
 #[cfg(test)]
 pub(crate) use snap::tests::Host as FakeSnapd;
 pub use snap::{Installed, Offer, Snap, SnapError};

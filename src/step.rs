@@ -65,8 +65,10 @@ pub enum Step {
         common_name: String,
         /// Names and addresses.
         sans: Vec<String>,
+        /// The key's algorithm.
+        key: crate::tls::KeyKind,
     },
-    /// Create new keys and requests for client certificates, and drop those that are no longer needed.
+    /// Create new RSA keys and requests for client certificates, and drop those that are no longer needed.
     #[display("{}", client_requests(make))]
     RenewClientRequests {
         /// Common names, by client.

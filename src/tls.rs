@@ -28,5 +28,5 @@ pub use authority::{Authority, Validity};
 pub use bundle::Bundle;
 pub use certificate::{Certificate, PemError, key_matches, seconds};
 pub use chain::in_order;
-pub use request::{Asked, COMMON_NAME_CHARACTERS, Request, asked};
+pub use request::{Asked, COMMON_NAME_CHARACTERS, KeyKind, Request, asked};
 pub use usable::{issuers, why_not_usable};

@@ -6,15 +6,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result};
 
 use crate::clock;
+use crate::host;
 use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::authority::{Client, ClientRequest, OwnRequest};
 use crate::state::StateFile;
-use crate::tls::Request;
+use crate::tls::{KeyKind, Request};
 use crate::world::World;
 
-pub(super) fn make_request(common_name: &str, sans: &[String], world: &World) -> Result<()> {
-    let made = Request::new(common_name, sans).context("cannot create a certificate signing request")?;
+async fn request(common_name: &str, sans: &[String], key: KeyKind) -> Result<Request> {
+    let made = match key {
+        KeyKind::Ecdsa => Request::new(common_name, sans),
+        KeyKind::Rsa => Request::for_key(&host::rsa_key().await?, common_name, sans),
+    };
+    made.context("cannot create a certificate signing request")
+}
+
+pub(super) async fn make_request(
+    common_name: &str,
+    sans: &[String],
+    key: KeyKind,
+    world: &World,
+) -> Result<()> {
+    let made = request(common_name, sans, key).await?;
     let before = world.host.request.clone();
     let (client, consumers) = before.map(|own| (own.client, own.consumers)).unwrap_or_default();
     let own = OwnRequest {
@@ -28,7 +42,7 @@ pub(super) fn make_request(common_name: &str, sans: &[String], world: &World) ->
     StateFile::OwnRequest.write_record(&own)
 }
 
-pub(super) fn renew_client_requests(
+pub(super) async fn for_clients(
     make: &BTreeMap<Client, String>,
     forget: &BTreeSet<String>,
     world: &World,
@@ -38,7 +52,7 @@ pub(super) fn renew_client_requests(
     let mut own = own.clone();
     own.consumers.retain(|tag, _| !forget.contains(tag));
     for (whose, name) in make {
-        let made = Request::new(name, &[]).context("cannot create a certificate signing request")?;
+        let made = request(name, &[], KeyKind::Rsa).await?;
         let request = ClientRequest { key: made.key_pem, request: made.csr_pem, made_s: clock::now_s() };
         own.set_client(whose, request);
     }

@@ -4,6 +4,7 @@
 
 pub(crate) mod ca_rotation;
 pub(crate) mod client_certificates;
+pub(crate) mod created_pairs;
 pub(crate) mod internal_authority;
 pub(crate) mod own_request;
 pub(crate) mod related_authority;
@@ -13,7 +14,11 @@ use crate::reason::{CertificateReason, Reason};
 use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
+use crate::tls::{self, Certificate};
 use crate::world::{AuthorityReply, Credentials, Unread, World};
+
+/// A unit is blocked this many days before its certificates expire.
+const LAST_DAYS: i64 = 7;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
@@ -78,6 +83,24 @@ pub(crate) fn expired(w: &World) -> Option<Reason> {
     Some(CertificateReason::Expired { what, why }.into())
 }
 
+/// The last days of a certificate or CA in use whose renewal has not happened.
+pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
+    let own = w.host.certificates.as_ref()?;
+    let is_overdue = |ca: &&Certificate| tls::seconds(w.now_s) >= ca.overdue_s();
+    let authorities = own.issuers.certificates().iter().filter(is_overdue);
+    let leaves_s = own.is_overdue(w.now_s).then(|| tls::seconds(own.not_after_s));
+    let ends_s = authorities.map(|ca| ca.not_after_s).chain(leaves_s).min()?;
+    let days = ends_s.saturating_sub(tls::seconds(w.now_s)).div_euclid(86_400);
+    let within = if days < 1 { "a day".to_owned() } else { format!("{} days", days + 1) };
+    let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
+    let remedy = if w.authority.is_internal() {
+        "see the leader's status".to_owned()
+    } else {
+        format!("have it issue new ones, or run juju config {application} certificate_authority=internal")
+    };
+    (days < LAST_DAYS).then(|| CertificateReason::NotRenewed { within, authority, remedy }.into())
+}
+
 /// The related authority, if it is in use and cannot be read.
 fn unread(w: &World) -> Option<&Unread> {
     w.why_unread("certificates").filter(|_| !w.authority.is_internal())
@@ -85,8 +108,8 @@ fn unread(w: &World) -> Option<&Unread> {
 
 /// An authority of the older protocol has not seen this unit's current request yet.
 fn is_news(w: &World) -> bool {
-    let asked = w.authority.request.as_ref().filter(|_| w.authority.signed == CsrReplies::Silent);
-    asked.is_some_and(|request| !changes(&w.authority.published, &request.write()).is_empty())
+    let asked = created_pairs::requests(w).filter(|_| w.authority.signed == CsrReplies::Silent);
+    asked.is_some_and(|requests| !changes(&w.authority.published, &requests).is_empty())
 }
 
 fn asking(w: &World) -> Reason {
@@ -151,6 +174,27 @@ mod tests {
         assert_eq!(told(&w), format!("{expired}Missing relation to certificate authority."));
         (w.etcd.membership, w.peers.units) = (Membership::NobodyToAsk, Default::default());
         assert!(told(&w).starts_with(expired), "a single member: {}", told(&w));
+    }
+
+    #[test]
+    fn certificates_that_nobody_has_renewed_block_the_unit_in_their_last_week() {
+        let mut w = settled(0, &three());
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
+        let own = w.host.certificates.as_mut().unwrap();
+        (own.due_s, own.not_after_s) = (w.now_s - 100 * 86_400, w.now_s + 7 * 86_400);
+        assert_eq!(told(&w), "active Healthy with 3 known peers (certificates expire in 7 days)");
+        w.now_s += 1;
+        let blocked = "blocked Certificates expire within 7 days and easyrsa has not renewed them: have it issue \
+            new ones, or run juju config etcd certificate_authority=internal";
+        assert_eq!(told(&w), blocked);
+        let mut w = settled(0, &three());
+        let now_s = tls::seconds(w.now_s);
+        for (age_s, is_late) in [(1000, false), (100_000, true)] {
+            let life = tls::Validity { not_before_s: now_s - age_s, not_after_s: now_s + 1000 };
+            let ca = tls::Authority::create("ca", life).unwrap().certificate_pem;
+            w.host.certificates.as_mut().unwrap().issuers = tls::Bundle::parse(&ca).unwrap();
+            assert_eq!(not_renewed(&w).is_some_and(|why| why.to_string().contains("within a day")), is_late);
+        }
     }
 
     #[test]

@@ -375,7 +375,7 @@ fn expiring_certificates_are_reported_in_time() {
     let mut w = settled(0, &three());
     assert!(!certificates_need_a_look(&w.host, w.now_s));
     w.host.certificates.as_mut().unwrap().due_s = w.now_s;
-    assert!(!certificates_need_a_look(&w.host, w.now_s), "the related authority renews it");
+    assert!(!certificates_need_a_look(&w.host, w.now_s), "its renewal is timed work");
     let own = OwnRequest {
         key: credentials().server_key,
         request: String::new(),

@@ -19,8 +19,12 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
         Ok(options) => options.certificate_authority,
         Err(_) => in_use(&facts.juju.peers.authority, host.credentials.as_ref(), related.relation.is_some()),
     };
-    let older = older_answer(&related.answers, facts.request.as_ref(), now_s);
-    let clients = older.clients.clone();
+    let leads = facts.juju.leadership == Leadership::Leader;
+    let shared = facts.juju.peers.authority.client.as_ref();
+    let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
+    let mut older = older_answer(&all, facts.request.as_ref(), now_s);
+    let clients = std::mem::take(&mut older.clients);
+    let created = older.clone();
     let answer = match (kind, &related.signed) {
         (CertificateAuthority::Internal, _) => Ok(internal_answer(facts, host, now_s)),
         (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => Err(why.clone()),
@@ -29,6 +33,9 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
     Authority {
         kind,
         relation: related.relation.clone(),
+        // The last answer combines those of its units.
+        has_units: related.answers.len() > 1,
+        created,
         published: related.published.clone(),
         answer: match answer {
             Ok(answer) => answered(answer, facts.request.as_ref(), now_s),
@@ -80,6 +87,17 @@ fn related_answer(
     older
 }
 
+/// The authority's shared pair is never renewed. The leader requests its successors, and the other units take
+/// the one that it has `shared`.
+fn with_newest_client(answer: &LegacyReply, shared: Option<&Pair>, leads: bool) -> LegacyReply {
+    let mut newest = answer.clone();
+    newest.prefer_client(shared);
+    if leads {
+        newest.prefer_client(answer.client_name().and_then(|name| answer.clients.get(&name)));
+    }
+    newest
+}
+
 /// The usable answer that is valid longest: a unit of the authority that is no longer leader may have left an
 /// older one. If none is usable, the last one, which combines them all. Client pairs created by only one unit
 /// count too.
@@ -91,13 +109,17 @@ fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> L
     }
     let lasts_s = |answer: &LegacyReply| {
         let AuthorityReply::Usable(found) = answered(answer.clone(), request, now_s) else { return None };
-        Some(installed(&found)?.not_after_s)
+        let server_s = tls::Certificate::leaf(&found.server_certificate)?.not_after_s;
+        Some((installed(&found)?.not_after_s, server_s))
     };
     let usable = each.iter().filter_map(|answer| Some((lasts_s(answer)?, answer)));
     let Some((_, best)) = usable.max_by_key(|(lasts_s, _)| *lasts_s) else { return together.clone() };
-    let mut clients = together.clients.clone();
-    clients.extend(best.clients.clone());
-    LegacyReply { clients, ..best.clone() }
+    let mut best = best.clone();
+    for other in each {
+        best.add_clients(other.clients.clone());
+        best.prefer_client(other.client.as_ref());
+    }
+    best
 }
 
 /// What the application's own authority has signed for this unit's key.
@@ -218,5 +240,14 @@ mod tests {
         assert_eq!(best(&[renewed.clone(), new.clone(), new.clone()]), renewed);
         assert_eq!(best(&[old.clone(), mixed.clone()]), mixed, "none can be used: the status says why");
         assert_eq!(best(&[]), LegacyReply::default());
+        let renewed = LegacyReply { client: new.client.clone(), ..renewed };
+        assert_eq!(best(&[renewed.clone(), new.clone(), new.clone()]), renewed, "one shared pair for both");
+        let [soon, late, foreign] =
+            [(&authority, 40), (&authority, 50), (&other, 60)].map(|(ca, days)| pair(ca, &[], days));
+        let asked =
+            LegacyReply { clients: [(new.client_name().unwrap(), late.clone())].into(), ..new.clone() };
+        let client = |shared, leads| with_newest_client(&asked, Some(shared), leads).client;
+        assert_eq!((client(&soon, true), client(&soon, false)), (Some(late), Some(soon.clone())));
+        assert_eq!(client(&foreign, false), new.client, "another authority has signed it");
     }
 }

@@ -22,7 +22,8 @@ reasons! {
         Waiting: "Requesting TLS certificates from {authority}",
         meaning: "the authority has not answered yet. With `certificate_authority=internal` it is `the \
             application's leader`, which has not signed yet",
-        remedy: "if it lasts, check `juju status easyrsa`, or the leader's status";
+        remedy: "if it lasts, check the authority's status and log, or the leader's status. Vault needs [two \
+            options](../how-to/certificates.md#vault)";
     Incomplete { authority: String = "easyrsa", what: String = "the client certificate" }
         Waiting: "Requesting TLS certificates from {authority}: waiting for {what}",
         meaning: "the authority has sent only part of its answer",
@@ -36,6 +37,15 @@ reasons! {
         meaning: "the machine has a new address, which other members can use once the certificate covers \
             it",
         remedy: "nothing; if it lasts, check the authority's unit";
+    NotRenewed {
+        within: String = "7 days",
+        authority: String = "vault",
+        remedy: String = "have it issue new ones, or run juju config etcd certificate_authority=internal"
+    }
+        Blocked: "Certificates expire within {within} and {authority} has not renewed them: {remedy}",
+        meaning: "etcd still serves, but will stop doing so: the authority has not answered the request for \
+            a renewal, or its own CA is about to expire",
+        remedy: "[get them renewed](../how-to/certificates.md#renewal)";
     Expired { what: &'static str = "have expired", why: String }
         Blocked: "This unit's certificates {what}, so nobody accepts them (check its clock too): {why}",
         meaning: "members and clients reject the unit, and its data is unharmed. The same holds for \

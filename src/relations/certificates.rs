@@ -12,7 +12,7 @@ use super::Changes;
 use super::databag::ended;
 use super::description::{Description, Part, Role};
 use crate::juju::{Databag, UnitName};
-use crate::tls::shows_only;
+use crate::tls::{self, Bundle, Certificate, shows_only};
 
 pub(super) const ENDPOINT: Description = Description {
     name: "certificates",
@@ -23,6 +23,30 @@ pub(super) const ENDPOINT: Description = Description {
 
 /// In the requirer's databag: further client certificates, as JSON `{"<common name>": {"sans": []}}`.
 const CLIENT_REQUESTS: &str = "client_cert_requests";
+/// The same for further server certificates.
+const SERVER_REQUESTS: &str = "cert_requests";
+
+/// The name that makes an authority sign again. No host can have a name in this domain (RFC 2606).
+fn renewal_name(asked_s: u64) -> String {
+    format!("renewal-{asked_s}.invalid")
+}
+
+/// The time in such a name, if this JSON list has one.
+fn renewal_in(sans: &serde_json::Value) -> Option<u64> {
+    let time_s = |name: &serde_json::Value| {
+        name.as_str()?.strip_prefix("renewal-")?.strip_suffix(".invalid")?.parse().ok()
+    };
+    sans.as_array()?.iter().filter_map(time_s).max()
+}
+
+fn json(bag: &Databag, key: &str) -> serde_json::Value {
+    bag.get(key).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+/// When this unit last requested the renewal of its server pair (Unix time, in seconds), by its databag.
+pub fn server_renewal_s(bag: &Databag) -> Option<u64> {
+    renewal_in(&json(bag, "sans"))
+}
 
 /// What this unit requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,9 +71,11 @@ impl Request {
         }
     }
 
-    /// To this unit's databag. A list of strings can always be written as JSON.
-    pub fn write(&self) -> Changes {
-        let sans = serde_json::Value::from(self.sans.iter().cloned().collect::<Vec<_>>());
+    /// To this unit's databag, with the time at which a renewal was requested. The names are sorted: the
+    /// authority takes any other list for a new request in each of its hooks.
+    pub fn write(&self, renewal_s: Option<u64>) -> Changes {
+        let sans: BTreeSet<String> = self.sans.iter().cloned().chain(renewal_s.map(renewal_name)).collect();
+        let sans = serde_json::Value::from_iter(sans);
         Changes::from([
             ("unit_name".to_owned(), Some(self.tag.clone())),
             ("common_name".to_owned(), Some(self.common_name.clone())),
@@ -59,19 +85,28 @@ impl Request {
     }
 }
 
-/// The new content of this unit's databag for client certificates with these common names, as key and value.
-pub fn ask_for_clients(names: &BTreeSet<String>) -> (String, Option<String>) {
-    let all: serde_json::Map<String, serde_json::Value> =
-        names.iter().map(|name| (name.clone(), serde_json::json!({"sans": []}))).collect();
-    let text = (!all.is_empty()).then(|| serde_json::Value::from(all).to_string());
-    (CLIENT_REQUESTS.to_owned(), text)
+/// Requests for client pairs by common name, each with the time at which its renewal was requested.
+pub type ClientRequests = BTreeMap<String, Option<u64>>;
+
+/// The new content of this unit's databag for these requests. A renewal is requested as a server certificate,
+/// and as nothing else: the authority remembers requests by common name alone.
+pub fn ask_for_clients(requests: &ClientRequests) -> Changes {
+    let write = |key: &str, renews: bool| {
+        let one = |(name, renewal_s): (&String, &Option<u64>)| {
+            (name.clone(), serde_json::json!({"sans": renewal_s.map(renewal_name).as_slice()}))
+        };
+        let all: serde_json::Map<_, _> =
+            requests.iter().filter(|(_, renewal_s)| renewal_s.is_some() == renews).map(one).collect();
+        (key.to_owned(), (!all.is_empty()).then(|| serde_json::Value::from(all).to_string()))
+    };
+    [write(CLIENT_REQUESTS, false), write(SERVER_REQUESTS, true)].into()
 }
 
-/// The common names currently in this unit's databag: nobody else writes there.
-pub fn clients_asked_for(bag: &Databag) -> BTreeSet<String> {
-    let text = bag.get(CLIENT_REQUESTS).map(String::as_str).unwrap_or_default();
-    let all: serde_json::Map<String, serde_json::Value> = serde_json::from_str(text).unwrap_or_default();
-    all.into_iter().map(|(name, _)| name).collect()
+/// The requests currently in this unit's databag: nobody else writes there.
+pub fn clients_asked_for(bag: &Databag) -> ClientRequests {
+    let both = [CLIENT_REQUESTS, SERVER_REQUESTS].map(|key| json(bag, key));
+    let all = both.iter().filter_map(serde_json::Value::as_object).flatten();
+    all.map(|(name, asked)| (name.clone(), asked.get("sans").and_then(renewal_in))).collect()
 }
 
 /// A certificate and its key, PEM.
@@ -123,19 +158,54 @@ impl LegacyReply {
             Some(Pair { certificate: with_chain(certificate, chain), key: ended(key) })
         };
         let tag = unit.tag();
-        let processed = all.get(format!("{tag}.processed_client_requests").as_str()).copied();
-        let processed: BTreeMap<String, serde_json::Value> =
-            processed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let processed = |key: &str| -> BTreeMap<String, serde_json::Value> {
+            let text = all.get(format!("{tag}.{key}").as_str());
+            text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+        };
         let for_client = |(name, made): (String, serde_json::Value)| {
             let Pair { certificate, key } = serde_json::from_value(made).ok()?;
             Some((name, Pair { certificate: with_chain(&certificate, chain), key: ended(&key) }))
         };
-        LegacyReply {
-            clients: processed.into_iter().filter_map(for_client).collect(),
+        let mut reply = LegacyReply {
+            clients: BTreeMap::new(),
             ca: all.get("ca").map(|ca| ended(ca)),
             server: pair(&format!("{tag}.server.cert"), &format!("{tag}.server.key")),
             client: pair("client.cert", "client.key"),
+        };
+        let both = ["processed_client_requests", "processed_requests"].map(processed);
+        reply.add_clients(both.into_iter().flatten().filter_map(for_client));
+        reply
+    }
+
+    /// Adds client pairs by common name. Answers are never withdrawn, so a name may have several.
+    pub fn add_clients(&mut self, more: impl IntoIterator<Item = (String, Pair)>) {
+        for (name, pair) in more {
+            if self.clients.get(&name).is_none_or(|known| self.outlasts(&pair, known)) {
+                self.clients.insert(name, pair);
+            }
         }
+    }
+
+    /// The common name of the shared client pair.
+    pub fn client_name(&self) -> Option<String> {
+        Certificate::leaf(&self.client.as_ref()?.certificate)?.common_name
+    }
+
+    /// Takes this pair as the shared one if it lasts longer.
+    pub fn prefer_client(&mut self, other: Option<&Pair>) {
+        if self.client.as_ref().zip(other).is_some_and(|(known, other)| self.outlasts(other, known)) {
+            self.client = other.cloned();
+        }
+    }
+
+    /// Whether `one` comes from this answer's CA, and `other` ends earlier or does not.
+    fn outlasts(&self, one: &Pair, other: &Pair) -> bool {
+        let ends_s = |pair: &Pair| {
+            let issuers = tls::issuers(&pair.certificate, &Bundle::parse(self.ca.as_ref()?).ok()?);
+            issuers.certificates().first()?;
+            Some(Certificate::leaf(&pair.certificate)?.not_after_s)
+        };
+        one != other && ends_s(one) > ends_s(other)
     }
 }
 
@@ -158,7 +228,7 @@ mod tests {
     fn the_request_depends_on_this_unit_alone() {
         let addresses = BTreeSet::from(["10.0.0.7".to_owned(), "192.168.1.7".to_owned()]);
         let request = Request::new(&unit(), &addresses, &["machine-7".to_owned()]);
-        let bag = request.write();
+        let bag = request.write(None);
         assert_eq!(bag["common_name"].as_deref(), Some("etcd-10"));
         assert_eq!(bag["certificate_name"].as_deref(), Some("etcd_10"));
         assert_eq!(
@@ -180,13 +250,14 @@ mod tests {
 
     #[test]
     fn further_client_certificates_are_found_by_common_name() {
-        let names = BTreeSet::from(["app-db-7".to_owned()]);
-        let (key, value) = ask_for_clients(&names);
-        let bag = Databag::from([(key, value.unwrap())]);
+        let names = ClientRequests::from([("app-db-7".to_owned(), None), ("client".to_owned(), Some(7))]);
+        let bag: Databag =
+            ask_for_clients(&names).into_iter().map(|(key, text)| (key, text.unwrap())).collect();
+        assert_eq!(bag["cert_requests"], r#"{"client":{"sans":["renewal-7.invalid"]}}"#);
         assert_eq!(bag["client_cert_requests"], r#"{"app-db-7":{"sans":[]}}"#);
         assert_eq!(clients_asked_for(&bag), names);
-        assert_eq!(ask_for_clients(&BTreeSet::new()).1, None);
-        assert_eq!(clients_asked_for(&Databag::new()), BTreeSet::new());
+        assert!(ask_for_clients(&ClientRequests::new()).values().all(Option::is_none));
+        assert_eq!(clients_asked_for(&Databag::new()), ClientRequests::new());
         let answered = |text: &str| {
             let key = "etcd_10.processed_client_requests".to_owned();
             LegacyReply::read(&unit(), [&Databag::from([(key, text.to_owned())])]).clients

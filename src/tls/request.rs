@@ -8,30 +8,47 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::FromDer as _;
 
-use super::certificate::address;
+use super::certificate::{RSA, address};
 use super::shows_only;
 
 /// The maximum length of a common name in X.520.
 pub const COMMON_NAME_CHARACTERS: usize = 64;
 const CANNOT_CREATE: &str = "cannot create the signing request";
 
+/// The algorithm of a key that a unit creates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyKind {
+    /// P-256, which takes no time to create.
+    Ecdsa,
+    /// 2048 bits, which every authority signs.
+    Rsa,
+}
+
 /// A key, and the request for its certificate.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
-    /// PKCS#8 PEM, ECDSA P-256.
+    /// PKCS#8 PEM.
     pub key_pem: String,
-    /// PKCS#10 PEM. Signatures are random, so creating it again gives a different text.
+    /// PKCS#10 PEM. Creating it again may give a different text.
     pub csr_pem: String,
 }
 
 shows_only!(Request, csr_pem);
 
 impl Request {
-    /// A new key, and a request for these names and addresses.
+    /// A new ECDSA key, and a request for these names and addresses.
     pub fn new(common_name: &str, sans: &[String]) -> Result<Request> {
+        Request::signed(&KeyPair::generate().context(CANNOT_CREATE)?, common_name, sans)
+    }
+
+    /// The same for an existing key (PKCS#8 PEM).
+    pub fn for_key(key_pem: &str, common_name: &str, sans: &[String]) -> Result<Request> {
+        Request::signed(&KeyPair::from_pem(key_pem).context(CANNOT_CREATE)?, common_name, sans)
+    }
+
+    fn signed(key: &KeyPair, common_name: &str, sans: &[String]) -> Result<Request> {
         let params = params(common_name, sans)?;
-        let key = KeyPair::generate().context(CANNOT_CREATE)?;
-        let csr = params.serialize_request(&key).and_then(|csr| csr.pem()).context(CANNOT_CREATE)?;
+        let csr = params.serialize_request(key).and_then(|csr| csr.pem()).context(CANNOT_CREATE)?;
         Ok(Request { key_pem: key.serialize_pem(), csr_pem: csr.replace("\r\n", "\n") })
     }
 }
@@ -55,6 +72,8 @@ pub struct Asked {
     pub sans: Vec<String>,
     /// The subject's public key information, DER.
     pub public_key: Vec<u8>,
+    /// That key's algorithm.
+    pub key: KeyKind,
 }
 
 impl Asked {
@@ -80,7 +99,9 @@ pub fn asked(csr_pem: &str) -> Option<Asked> {
         GeneralName::DNSName(dns) => Some(normal(dns)),
         other => address(other).map(|address| address.to_string()),
     };
+    let is_rsa = info.subject_pki.algorithm.algorithm.to_id_string() == RSA;
     Some(Asked {
+        key: if is_rsa { KeyKind::Rsa } else { KeyKind::Ecdsa },
         common_name,
         sans: alternative
             .map(|names| names.general_names.iter().filter_map(text).collect())

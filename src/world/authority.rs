@@ -3,7 +3,7 @@
 use super::Credentials;
 use crate::juju::{Databag, RelationId};
 use crate::options::CertificateAuthority;
-use crate::relations::certificates::{Pair, Request};
+use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::{CsrReplies, Refusals};
 use std::collections::BTreeMap;
 
@@ -14,6 +14,8 @@ pub struct Authority {
     pub kind: CertificateAuthority,
     /// The relation, if there is one: its id and the application behind it.
     pub relation: Option<(RelationId, String)>,
+    /// Whether a unit of that application has joined the relation.
+    pub has_units: bool,
     /// What this unit's databag on it currently contains.
     pub published: Databag,
     /// The names that this unit wants to request; `None` while it has no address, or while addresses or
@@ -23,6 +25,8 @@ pub struct Authority {
     pub signed: CsrReplies,
     /// What it has refused to sign, and why.
     pub refusals: Refusals,
+    /// Its answer in the older protocol, unchecked, with the newest shared pair; the other client pairs follow.
+    pub created: LegacyReply,
     /// The client pairs that it has created in the older protocol for this unit's requests, by common name.
     pub clients: BTreeMap<String, Pair>,
     /// Its answer.
@@ -33,6 +37,13 @@ impl Authority {
     /// Whether this application signs its own certificates.
     pub fn is_internal(&self) -> bool {
         self.kind == CertificateAuthority::Internal
+    }
+
+    /// The shared pair, if the authority has created it for this unit's own request: other units get it from
+    /// the leader.
+    pub fn renewed_client(&self) -> Option<Pair> {
+        let AuthorityReply::Usable(_) = self.answer else { return None };
+        self.created.client.clone().filter(|pair| self.clients.values().any(|own| own == pair))
     }
 
     /// Who signs, for messages.

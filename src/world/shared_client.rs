@@ -71,6 +71,11 @@ impl<'a> SharedClient<'a> {
             || (self.is_owner() && self.shared.is_some_and(|pair| is_over(&pair.certificate)))
     }
 
+    /// This unit's request (PEM), if it waits for the answer to share it.
+    pub fn awaited(&self) -> Option<&'a str> {
+        self.request().filter(|_| self.leads && self.signed.is_none() && !self.is_good())
+    }
+
     /// The shared pair belongs to a request of this unit that the authority no longer answers.
     pub fn is_withdrawn(&self) -> bool {
         self.is_owner() && self.signed.is_none()

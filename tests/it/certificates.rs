@@ -1,5 +1,6 @@
 //! The relation to the certificate authority comes and goes; etcd keeps serving.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::sim::{Kind, Model, RESTART_MS, Writer, patience, wait_until};
@@ -28,13 +29,14 @@ fn the_authority_can_be_removed_and_related_again(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
-/// At first the authority does not know about clients: nobody waits for it.
+/// At first the authority does not know about clients: nobody waits for it. It never renews anything by itself,
+/// and its first certificates are due 15 s after it has signed them.
 #[test]
 fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     let model = Model::new(PRESENT);
     model.run(&["add-model", "default"]);
     model.deploy_easyrsa();
-    model.run(&["config", "easyrsa", "client_requests=false"]);
+    model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
     model.deploy_etcd(2);
     model.integrate("etcd", "easyrsa");
     model.deploy_consumer("consumer");
@@ -53,6 +55,15 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     assert_eq!((asked("etcd/0").matches("sans").count(), asked("etcd/1").trim()), (2, ""));
     model.run(&["config", "easyrsa", "client_requests=true"]);
     model.assert_known_by_their_own(&["consumer", "other"]);
+    let started = pids(&model);
+    wait_until("the renewal of every certificate", patience(), || {
+        model.check_all();
+        in_use(&model, &["consumer", "other"]).iter().all(|one| one.contains("DNS:renewal-"))
+    });
+    model.run(&["config", "easyrsa", "first_age_s=0"]);
+    model.wait_all_idle();
+    assert_identities_stay(&model, &["consumer", "other"]);
+    assert_eq!(pids(&model), started);
     let pair = |unit: &str| model.shell(unit, PAIR);
     assert_ne!(pair("consumer/0"), pair("other/0"));
     // The unit that made the request is removed: the next leader keeps valid certificates and requests
@@ -76,7 +87,26 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     model.assert_no_hook_failed();
 }
 
-fn pids(model: &Model) -> Vec<String> {
+/// Serial number and names of each certificate in use: server and client of each unit, then the consumers'.
+pub fn in_use(model: &Model, consumers: &[&str]) -> Vec<String> {
+    let show = |unit: &str, file: String| {
+        model.shell(unit, &format!("openssl x509 -noout -serial -subject -ext subjectAltName -in {file}.crt"))
+    };
+    let own =
+        |unit: &String| ["server", "client"].map(|name| show(unit, format!("/var/snap/etcd/common/{name}")));
+    let theirs =
+        consumers.iter().map(|name| show(&format!("{name}/0"), "/var/lib/consumer/client".to_owned()));
+    model.units("etcd").iter().flat_map(own).chain(theirs).collect()
+}
+
+/// A common name is a user in etcd, so no renewal may change it. All units still share one client pair.
+pub fn assert_identities_stay(model: &Model, consumers: &[&str]) {
+    model.assert_known_by_their_own(consumers);
+    let shared: BTreeSet<String> = in_use(model, &[]).into_iter().skip(1).step_by(2).collect();
+    assert!(shared.len() == 1 && shared.iter().all(|one| one.contains("CN = client\n")), "{shared:?}");
+}
+
+pub fn pids(model: &Model) -> Vec<String> {
     model.units("etcd").iter().map(|unit| model.server_pid(unit)).collect()
 }
 

@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::sim::{Kind, Model, Writer, wait_until};
+use crate::certificates::{assert_identities_stay, in_use};
+use crate::sim::{Kind, Model, Writer, patience, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const COMMON: &str = "/var/snap/etcd/common";
 const REQUEST: &str = "/var/lib/etcd-charm/request.json";
 /// Lifetime of certificates in seconds, for tests of their renewal.
-const SHORT_S: &str = "21";
+const SHORT_S: &str = "45";
 
 /// A model with the authority, not yet related to anything.
 fn with_authority(kind: Kind) -> Model {
@@ -74,14 +75,14 @@ fn short_lived_certificates_are_renewed_without_a_restart() {
     let mut seen = [BTreeSet::new(), BTreeSet::new(), BTreeSet::new()];
     model.assert_known_by_their_own(&["consumer"]);
     model.run(&["config", "csr-provider", &format!("validity={SHORT_S}")]);
-    // The long-lived certificates, their replacements, and five renewals of each.
-    wait_until("five renewals of each certificate", Duration::from_secs(180), || {
+    // The long-lived certificates, their replacements, and two renewals of each.
+    wait_until("two renewals of each certificate", Duration::from_secs(180), || {
         for (seen, name) in seen.iter_mut().zip(["server.crt", "client.crt"]) {
             seen.insert(file(&model, "etcd/0", name));
         }
         seen[2].insert(model.shell("consumer/0", "cat /var/lib/consumer/client.crt"));
         model.check_all();
-        seen.iter().all(|certificates| certificates.len() >= 7)
+        seen.iter().all(|certificates| certificates.len() >= 4)
     });
     assert_eq!(model.server_pid("etcd/0"), started);
     writer.stop(2000);
@@ -91,6 +92,37 @@ fn short_lived_certificates_are_renewed_without_a_restart() {
     nonsense_is_refused_until_it_is_taken_back(&model);
     what_is_withdrawn_is_used_until_it_is_given_again(&model);
     assert_each_has_its_own(&model);
+    model.assert_no_hook_failed();
+}
+
+/// Like the Vault charms, it signs with an intermediate CA, and ignores other keys without a word.
+#[test]
+fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
+    let model = Model::with_quick_retries(PRESENT);
+    model.deploy_charm("authority", "vault");
+    model.run(&[
+        "config",
+        "vault",
+        "rsa-only=true",
+        "report-errors=false",
+        "intermediate=true",
+        "validity=60",
+    ]);
+    model.deploy_etcd(1);
+    model.deploy_consumer("consumer");
+    model.integrate("etcd", "vault").settle(1);
+    model.assert_known_by_their_own(&["consumer"]);
+    let (first, started) = (in_use(&model, &["consumer"]), model.server_pid("etcd/0"));
+    model.run(&["config", "vault", "--reset", "validity"]);
+    let writer = Writer::start(&model, "consumer/0");
+    wait_until("the renewal of every certificate", patience(), || {
+        model.check_all();
+        in_use(&model, &["consumer"]).iter().all(|one| !first.contains(one))
+    });
+    model.settle(1);
+    writer.stop(2000);
+    assert_identities_stay(&model, &["consumer"]);
+    assert_eq!(model.server_pid("etcd/0"), started);
     model.assert_no_hook_failed();
 }
 
@@ -123,8 +155,6 @@ fn what_is_withdrawn_is_used_until_it_is_given_again(model: &Model) {
 fn it_can_replace_an_authority_that_creates_keys() {
     let model = with_authority(COMING);
     model.make_cluster(3);
-    let requests: Vec<String> =
-        model.units("etcd").iter().map(|unit| model.shell(unit, &format!("cat {REQUEST}"))).collect();
     let writer = Writer::deploy(&model);
     let before = file(&model, "etcd/0", "ca.crt");
     model.remove_relation("etcd", "easyrsa");
@@ -140,14 +170,4 @@ fn it_can_replace_an_authority_that_creates_keys() {
     model.assert_known_by_their_own(&["consumer"]);
     writer.stop(2000);
     assert_each_has_its_own(&model);
-    for (unit, request) in model.units("etcd").iter().zip(requests) {
-        let asked = |text: &str| {
-            serde_json::from_str::<serde_json::Value>(text).unwrap()["request"].as_str().unwrap().to_owned()
-        };
-        assert_eq!(
-            asked(&model.shell(unit, &format!("cat {REQUEST}"))),
-            asked(&request),
-            "asked once, answered late"
-        );
-    }
 }

@@ -58,7 +58,9 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
 /// An earlier revision of this charm kept its own files where etcd may write.
 #[test]
 fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {
-    let model = Model::with_cluster(PRESENT, 1);
+    let model = Model::with_quick_retries(PRESENT);
+    model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
+    model.settle(1);
     let own = "cd /var/lib/etcd-charm && sha256sum request.json snapd-options && stat -c %a . request.json";
     let (before, pid) = (model.shell("etcd/0", own), model.shell("etcd/0", "pgrep -x etcd"));
     model.shell(

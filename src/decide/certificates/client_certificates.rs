@@ -85,8 +85,10 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
     }
     if w.authority.relation.is_some() {
         record.client = match w.authority.signed {
-            // An authority that has not answered the request hands the shared certificate to every unit.
-            CsrReplies::Silent => record.client.filter(|pair| is_in_use(w, pair)),
+            // An authority that creates keys hands the shared pair to every unit, but not its successors.
+            CsrReplies::Silent => {
+                w.authority.renewed_client().or(record.client).filter(|pair| is_in_use(w, pair))
+            }
             CsrReplies::Said(_) | CsrReplies::Unreadable(_) => {
                 related_authority::client(w, &Client::Shared).to_share().or(record.client)
             }
@@ -150,7 +152,7 @@ pub(crate) fn refused(w: &World) -> Option<Warning> {
 
 /// What an authority of the older protocol has created for a request that still exists.
 fn made<'a>(w: &'a World, name: &str) -> Option<&'a Pair> {
-    w.authority.clients.get(name).filter(|_| clients_asked_for(&w.authority.published).contains(name))
+    w.authority.clients.get(name).filter(|_| clients_asked_for(&w.authority.published).contains_key(name))
 }
 
 fn is_fresh(w: &World, pair: &Pair) -> bool {
@@ -172,7 +174,7 @@ pub(crate) fn asks_for(w: &World) -> BTreeSet<String> {
     let wants = |tag: &str, name: &str| {
         let shared = w.peers.authority.consumers.get(tag);
         let is_used = shared.is_some_and(|pair| made(w, name).is_some_and(|made| made.key == pair.key));
-        if asked.contains(name) {
+        if asked.contains_key(name) {
             return w.leads() || is_used;
         }
         w.leads() && w.peers.relation.is_some() && !shared.is_some_and(|pair| is_good(w, pair))

@@ -11,6 +11,7 @@ use super::own_request;
 use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
+use crate::tls::KeyKind;
 use crate::world::World;
 use crate::world::renewal::PairState;
 
@@ -52,7 +53,7 @@ pub(crate) fn next(w: &World) -> Option<Step> {
         let signed_here = own.certificate.as_ref().filter(|pem| current.has_signed(pem, &own.request));
         signed_here.or_else(|| current.certificate_for(tag, &own.request)).cloned()
     };
-    if let Some(make) = own_request::make(w, certificate) {
+    if let Some(make) = own_request::make(w, KeyKind::Ecdsa, certificate) {
         return Some(make);
     }
     let certificate = w.host.request.as_ref().and_then(certificate);

@@ -2,19 +2,26 @@
 
 use crate::relations::authority::OwnRequest;
 use crate::step::Step;
-use crate::tls;
+use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::renewal::wants_successor;
 
 /// Makes a request if there is none for this unit's names, or if the `certificate` signed for it has to be
-/// renewed. `None` as long as this unit does not know its names.
-pub(crate) fn make(w: &World, certificate: impl Fn(&OwnRequest) -> Option<String>) -> Option<Step> {
+/// renewed. A request for another kind of `key` stays only if it has been answered. `None` as long as this
+/// unit does not know its names.
+pub(crate) fn make(
+    w: &World,
+    key: KeyKind,
+    certificate: impl Fn(&OwnRequest) -> Option<String>,
+) -> Option<Step> {
     let wanted = w.authority.request.as_ref()?;
     let sans: Vec<String> = wanted.sans.iter().cloned().collect();
     let is_current = w.host.request.as_ref().is_some_and(|own| {
-        let is_over = |pem: String| wants_successor(&pem, own.made_s, w.now_s);
-        let is_for_them = |asked: tls::Asked| asked.is_for(&wanted.common_name, &sans);
-        tls::asked(&own.request).is_some_and(is_for_them) && !certificate(own).is_some_and(is_over)
+        let asked = tls::asked(&own.request).filter(|asked| asked.is_for(&wanted.common_name, &sans));
+        asked.is_some_and(|asked| match certificate(own) {
+            Some(pem) => !wants_successor(&pem, own.made_s, w.now_s),
+            None => asked.key == key,
+        })
     });
-    (!is_current).then(|| Step::MakeRequest { common_name: wanted.common_name.clone(), sans })
+    (!is_current).then(|| Step::MakeRequest { common_name: wanted.common_name.clone(), sans, key })
 }

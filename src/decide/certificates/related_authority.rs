@@ -3,17 +3,22 @@
 //! understands requests, one for each related application. An authority of the older protocol creates keys
 //! itself: it ignores these requests, which does no harm.
 //!
+//! The keys are RSA: some authorities sign nothing else, and do not say so. Creating one takes up to a second,
+//! so it is left until the authority has a unit, and is not done for one that creates keys.
+//!
 //! A request stays the same until its certificate is due or the unit's names change. An unanswered request is
-//! never created again, and a certificate that turns out to be unusable is rejected, not requested again.
+//! created again only for another kind of key, and an unusable certificate is rejected, not requested again.
 //! Only one that is not valid because a clock was wrong is requested again, after a day at the latest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::own_request;
 use crate::decide::Next;
+use crate::etcd::cipher_suites::missing_for;
 use crate::relations::authority::{Client, OwnRequest, SHARED_NAME};
 use crate::relations::csr::CsrReplies;
 use crate::step::Step;
+use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::shared_client::SharedClient;
 
@@ -27,19 +32,31 @@ fn step(w: &World) -> Option<Step> {
     if w.authority.is_internal() || w.authority.relation.is_none() || w.peers.relation.is_none() {
         return None;
     }
-    // It is unknown what the authority has already signed.
-    if matches!(w.authority.signed, CsrReplies::Unreadable(_)) {
-        return None;
+    match w.authority.signed {
+        // It is unknown what the authority has already signed.
+        CsrReplies::Unreadable(_) => return None,
+        CsrReplies::Silent if !w.authority.has_units || w.authority.created.ca.is_some() => return None,
+        CsrReplies::Silent | CsrReplies::Said(_) => {}
     }
     let signed = |own: &OwnRequest| Some(w.authority.signed.to(&own.request)?.certificate.clone());
-    if let Some(make) = own_request::make(w, signed) {
+    if let Some(make) = own_request::make(w, server_key(w), signed) {
         return Some(make);
     }
     w.authority.request.as_ref()?;
     let mut make = wanted(w);
-    make.retain(|whose, _| client(w, whose).wants_request());
+    let is_other_kind = |request| tls::asked(request).is_some_and(|asked| asked.key != KeyKind::Rsa);
+    make.retain(|whose, _| {
+        let client = client(w, whose);
+        client.wants_request() || client.awaited().is_some_and(is_other_kind)
+    });
     let forget = gone(w);
     (!make.is_empty() || !forget.is_empty()).then_some(Step::RenewClientRequests { make, forget })
+}
+
+/// RSA, unless the operator allows only cipher suites that such a key cannot serve.
+fn server_key(w: &World) -> KeyKind {
+    let suites = w.options.as_ref().map_or(&[][..], |options| &options.tls_cipher_suites);
+    if !suites.is_empty() && missing_for(suites, true).is_some() { KeyKind::Ecdsa } else { KeyKind::Rsa }
 }
 
 /// Common names of all requested client pairs.
@@ -123,10 +140,23 @@ mod tests {
         w
     }
 
+    /// A request for an RSA key other than the one `before`.
+    fn rsa(name: &str, sans: &[String], before: Option<&String>) -> Request {
+        let keys = [
+            include_str!("../../tls/fixtures/rsa.pkcs8.key"),
+            include_str!("../../tls/fixtures/rsa-other.key"),
+        ];
+        let mut all = keys.into_iter().map(|key| Request::for_key(key, name, sans).unwrap());
+        all.find(|made| Some(&made.key_pem) != before).unwrap()
+    }
+
     fn perform(w: &mut World, step: &Step) {
         let own = match step {
-            Step::MakeRequest { common_name, sans } => {
-                let made = Request::new(common_name, sans).unwrap();
+            Step::MakeRequest { common_name, sans, key } => {
+                let made = match key {
+                    KeyKind::Rsa => rsa(common_name, sans, w.host.request.as_ref().map(|own| &own.key)),
+                    KeyKind::Ecdsa => Request::new(common_name, sans).unwrap(),
+                };
                 OwnRequest {
                     key: made.key_pem,
                     request: made.csr_pem,
@@ -140,7 +170,7 @@ mod tests {
                 let mut own = w.host.request.clone().unwrap();
                 own.consumers.retain(|tag, _| !forget.contains(tag));
                 for (whose, name) in make {
-                    let made = Request::new(name, &[]).unwrap();
+                    let made = rsa(name, &[], own.client(whose).map(|own| &own.key));
                     let request = ClientRequest { key: made.key_pem, request: made.csr_pem, made_s: w.now_s };
                     own.set_client(whose, request);
                 }
@@ -233,10 +263,52 @@ mod tests {
         w.authority.signed = CsrReplies::Unreadable("nonsense".to_owned());
         assert_eq!(next(&w), None, "it may have signed already");
         let mut w = fresh(Leadership::Leader);
+        w.authority.has_units = false;
+        assert_eq!(next(&w), None);
+        let mut w = fresh(Leadership::Leader);
+        w.authority.created.ca = Some("PEM".to_owned());
+        assert_eq!(next(&w), None, "it creates the keys");
+        let mut w = fresh(Leadership::Leader);
         w.attempts
             .failed
             .insert(StepKind::MakeRequest, "cannot create a certificate signing request".to_owned());
         assert_eq!(next(&w), None, "the older protocol may still work");
+    }
+
+    fn kinds(w: &World) -> Vec<KeyKind> {
+        requests(w).into_iter().map(|request| tls::asked(request).unwrap().key).collect()
+    }
+
+    /// An earlier revision of the charm has made them.
+    #[test]
+    fn ecdsa_keys_give_way_to_rsa_at_once_if_unanswered_and_otherwise_when_due() {
+        let mut w = fresh(Leadership::Leader);
+        settle(&mut w);
+        let own = w.host.request.as_mut().unwrap();
+        let client = own.client.as_mut().unwrap();
+        for (key, request) in [(&mut own.key, &mut own.request), (&mut client.key, &mut client.request)] {
+            let asked = tls::asked(request).unwrap();
+            let made = Request::new(&asked.common_name, &asked.sans).unwrap();
+            (*key, *request) = (made.key_pem, made.csr_pem);
+        }
+        let mut unanswered = w.clone();
+        settle(&mut unanswered);
+        assert_eq!(kinds(&unanswered), [KeyKind::Rsa; 2]);
+        answer(&mut w, &authority());
+        w.peers.authority.client = shared(&w);
+        assert!(settle(&mut w).is_empty() && kinds(&w) == [KeyKind::Ecdsa; 2]);
+        w.now_s += LIFE_S.unsigned_abs() / 3 * 2;
+        settle(&mut w);
+        assert_eq!(kinds(&w), [KeyKind::Rsa; 2]);
+    }
+
+    #[test]
+    fn the_servers_key_fits_the_operators_cipher_suites() {
+        let mut w = fresh(Leadership::Leader);
+        let only = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256".to_owned();
+        w.options.as_mut().unwrap().tls_cipher_suites = vec![only];
+        settle(&mut w);
+        assert_eq!(kinds(&w), [KeyKind::Ecdsa, KeyKind::Rsa]);
     }
 
     #[test]

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::monitoring;
-use crate::decide::certificates::{ca_rotation, client_certificates, related_authority};
+use crate::decide::certificates::{ca_rotation, client_certificates, created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
 use crate::decide::members::leaving;
@@ -18,7 +18,7 @@ use crate::decide::versions::{upgrade_window, v2_cleanup};
 use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use crate::juju::{RelationId, UnitName};
 use crate::relations::authority::REQUEST;
-use crate::relations::certificates::{Pair, ask_for_clients};
+use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
@@ -116,18 +116,16 @@ pub(crate) fn owes_its_member(w: &World) -> bool {
 /// In both protocols, until the authority has shown that it understands the newer one.
 fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
     let (relation, _) = w.authority.relation.clone().filter(|_| !w.authority.is_internal())?;
-    let request = w.authority.request.as_ref()?;
-    let (older, clients): (Changes, _) = match &w.authority.signed {
-        CsrReplies::Silent => (request.write(), client_certificates::asks_for(w)),
+    let older = created_pairs::requests(w)?;
+    let older: Changes = match &w.authority.signed {
+        CsrReplies::Silent => older,
         // An authority that understands requests must not create keys.
-        CsrReplies::Said(_) => {
-            (request.write().into_keys().map(|key| (key, None)).collect(), BTreeSet::new())
-        }
+        CsrReplies::Said(_) => older.into_keys().map(|key| (key, None)).collect(),
         // What it understands is unknown at the moment, so the requests stay as they are.
         CsrReplies::Unreadable(_) => return None,
     };
     let newer = csr::write(related_authority::requests(w));
-    let wanted = older.into_iter().chain([ask_for_clients(&clients), newer]).collect();
+    let wanted = older.into_iter().chain([newer]).collect();
     Some((relation, changes(&w.authority.published, &wanted)))
 }
 

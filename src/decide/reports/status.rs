@@ -76,6 +76,7 @@ fn of(w: &World) -> Reason {
         .or_else(|| without_quorum(w))
         .or_else(|| sick_members(w))
         .or_else(|| alarms(w))
+        .or_else(|| certificates::not_renewed(w))
         .or_else(|| why_option_waits(w))
         .unwrap_or_else(|| healthy(w))
 }

@@ -35,6 +35,8 @@ fn easyrsa() -> Authority {
     Authority {
         kind: CertificateAuthority::Relation,
         relation: Some(("certificates:1".parse().unwrap(), "easyrsa".into())),
+        has_units: true,
+        created: Default::default(),
         published: Databag::new(),
         request: None,
         signed: CsrReplies::Silent,

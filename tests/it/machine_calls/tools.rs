@@ -17,6 +17,7 @@ pub const TABLE: Table = Table {
         Group { states: NEW_AUTHORITIES, calls: &[NEW] },
         Group { states: CHANGED_AUTHORITIES, calls: &[CHANGED] },
         Group { states: FILES, calls: &[COPIES] },
+        Group { states: NOTHING, calls: &[KEY] },
         Group { states: SNAP_FILES, calls: &[UNSQUASHFS] },
     ],
     clear: CLEAR,
@@ -208,6 +209,14 @@ const FILES: &[State] = &[
         brought: "printf '#!/bin/sh\ncat $2\n' > /usr/local/bin/etcd; chmod 755 /usr/local/bin/etcd; mkdir -p /root/$U/member; echo 1 > /root/$U/member/db; chmod 600 /root/$U/member/db; chown -R 33:33 /root/$U",
     },
 ];
+
+const NOTHING: &[State] = &[State { name: "a new machine", files: "", brought: "" }];
+
+const KEY: &[Call] = &[Call {
+    words: &["openssl", "genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"],
+    reads: Reads::Code,
+    effect: "",
+}];
 
 const UNSQUASHFS: &[Call] = &[Call {
     words: &[

@@ -141,8 +141,9 @@ fn prometheus_keeps_its_certificate_and_gets_the_new_bundle() {
 
 /// An authority of the older protocol answers whoever has asked.
 fn says(w: &mut World, pair: &Pair) {
-    let (key, asked) = ask_for_clients(&asks_for(w));
-    w.authority.published = asked.map(|asked| Databag::from([(key, asked)])).unwrap_or_default();
+    let asked = ask_for_clients(&asks_for(w).into_iter().map(|name| (name, None)).collect());
+    w.authority.published =
+        asked.into_iter().filter_map(|(key, text)| Some((key, text?))).collect::<Databag>();
     w.authority.clients.insert("client-db-7".to_owned(), pair.clone());
 }
 
@@ -236,7 +237,7 @@ fn the_leader_runs_again_when_the_first_certificate_is_due() {
     let (mut w, _) = world(CertificateAuthority::Relation, &related);
     record(&mut w, &pair_of(&related, "client-db-7"));
     let late_s = 1_999_999_940 + (9 * 86_400 + 60) / 6 * 5;
-    assert_eq!(renewal_s(&w), Some(late_s), "only the authority itself can renew it");
+    assert_eq!(renewal_s(&w), Some(late_s), "its renewal is timed with the other created pairs");
     w.authority.signed = CsrReplies::Said(vec![]);
     assert_eq!(renewal_s(&w), Some(1_999_999_940 + (9 * 86_400 + 60) / 3 * 2));
     w.leadership = Leadership::Follower;

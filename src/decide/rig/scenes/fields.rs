@@ -33,7 +33,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             relation, own, application, settings, cluster, authority, units, departing, expected, leaving,
         }),
         texts!(&w.authority => Authority {
-            kind, relation, published, request, signed, refusals, clients, answer,
+            kind, relation, has_units, published, request, signed, refusals, created, clients, answer,
         }),
         texts!(&w.host => Host {
             snap, unready, source, package, releases, service, lifetime, drop_in, config, credentials, certificates,

@@ -116,9 +116,11 @@ pub(super) const TOLD: [Twist; 27] = [
     twist("the authority was asked for a client's certificate", |w| {
         w.authority.published.insert("cert_requests".into(), "{}".into());
         let pair = Pair { certificate: String::new(), key: String::new() };
+        w.authority.created.client = Some(pair.clone());
         w.authority.clients.insert("client".into(), pair);
     }),
     twist("no certificate can be requested", |w| {
+        w.authority.has_units = false;
         w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
         w.attempts.failed.insert(StepKind::MakeRequest, "it failed: see the log".into());
     }),

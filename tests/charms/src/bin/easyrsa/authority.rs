@@ -1,5 +1,8 @@
 //! One authority and what it has issued. All of it is kept on disk, so a hook that runs again gives the same
 //! answers.
+//!
+//! Like the easyrsa charm, it never looks at a certificate's age. It keeps one pair for each common name,
+//! whoever has requested it, and signs again only for a server whose names have changed.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +10,7 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use test_charms::{read, tell, write_private};
 
-use crate::request::{Pair, Request};
+use crate::request::{Life, Pair, Request, Role};
 use crate::{builtin, easy_rsa};
 
 const FILE: &str = "/var/lib/easyrsa/issued.json";
@@ -27,12 +30,20 @@ pub struct Root {
     pub name: String,
     pub pair: Pair,
     signer: Signer,
+    /// The client pair that everybody gets, once it is needed.
+    #[serde(default)]
+    client: Option<Pair>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct Authority {
     pub root: Root,
-    issued: BTreeMap<String, (Request, Pair)>,
+    /// The alternative names and the pair, by common name.
+    issued: BTreeMap<String, (Vec<String>, Pair)>,
+    /// The same by who has asked and common name, whatever the role.
+    answered: BTreeMap<String, (Vec<String>, Pair)>,
+    #[serde(skip)]
+    pub life: Life,
 }
 
 impl Authority {
@@ -45,7 +56,7 @@ impl Authority {
             Signer::EasyRsa => easy_rsa::create(name)?,
             Signer::Builtin => builtin::create(name)?,
         };
-        Authority::begin(Root { name: name.to_owned(), pair, signer })
+        Authority::begin(Root { name: name.to_owned(), pair, signer, client: None })
     }
 
     pub fn take_over(root: Root) -> Result<Authority> {
@@ -56,23 +67,49 @@ impl Authority {
     }
 
     fn begin(root: Root) -> Result<Authority> {
-        let authority = Authority { root, issued: BTreeMap::new() };
+        let authority =
+            Authority { root, issued: BTreeMap::new(), answered: BTreeMap::new(), life: Life::default() };
         authority.save(&format!("signing as {:?}", authority.root.name))?;
         Ok(authority)
     }
 
-    /// The pair with this id; a new one if its request has changed.
-    pub fn issue(&mut self, id: &str, request: Request) -> Result<Pair> {
-        if let Some((_, pair)) = self.issued.get(id).filter(|(known, _)| *known == request) {
+    /// The client pair that everybody gets.
+    pub fn shared_client(&mut self) -> Result<Pair> {
+        if let Some(pair) = &self.root.client {
             return Ok(pair.clone());
         }
-        let pair = match self.root.signer {
-            Signer::EasyRsa => easy_rsa::issue(&id.replace('/', "_"), &request)?,
-            Signer::Builtin => builtin::issue(&self.root.pair, &request)?,
-        };
+        let pair = self.issue(&Request::client("client"))?;
+        self.root.client = Some(pair.clone());
+        self.save("the shared client pair exists")?;
+        Ok(pair)
+    }
+
+    /// The answer for this unit of this relation; the same until it requests other names.
+    pub fn answer(&mut self, who: &str, request: &Request) -> Result<Pair> {
+        let id = format!("{who}.{}", request.common_name);
+        if let Some((_, pair)) = self.answered.get(&id).filter(|(names, _)| *names == request.names) {
+            return Ok(pair.clone());
+        }
+        let pair = self.issue(request)?;
         let news = format!("certificate {id} issued for {} {:?}", request.common_name, request.names);
-        self.issued.insert(id.to_owned(), (request, pair.clone()));
+        self.answered.insert(id, (request.names.clone(), pair.clone()));
         self.save(&news)?;
+        Ok(pair)
+    }
+
+    fn issue(&mut self, request: &Request) -> Result<Pair> {
+        let before = self.issued.get(&request.common_name);
+        if let Some((_, pair)) =
+            before.filter(|(names, _)| request.role == Role::Client || *names == request.names)
+        {
+            return Ok(pair.clone());
+        }
+        let life = if before.is_some() { Life { first_age_s: 0, ..self.life } } else { self.life };
+        let pair = match self.root.signer {
+            Signer::EasyRsa => easy_rsa::issue(&request.common_name.replace('/', "_"), request)?,
+            Signer::Builtin => builtin::issue(&self.root.pair, request, life)?,
+        };
+        self.issued.insert(request.common_name.clone(), (request.names.clone(), pair.clone()));
         Ok(pair)
     }
 

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use test_charms::{Databag, ask, remote_units, run, tell};
 
 use authority::{Authority, Root, Signer};
-use request::Request;
+use request::{Life, Pair, Request};
 
 /// See `config.yaml`.
 #[derive(Default, Deserialize)]
@@ -27,9 +27,11 @@ struct Options {
     ca_name: String,
     client_requests: bool,
     signer: Signer,
+    #[serde(flatten)]
+    life: Life,
 }
 
-/// Further requests of a unit, or the answers to them, by common name.
+/// Further requests of a unit, by common name.
 type ByName = BTreeMap<String, Details>;
 
 #[derive(Deserialize)]
@@ -67,8 +69,9 @@ fn lead(me: &str, relations: &[String], wants_new: bool) -> Result<()> {
         (_, Some(of_earlier_leader)) if stays(&of_earlier_leader) => Authority::take_over(of_earlier_leader)?,
         _ => Authority::create(name, options.signer)?,
     };
+    authority.life = options.life;
     for relation in relations {
-        let client = authority.issue("client", Request::client("client"))?;
+        let client = authority.shared_client()?;
         let common = [
             ("ca", authority.root.pair.cert.clone()),
             ("client.cert", client.cert),
@@ -78,9 +81,26 @@ fn lead(me: &str, relations: &[String], wants_new: bool) -> Result<()> {
         let known = ask("relation-get", &["-r", relation, "-", me])?;
         for (unit, asked) in remote_units(relation)? {
             let tag = asked.get("unit_name").cloned().unwrap_or_else(|| unit.replace('/', "_"));
-            databag.extend(server_answers(&mut authority, &tag, &asked)?);
+            let mut answer = |request: Request| authority.answer(&format!("{relation}.{tag}"), &request);
+            if let Some(name) = asked.get("common_name") {
+                let pair = answer(Request::server(name, json(&asked, "sans")?))?;
+                databag.extend([
+                    (format!("{tag}.server.cert"), pair.cert),
+                    (format!("{tag}.server.key"), pair.key),
+                ]);
+            }
+            let server = |name: &str, sans| answer(Request::server(name, sans));
+            databag.extend(further(
+                json(&asked, "cert_requests")?,
+                format!("{tag}.processed_requests"),
+                &known,
+                server,
+            )?);
             if options.client_requests {
-                databag.extend(client_answers(&mut authority, &tag, &asked, &known)?);
+                let (key, client) = (format!("{tag}.processed_client_requests"), |name: &str, _| {
+                    answer(Request::client(name))
+                });
+                databag.extend(further(json(&asked, "client_cert_requests")?, key, &known, client)?);
             }
         }
         publish(&["-r", relation], databag, &known)?;
@@ -89,35 +109,17 @@ fn lead(me: &str, relations: &[String], wants_new: bool) -> Result<()> {
     peers.map_or(Ok(()), |peers| publish(&["-r", &peers, "--app"], record, &shared))
 }
 
-fn server_answers(authority: &mut Authority, tag: &str, asked: &Databag) -> Result<Databag> {
-    let mut answers = Databag::new();
-    if let Some(name) = asked.get("common_name") {
-        let pair = authority.issue(&format!("{tag}-server"), Request::server(name, json(asked, "sans")?))?;
-        answers.extend([(format!("{tag}.server.cert"), pair.cert), (format!("{tag}.server.key"), pair.key)]);
-    }
-    let mut pairs = BTreeMap::new();
-    for (name, details) in json::<ByName>(asked, "cert_requests")? {
-        let request = Request::server(&name, details.sans.unwrap_or_default());
-        pairs.insert(name.clone(), authority.issue(&format!("{tag}-server-{name}"), request)?);
-    }
-    if !pairs.is_empty() {
-        answers.insert(format!("{tag}.processed_requests"), serde_json::to_string(&pairs)?);
-    }
-    Ok(answers)
-}
-
-/// Units that request the same common name get the same pair, and no answer is ever withdrawn.
-fn client_answers(
-    authority: &mut Authority,
-    tag: &str,
-    asked: &Databag,
+/// The answers to further requests, as key and value. No answer is ever withdrawn.
+fn further(
+    requests: ByName,
+    key: String,
     known: &Databag,
+    mut answer: impl FnMut(&str, Vec<String>) -> Result<Pair>,
 ) -> Result<Option<(String, String)>> {
-    let key = format!("{tag}.processed_client_requests");
-    let (new, old): (ByName, ByName) = (json(asked, "client_cert_requests")?, json(known, &key)?);
-    let mut pairs = BTreeMap::new();
-    for name in new.keys().chain(old.keys()) {
-        pairs.insert(name, authority.issue(&format!("client-{name}"), Request::client(name))?);
+    let mut pairs: BTreeMap<String, Pair> = json(known, &key)?;
+    for (name, details) in requests {
+        let pair = answer(&name, details.sans.unwrap_or_default())?;
+        pairs.insert(name, pair);
     }
     Ok((!pairs.is_empty()).then_some((key, serde_json::to_string(&pairs)?)))
 }

@@ -11,14 +11,20 @@ pub struct Pair {
     pub key: String,
 }
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+/// See `config.yaml`.
+#[derive(Clone, Copy, Default, Deserialize)]
+pub struct Life {
+    pub lifetime_s: i64,
+    pub first_age_s: i64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
 pub enum Role {
     /// Also a client: etcd's members use one certificate in both directions.
     Server,
     Client,
 }
 
-#[derive(PartialEq, Serialize, Deserialize)]
 pub struct Request {
     pub role: Role,
     pub common_name: String,
