@@ -1,9 +1,11 @@
 //! What takes minutes: `scripts/test` omits this module, `scripts/faults` runs it.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
 use crate::PRESENT;
+use crate::certificates::{assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
 use crate::sim::{Model, Writer, patience, wait_until};
 
@@ -42,6 +44,45 @@ fn the_clock_of_the_raft_leader_is_an_hour_wrong() {
     }
     writer.stop(GAP_MS);
     model.assert_one_cluster();
+    model.assert_no_hook_failed();
+}
+
+/// The authority never renews anything by itself. Half-way, the unit that has requested the client pairs is
+/// replaced, and its successor joins when the authority's own shared pair has expired.
+#[test]
+fn the_cluster_outlives_three_lifetimes_of_its_certificates() {
+    const LIFE: Duration = Duration::from_secs(150);
+    let model = Model::with_quick_retries(PRESENT);
+    model.deploy_easyrsa();
+    model.run(&["config", "easyrsa", "signer=builtin", &format!("lifetime_s={}", LIFE.as_secs())]);
+    model.run(&["model-config", "update-status-hook-interval=10s"]);
+    model.deploy_etcd(3);
+    model.integrate("etcd", "easyrsa").settle(3);
+    let writer = Writer::deploy(&model);
+    let (began, mut identities) = (Instant::now(), BTreeSet::new());
+    model.assert_known_by_their_own(&["consumer"]);
+    for (half, end) in [LIFE * 3 / 2, LIFE * 3].into_iter().enumerate() {
+        if half == 1 {
+            model.remove_units(&["etcd/0"], 2);
+            model.add_units(1).settle(3);
+        }
+        let (started, before) = (pids(&model), in_use(&model, &["consumer"]));
+        while began.elapsed() < end {
+            identities.insert(model.identity("consumer/0"));
+            std::thread::sleep(Duration::from_secs(2));
+        }
+        let after = in_use(&model, &["consumer"]);
+        assert!(before.iter().all(|one| !after.contains(one)), "{before:?} {after:?}");
+        assert_eq!(pids(&model), started, "a renewal needs no restart");
+    }
+    writer.stop(GAP_MS);
+    model.run(&["model-config", "update-status-hook-interval=5m"]);
+    model.wait_all_idle();
+    model.settle(3);
+    // What the removed unit published last has been renewed since.
+    model.shell("consumer/0", r#"sed -i '\,"etcd/0",d' /var/lib/consumer/seen.jsonl"#);
+    assert_identities_stay(&model, &["consumer"]);
+    assert_eq!(identities.len(), 1, "{identities:?}");
     model.assert_no_hook_failed();
 }
 
