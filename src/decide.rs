@@ -21,7 +21,7 @@ mod wording;
 
 pub use outcome::{Next, Waiting};
 
-use self::certificates::client_certificates;
+use self::certificates::{ca_rotation, client_certificates};
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{etcd_users, healing, leaving, membership, set_back};
@@ -54,6 +54,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 
 /// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
 const TIMED: &[fn(&World) -> Option<u64>] = &[
+    ca_rotation::continues_s,
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
     healing::note_ends_s,

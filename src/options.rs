@@ -64,6 +64,8 @@ pub struct Options {
     pub extra_sans: Vec<String>,
     /// Who signs the certificates.
     pub certificate_authority: CertificateAuthority,
+    /// How long clients get to load new files when the CA changes, in seconds.
+    pub ca_change_delay_s: u64,
     /// The v2 store.
     pub enable_v2: EnableV2,
     /// When snapd refreshes snaps.
@@ -154,6 +156,7 @@ impl Reader<'_> {
                 "certificate_authority",
                 &[("relation", CertificateAuthority::Relation), ("internal", CertificateAuthority::Internal)],
             ),
+            ca_change_delay_s: self.ca_change_delay(),
             enable_v2: self.word(
                 "enable_v2",
                 &[("auto", EnableV2::Auto), ("true", EnableV2::On), ("false", EnableV2::Off)],
@@ -320,6 +323,18 @@ impl Reader<'_> {
             self.refuse("tls_min_version", "TLS1.3 cannot be combined with tls_cipher_suites");
         }
         (self.checked("tls_cipher_suites", etcd::check_cipher_suites(&wanted), Vec::new()), version)
+    }
+
+    /// A number without a unit could be seconds or minutes.
+    fn ca_change_delay(&mut self) -> u64 {
+        let text = self.text("ca_change_delay");
+        let seconds = match text.as_str() {
+            "" => Some(600),
+            "0" => Some(0),
+            _ => typed::duration(&text).map(|time| time.as_secs()).filter(|seconds| *seconds <= 30 * 86_400),
+        };
+        let accepted = "accepted: 0, or a time with its unit such as 90s, 10m or 2h, up to 30d";
+        self.checked("ca_change_delay", seconds.ok_or_else(|| format!("{text:?}; {accepted}")), 0)
     }
 
     fn extra_sans(&mut self) -> Vec<String> {

@@ -9,6 +9,7 @@ pub mod csr;
 mod databag;
 pub mod db;
 mod description;
+pub mod for_joiners;
 pub mod grafana;
 pub mod nrpe;
 pub mod prometheus;

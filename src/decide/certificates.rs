@@ -4,6 +4,7 @@
 
 pub(crate) mod ca_rotation;
 pub(crate) mod client_certificates;
+mod client_time;
 pub(crate) mod created_pairs;
 pub(crate) mod internal_authority;
 pub(crate) mod own_request;

@@ -1,6 +1,6 @@
 //! What a rule can decide: a step, a wait, or the end of the run.
 
-use crate::reason::{CertificateReason, MembershipReason, Reason, StartReason};
+use crate::reason::{MembershipReason, Reason, StartReason};
 use crate::step::Step;
 use crate::world::World;
 
@@ -47,8 +47,8 @@ pub enum Waiting {
     Leave(String),
     /// A unit that is being removed has not removed its member yet; with the status until it has.
     Departure(Reason),
-    /// Clients learn of another CA in their own hooks.
-    Clients,
+    /// The clients' time for a change of the CA is nearly over; with the status until it is.
+    Clients(Reason),
     /// etcd's snap is installed but cannot be used yet; with the status in case that lasts.
     Snap(Reason),
     /// snapd does not answer yet; with the status in case that lasts.
@@ -67,7 +67,7 @@ impl Waiting {
             Waiting::Start(_) | Waiting::Snap(_) => 60_000,
             Waiting::Leave(_) | Waiting::Quorum(_) | Waiting::Restarts(_) => 30_000,
             Waiting::Cluster(_) | Waiting::Departure(_) | Waiting::Snapd(_) => 20_000,
-            Waiting::Clients => 15_000,
+            Waiting::Clients(_) => 15_000,
             Waiting::Members(_) => 6_000,
         }
     }
@@ -79,8 +79,8 @@ impl Waiting {
             Waiting::Turn(who) => MembershipReason::AwaitsTurn { who: who.clone() }.into(),
             Waiting::Cluster(reason) => reason.clone().into(),
             Waiting::Leave(why) => MembershipReason::StillNeeded { why: why.clone() }.into(),
-            Waiting::Clients => CertificateReason::ClientsLoading.into(),
             Waiting::Quorum(reason)
+            | Waiting::Clients(reason)
             | Waiting::Members(reason)
             | Waiting::Departure(reason)
             | Waiting::Restarts(reason)

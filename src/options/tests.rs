@@ -165,3 +165,11 @@ fn a_value_that_is_unclear_or_would_stop_etcd_is_refused_with_its_cause() {
     let told = parse(json!({"quota_backend_bytes": 8_i64 << 50})).unwrap_err().concat();
     assert!(told.contains("more than etcd can map"), "{told}");
 }
+
+#[test]
+fn the_delay_for_a_change_of_the_ca_needs_a_unit() {
+    let read =
+        |text: &str| parse(json!({"ca_change_delay": text})).map(|options| options.ca_change_delay_s).ok();
+    assert_eq!(["", "0", "90s", "1h 30m", "30d"].map(read), [600, 0, 90, 5400, 2_592_000].map(Some));
+    assert_eq!(["10", "-1m", "1M", "31d", "soon"].map(read), [None; 5]);
+}

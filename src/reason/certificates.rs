@@ -90,12 +90,12 @@ reasons! {
         Waiting: "Changing the CA: waiting until {name} uses the new CA",
         meaning: "all members trust the new CA, and switch to its certificates one at a time",
         remedy: "nothing; if that unit is down, start it or remove it";
-    ClientsNotTold
-        Waiting: "Changing the CA: waiting until clients have been told; the next hook continues",
-        meaning: "a single member changes its certificates only after its clients have the new CA",
-        remedy: "nothing; it takes two regular checks";
-    ClientsLoading
-        Waiting: "Changing the CA: waiting for clients to load the new CA bundle",
-        meaning: "clients have been sent the new CA and get some seconds to load it",
-        remedy: "nothing";
+    ClientsLoading { until: String = "2026-03-14 09:30:00 UTC", what: String = "the new CA" }
+        Waiting: "Changing the CA: clients have until {until} to load {what}; the next check after that \
+            continues",
+        meaning: "related applications get the time in `ca_change_delay` twice: for `the new CA`, and then \
+            for `their new certificates`. etcd serves as usual",
+        remedy: "restart clients that read their files only once, such as [Kubernetes' API \
+            servers](../how-to/kubernetes.md#when-to-restart-api-servers). Change `ca_change_delay` to give \
+            them more time, or less";
 }

@@ -7,6 +7,7 @@ use crate::tls::Bundle;
 
 const TRUSTED: &str = "trusted-ca";
 const NEEDED: &str = "needed-ca";
+const TOLD: &str = "clients-told";
 
 /// What one unit publishes about trust. Missing until it has certificates, and for units of an earlier charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,6 +32,28 @@ impl UnitTrust {
         let trusted = self.trusted.as_ref().and_then(pem).map(|pem| (TRUSTED.to_owned(), Some(pem)));
         let needed = self.needed.as_ref().and_then(pem).map(|pem| (NEEDED.to_owned(), Some(pem)));
         trusted.into_iter().chain(needed).collect()
+    }
+}
+
+/// When a unit saw that all units had told their clients what the next round of a change needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientsTold {
+    /// Which round of which change; one word.
+    pub what: String,
+    /// Unix time in seconds, by that unit's clock.
+    pub at_s: u64,
+}
+
+impl ClientsTold {
+    /// From a unit's databag. If it is unreadable, the clients' time begins again.
+    pub fn read(bag: &Databag) -> Option<ClientsTold> {
+        let (what, at_s) = bag.get(TOLD)?.split_once(' ')?;
+        Some(ClientsTold { what: what.to_owned(), at_s: at_s.parse().ok()? })
+    }
+
+    /// To this unit's databag; `None` removes it.
+    pub fn write(told: Option<ClientsTold>) -> (String, Option<String>) {
+        (TOLD.to_owned(), told.map(|told| format!("{} {}", told.what, told.at_s)))
     }
 }
 

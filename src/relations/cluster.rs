@@ -51,6 +51,8 @@ pub struct UnitRecord {
     /// `client-address-db-7`: where the other side of that relation reaches it, if that is a different
     /// address.
     pub reached_at: BTreeMap<String, String>,
+    /// `inherited-relations`: the tags of those that the earlier charm has served, separated by commas.
+    pub inherited: BTreeSet<String>,
 }
 
 /// The key for the recovery of the quorum, in a unit's and in the application's databag.
@@ -66,6 +68,8 @@ pub const INQUIRY: &str = "log-inquiry";
 pub const SLOW_RESTART: &str = "slow-restart";
 /// The key for the clusters that restores have replaced.
 const REPLACED: &str = "replaced-clusters";
+/// The key for the relations that keep the shared client certificate.
+const INHERITED: &str = "inherited-relations";
 /// Prefix of the key for an address in one relation; the relation's tag follows.
 const REACHED_AT: &str = "client-address-";
 
@@ -91,6 +95,7 @@ impl UnitRecord {
             sees_quorum: text("sees-quorum").is_some(),
             is_data_lost: text("member-data").is_some(),
             removed: removed.split(',').filter_map(|id| id.parse().ok()).collect(),
+            inherited: text(INHERITED).iter().flat_map(|tags| tags.split(',')).map(str::to_owned).collect(),
             reached_at: bag
                 .iter()
                 .filter_map(|(key, address)| {
@@ -111,6 +116,7 @@ impl UnitRecord {
         let there = self.reached_at.iter().map(|(tag, address)| (tag, Some(address.clone())));
         let by_relation = gone.chain(there).map(|(tag, address)| (format!("{REACHED_AT}{tag}"), address));
         let removed: Vec<String> = self.removed.iter().map(ToString::to_string).collect();
+        let inherited: Vec<&str> = self.inherited.iter().map(String::as_str).collect();
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
             ("peer-url".to_owned(), self.peer_url.clone()),
@@ -127,6 +133,7 @@ impl UnitRecord {
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
             ("removed-members".to_owned(), (!removed.is_empty()).then(|| removed.join(","))),
+            (INHERITED.to_owned(), (!inherited.is_empty()).then(|| inherited.join(","))),
         ];
         own.into_iter().chain(by_relation).collect()
     }
@@ -239,13 +246,14 @@ mod tests {
             is_data_lost: true,
             removed: [MemberId(7), MemberId(0xc)].into(),
             reached_at: [("db-7".to_owned(), "192.0.2.1".to_owned())].into(),
+            inherited: ["db-2".to_owned(), "proxy-3".to_owned()].into(),
         };
         let before =
             UnitRecord { reached_at: [("db-3".to_owned(), "x".to_owned())].into(), ..record.clone() };
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 16);
+        assert_eq!(written.len(), 17);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

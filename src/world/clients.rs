@@ -1,9 +1,10 @@
 //! Everyone who connects with credentials from here, and by which name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Related, World};
-use crate::tls::COMMON_NAME_CHARACTERS;
+use crate::juju::RelationId;
+use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 
 impl Related {
     /// What its client certificate is for: `my-app-db-7`.
@@ -16,10 +17,29 @@ impl Related {
 }
 
 impl World {
-    /// Common names of everyone who connects, by the relation's tag.
+    /// The tags of the relations that the earlier charm has served. They keep the shared client certificate:
+    /// etcd's users and roles may know them by its name, and another certificate would restart their clients.
+    /// Each unit finds them until it has published a member id, and repeats what the others have found.
+    pub fn inherited_relations(&self) -> BTreeSet<String> {
+        let own = self.own_record();
+        let is_taking_over = own.address.is_some() && own.member.is_none();
+        let has_shared = |one: &&Related| {
+            let given = one.published.get("client_cert").and_then(|pem| Certificate::leaf(pem));
+            given.is_some_and(|given| given.common_name != Some(one.common_name()))
+        };
+        let served =
+            self.related.iter().filter(|one| is_taking_over && has_shared(one)).map(|one| &one.relation);
+        let unread = self.unread.iter().filter(|_| is_taking_over).map(|one| &one.relation);
+        let known = self.peers.all().flat_map(|peer| &peer.record.inherited).cloned();
+        served.chain(unread).map(RelationId::tag).chain(known).chain(own.inherited).collect()
+    }
+
+    /// Common names of everyone who gets a pair of their own, by the relation's tag.
     pub fn client_names(&self) -> BTreeMap<String, String> {
         let clients = self.related.iter().filter(|one| one.endpoint.takes_credentials());
-        clients.map(|one| (one.relation.tag(), one.common_name())).collect()
+        let (named, inherited) =
+            (clients.map(|one| (one.relation.tag(), one.common_name())), self.inherited_relations());
+        named.filter(|(tag, _)| !inherited.contains(tag)).collect()
     }
 
     /// Whether the relation with this tag has a client pair, or may have one. A relation that cannot be read

@@ -54,6 +54,10 @@ const OPTIONS: &[Row] = &[
         "extra_sans: \"10.1.2.300\" is not an IP address: it needs four numbers from 0 to 255",
     ),
     (&["certificate_authority=mine"], "certificate_authority: \"mine\"; accepted: relation, internal"),
+    (
+        &["ca_change_delay=10"],
+        "ca_change_delay: \"10\"; accepted: 0, or a time with its unit such as 90s, 10m or 2h, up to 30d",
+    ),
     (&["quota_backend_bytes=-1"], "quota_backend_bytes: -1; accepted: 0 (etcd's default) or a size in bytes"),
     (
         &["auto_compaction_mode=daily"],

@@ -9,6 +9,8 @@ use crate::{PRESENT, on_both_etcds, on_every_kind};
 on_every_kind!(the_authority_can_be_removed_and_related_again);
 on_both_etcds!(another_authority_takes_over_under_load);
 
+/// Enough for a consumer that reads its files whenever they change, and short enough for a hook to wait for it.
+pub const SHORT_DELAY: &str = "ca_change_delay=10s";
 /// A consumer's certificate with its key.
 const PAIR: &str = "cat /var/lib/consumer/client.crt /var/lib/consumer/client.key";
 
@@ -113,6 +115,7 @@ pub fn pids(model: &Model) -> Vec<String> {
 fn another_authority_takes_over_under_load(kind: Kind) {
     let model = Model::with_quick_retries(kind);
     model.make_cluster(3);
+    model.configure(SHORT_DELAY);
     let writer = Writer::deploy(&model);
     let before = authorities(&model);
     if kind.juju == "2.9" {
@@ -144,7 +147,7 @@ pub fn known_under_it(model: &Model) {
 #[test]
 fn another_authority_takes_over_even_if_every_phase_is_killed() {
     let model = Model::with_quick_retries(PRESENT);
-    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal"]);
+    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--config", SHORT_DELAY]);
     model.deploy_charm("csr-provider", "csr-provider");
     model.deploy_consumer("consumer");
     model.settle(3);

@@ -85,7 +85,7 @@ fn killed_at_every_call_while_a_cluster_upgrades() {
 fn killed_at_every_call_while_another_authority_takes_over() {
     killed_while(PRESENT, |model| {
         let before = certificates::authorities(model);
-        model.configure("certificate_authority=internal");
+        model.run(&["config", "etcd", certificates::SHORT_DELAY, "certificate_authority=internal"]);
         certificates::changed(model, &before);
         certificates::known_under_it(model);
     });

@@ -155,6 +155,7 @@ fn what_is_withdrawn_is_used_until_it_is_given_again(model: &Model) {
 fn it_can_replace_an_authority_that_creates_keys() {
     let model = with_authority(COMING);
     model.make_cluster(3);
+    model.configure(crate::certificates::SHORT_DELAY);
     let writer = Writer::deploy(&model);
     let before = file(&model, "etcd/0", "ca.crt");
     model.remove_relation("etcd", "easyrsa");

@@ -80,16 +80,24 @@ fn consumers_get_the_same_from_every_unit(kind: Kind) {
     model.deploy_consumer("first");
     model.deploy_consumer("second");
     model.wait_all_idle();
-    model.add_units(1).settle(4);
-    for consumer in ["first/0", "second/0"] {
-        let told = model.told(consumer, "db");
-        assert_eq!(told.len(), 4, "{told:?}");
-        for one in &told {
-            assert_eq!(one, &told[0], "units publish different values");
-            assert_eq!(one["connection_string"].split(',').count(), 4);
-            assert!(one["client_ca"].ends_with('\n'));
+    let all_tell_of = |members: usize| {
+        for consumer in ["first/0", "second/0"] {
+            let told = model.told(consumer, "db");
+            assert_eq!(told.len(), 4, "{told:?}");
+            for one in &told {
+                assert_eq!(one, &told[0], "units publish different values");
+                assert_eq!(one["connection_string"].split(',').count(), members);
+                assert!(one["client_ca"].ends_with('\n'));
+            }
         }
-    }
+    };
+    // Without a certificate the new unit cannot even ask the cluster.
+    model.remove_relation("etcd", "easyrsa");
+    model.add_units(1).wait(&["etcd", "--units", "4", "--status", "blocked", "--idle"]);
+    model.wait_all_idle();
+    all_tell_of(3);
+    model.integrate("etcd", "easyrsa").settle(4);
+    all_tell_of(4);
     model.assert_no_hook_failed();
 }
 

@@ -61,8 +61,33 @@ fn attach_a_snapshot(model: &Model) -> u64 {
 
 /// `make faults` runs this.
 mod long {
+    use std::time::Duration;
+
     use super::*;
+    use crate::certificates::{authorities, changed, known_under_it};
+    use crate::sim::DATA;
     use crate::walking::move_to;
+
+    /// The control plane takes a minute to restart the API server: for both CAs, for its new certificate, and
+    /// for the new CA alone.
+    #[test]
+    fn kubernetes_is_served_through_a_change_of_the_ca() {
+        let model = Model::with_cluster(PRESENT, 3);
+        model.run(&["model-config", "update-status-hook-interval=10s"]);
+        model.check_all();
+        let mut kubernetes = Kubernetes::deploy(&model);
+        let before = authorities(&model);
+        model.run(&["config", "etcd", "ca_change_delay=90s", "certificate_authority=internal"]);
+        let is_over = || {
+            let told = model.shell("consumer/0", &format!("cat {DATA}/ca.crt"));
+            told != before && told.matches("BEGIN").count() == 1
+        };
+        assert_eq!(kubernetes.follow_relation(Duration::from_secs(60), 3, is_over), 3);
+        changed(&model, &before);
+        known_under_it(&model);
+        kubernetes.finish("a change of the CA", 3);
+        model.assert_no_hook_failed();
+    }
 
     /// The API server reads its endpoints once, so two of the first units stay until the quorum is lost, and one
     /// of them to the end.

@@ -20,6 +20,7 @@ mod wait;
 mod writer;
 
 pub use cluster::{ETCDCTL, ids_in};
+pub use consumer::DATA;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
 pub use kubernetes::Kubernetes;

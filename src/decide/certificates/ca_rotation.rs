@@ -6,23 +6,20 @@
 //!    etcd reads them at the next handshake, so this needs no restart.
 //! 3. Drop CAs that no unit needs any more: another rolling restart.
 //!
-//! Clients get the same bundle as the members, before the first certificate changes.
+//! Clients get the same bundle as the members, and time before rules 2 and 3: see `client_time`.
 //!
 //! What the units publish shows how far a change has got; nothing else remembers it.
 
-use crate::decide::{Next, Waiting};
+use super::client_time::{Load, Round};
+use crate::decide::Next;
 use crate::etcd::Member;
 use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
-use crate::relations::ca_trust::UnitTrust;
+use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
 use crate::world::naming::called;
-use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, Related, World};
-
-/// Clients learn of the new CA in their own hooks, and nothing reports when those have run. This is the time
-/// they get, in seconds.
-const CLIENTS_S: u64 = 10;
+use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
 
 /// The available certificates, and the CAs that came with them.
 type Offer<'a> = (&'a Credentials, Bundle);
@@ -107,7 +104,7 @@ fn movement(w: &World) -> Option<Next> {
     match (differs, &offer) {
         (Some(offer), _) => take(w, certificates, offer),
         (None, Some((_, authorities))) if certificates.trusted != authorities.clone().sorted() => {
-            drop_the_rest(w, authorities, &needed)
+            drop_the_rest(w, &Round { load: Load::Certificate, authorities, certificates }, &needed)
         }
         (None, _) => None,
     }
@@ -145,44 +142,48 @@ fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Of
     if let Some(name) = who_does_not(w, |peer| trusts(peer, authorities)) {
         return Some(Next::done(CertificateReason::AwaitsTrust { name }));
     }
-    if let Some((unit, _)) = earlier(w).find(|(_, peer)| !needs_only(peer, authorities)) {
-        return Some(Next::done(CertificateReason::AwaitsUse { name: unit.member_name() }));
-    }
-    let has_bundle = |one: &Related| {
-        let told = Bundle::parse(one.published.get("client_ca")?).ok()?;
-        Some(told.contains_all(authorities))
-    };
-    if !are_clients_told(w, has_bundle) {
-        return Some(Next::done(CertificateReason::ClientsNotTold));
-    }
-    // The units after the first wait anyway.
-    if earlier(w).next().is_none() && clients_need_time(w) {
-        return Some(Next::Wait(Waiting::Clients));
-    }
-    write(new, &certificates.trusted)
+    let before = earlier(w).find(|(_, peer)| !needs_only(peer, authorities));
+    let turn = before.map(|(unit, _)| Next::done(CertificateReason::AwaitsUse { name: unit.member_name() }));
+    let round = Round { load: Load::Authority, authorities, certificates };
+    round.holds(w, turn.is_none()).or(turn).or_else(|| write(new, &certificates.trusted))
 }
 
 /// Rule 3.
-fn drop_the_rest(w: &World, wanted: &Bundle, needed: &Bundle) -> Option<Next> {
-    if let Some(name) = who_does_not(w, |peer| needs_only(peer, wanted)) {
+fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> {
+    if let Some(name) = who_does_not(w, |peer| needs_only(peer, round.authorities)) {
         return Some(Next::done(CertificateReason::AwaitsUse { name }));
     }
-    let stays_trusted = |one: &Related| {
-        let issuers = tls::issuers(one.published.get("client_cert")?, needed);
-        Some(!issuers.certificates().is_empty())
-    };
-    if !are_clients_told(w, stays_trusted) {
-        return Some(Next::done(CertificateReason::ClientsNotTold));
-    }
-    if clients_need_time(w) { Some(Next::Wait(Waiting::Clients)) } else { trust(w, needed) }
+    round.holds(w, true).or_else(|| trust(w, needed))
 }
 
-/// Whether an earlier hook has told clients what they need from now on; `knows` says so for one of them, if
-/// it was told anything. Several members wait for each other between the phases, and publish meanwhile. A
-/// single member could go through all phases in one hook, and Juju passes nothing on before that ends.
-fn are_clients_told(w: &World, knows: impl Fn(&Related) -> Option<bool>) -> bool {
-    let is_alone = w.members().is_some_and(|members| members.len() == 1);
-    !is_alone || w.related.iter().filter_map(knows).all(|knows| knows)
+/// The round that comes next on this unit, if the authority changes, and whether all other units are ready for
+/// it. A unit tells its clients in the same hook as its peers.
+fn round<'a>(w: &'a World, (new, authorities): &'a Offer<'_>) -> Option<(Round<'a>, bool)> {
+    let (old, certificates) = (w.host.credentials.as_ref()?, w.host.certificates.as_ref()?);
+    if !certificates.trusted.contains_all(authorities) {
+        return None;
+    }
+    let (load, late) = if !same_leaves(old, new) {
+        (Load::Authority, who_does_not(w, |peer| trusts(peer, authorities)))
+    } else if !authorities.contains_all(&certificates.trusted) {
+        (Load::Certificate, who_does_not(w, |peer| needs_only(peer, authorities)))
+    } else {
+        return None;
+    };
+    Some((Round { load, authorities, certificates }, late.is_none()))
+}
+
+/// What this unit records about its clients' time; `tells`: this hook writes to a client. Without a usable answer
+/// of the authority the record stays as it is.
+pub(crate) fn clients_told(w: &World, tells: bool) -> Option<(String, Option<String>)> {
+    let offer = offered(w)?;
+    Some(ClientsTold::write(round(w, &offer).and_then(|(round, is_ripe)| round.record(w, is_ripe, tells))))
+}
+
+/// When the clients' time ends (Unix time, in seconds).
+pub(crate) fn continues_s(w: &World) -> Option<u64> {
+    let offer = offered(w).filter(|_| w.has_clients())?;
+    round(w, &offer).filter(|(_, is_ripe)| *is_ripe).map(|(round, _)| round.until_s(w))
 }
 
 fn trusts(peer: &Peer, authorities: &Bundle) -> bool {
@@ -211,10 +212,6 @@ fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
     // It is about to become a member, and already has its certificates.
     let mut joining = w.peers.existing().filter(|(_, peer)| may_have_certificates(peer));
     joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.member_name())
-}
-
-fn clients_need_time(w: &World) -> bool {
-    w.has_clients() && w.attempts.run_age_s < CLIENTS_S
 }
 
 fn same_leaves(old: &Credentials, new: &Credentials) -> bool {
@@ -250,3 +247,5 @@ fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod with_clients;

@@ -26,6 +26,10 @@ use crate::world::{AuthorityReply, Related, World};
 /// long as that condition holds for it.
 pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
     let shared = w.host.credentials.as_ref()?;
+    let for_all = Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() };
+    if w.inherited_relations().contains(&one.relation.tag()) {
+        return Some(for_all);
+    }
     let record = &w.peers.authority;
     let before = published(w, one);
     let name = Some(one.common_name());
@@ -38,7 +42,7 @@ pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
     if w.authority.is_internal() && record.is_issuer_of(&shared.client_certificate) {
         return before;
     }
-    Some(Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() })
+    Some(for_all)
 }
 
 fn published(w: &World, one: &Related) -> Option<Pair> {

@@ -4,7 +4,7 @@
 //!   change after the restart.
 //! - Consumers see the same data on every unit: sorted, computed from the confirmed members, and either
 //!   complete or missing. It does not change while nothing is certain. A relation with its own client
-//!   certificate gets that one.
+//!   certificate gets that one. A unit that is still joining repeats what the leader publishes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
-use crate::relations::{Changes, Endpoint, changes, nrpe, proxy};
+use crate::relations::{Changes, Endpoint, PairIn, changes, for_joiners, nrpe, proxy};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
@@ -59,30 +59,55 @@ pub fn publication(w: &World, token: &str) -> Publication {
     if w.event.is_leaving() {
         return Publication { unit: while_leaving(w).into_iter().collect(), ..Publication::default() };
     }
-    // For the application's own authority.
-    let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
-    let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
-    let member = own_record(w).write(&w.own_record()).into_iter();
-    let own = member.chain([request]).chain(slow_restart(w)).chain(ca_rotation::own(w).write()).collect();
-    let cluster = w.peers.relation.clone().map(|id| (id, changes(&w.peers.own, &own)));
-    let mut unit: Vec<_> = cluster.into_iter().chain(certificate_request(w)).collect();
-    let mut shared = Vec::new();
+    let (mut told, mut shared, mut copies) = (Vec::new(), Vec::new(), ended_copies(w));
+    let mut tells_clients = false;
     for one in &w.related {
         let (own, for_all) = wanted(w, one);
+        if one.endpoint.description().credentials == Some(PairIn::Keys) {
+            copies.extend(own.as_ref().map(|own| for_joiners::write(&one.relation, own)));
+            tells_clients |= own.as_ref().is_some_and(|own| !changes(&one.published, own).is_empty());
+        }
+        let own = own.or_else(|| while_joining(w, one));
         let differing = |(current, wanted)| (one.relation.clone(), changes(current, wanted));
-        unit.extend(Some(&one.published).zip(own.as_ref()).map(differing));
+        told.extend(Some(&one.published).zip(own.as_ref()).map(differing));
         shared.extend(one.shared.as_ref().zip(for_all.as_ref()).map(differing));
     }
+    let cluster = for_peers(w, tells_clients);
+    let mut unit: Vec<_> = cluster.into_iter().chain(certificate_request(w)).chain(told).collect();
     unit.retain(|(_, changes)| !changes.is_empty());
     shared.retain(|(_, changes)| !changes.is_empty());
     Publication {
         unit,
-        application: application(w, token),
+        application: application(w, token, copies),
         shared,
         settings: settings(w).unwrap_or_default(),
         ports: open_ports(w),
         version: oldest_version(w).or_else(|| w.installed_version()).map(|version| version.to_string()),
     }
+}
+
+/// This unit's databag on the peer relation.
+fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
+    // For the application's own authority.
+    let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
+    let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
+    let member = own_record(w).write(&w.own_record()).into_iter();
+    let trust = ca_rotation::own(w).write().into_iter().chain(ca_rotation::clients_told(w, tells_clients));
+    let own = member.chain([request]).chain(slow_restart(w)).chain(trust).collect();
+    Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))
+}
+
+/// What the leader publishes, until this unit knows the cluster itself. A member's own data may be newer.
+fn while_joining(w: &World, one: &Related) -> Option<Changes> {
+    for_joiners::read(&w.peers.application, &one.relation).filter(|_| !w.own_record().was_member())
+}
+
+/// The copy for joining units has a client's key, so it goes with its relation.
+fn ended_copies(w: &World) -> Changes {
+    let all = || w.related.iter().map(|one| &one.relation).chain(w.unread.iter().map(|one| &one.relation));
+    for_joiners::remove(&w.peers.application, |tag| {
+        w.sees_every_relation() && all().all(|id| id.tag() != tag)
+    })
 }
 
 /// Without this, a rolling restart of large databases would pause after each member until the next
@@ -153,6 +178,7 @@ fn own_record(w: &World) -> UnitRecord {
             inquiry: inquiry(w, &record),
             sees_quorum: false,
             is_data_lost: loss::is_own(w) || is_set_back(w),
+            inherited: w.inherited_relations(),
             ..record
         };
     };
@@ -173,6 +199,7 @@ fn own_record(w: &World) -> UnitRecord {
         is_data_lost: false,
         removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
+        inherited: w.inherited_relations(),
     }
 }
 
@@ -266,9 +293,10 @@ fn open_ports(w: &World) -> BTreeSet<u16> {
 }
 
 /// What the leader writes for all units.
-fn application(w: &World, token: &str) -> Option<(RelationId, Changes)> {
+fn application(w: &World, token: &str, mut wanted: Changes) -> Option<(RelationId, Changes)> {
     let relation = w.peers.relation.clone().filter(|_| w.leads())?;
-    let changes = changes(&w.peers.application, &cluster_record(w, token)?.write());
+    wanted.extend(cluster_record(w, token)?.write());
+    let changes = changes(&w.peers.application, &wanted);
     (!changes.is_empty()).then_some((relation, changes))
 }
 

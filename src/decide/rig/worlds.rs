@@ -268,6 +268,7 @@ pub(crate) fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             is_data_lost: false,
             removed: BTreeSet::new(),
             reached_at: BTreeMap::new(),
+            inherited: BTreeSet::new(),
         },
         ingress: Some(address),
         request: None,

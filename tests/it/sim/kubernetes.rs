@@ -1,4 +1,5 @@
-//! Kubernetes' API server on a consumer's machine, with only what `db` hands out. It is never restarted.
+//! Kubernetes' API server on a consumer's machine, with only what `db` hands out. It reads that once, and is
+//! restarted only by [`Kubernetes::follow_relation`].
 //!
 //! One writer creates ConfigMaps through it all the time. An API server need not ask every member, so each
 //! member also has a writer of its own (`kubernetes/clients.py`).
@@ -18,11 +19,14 @@ use judge::{Keys, Span, Write};
 
 const UNIT: &str = "consumer/0";
 const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/sim/kubernetes/clients.py");
-/// Shell, in the consumer's directory, with the machine's `$address`.
-const API_SERVER: &str = r#"openssl genrsa -out kubernetes/accounts.key 2048 &&
-echo "$(openssl rand -hex 16),admin,admin,system:masters" > kubernetes/tokens.csv &&
+/// Shell, in the consumer's directory.
+const PREPARE: &str = r#"mkdir kubernetes && touch kubernetes/acknowledged &&
+openssl genrsa -out kubernetes/accounts.key 2048 &&
+echo "$(openssl rand -hex 16),admin,admin,system:masters" > kubernetes/tokens.csv"#;
+/// The same, with the machine's `$address`. It gets copies, since it would read a changed client pair by itself.
+const API_SERVER: &str = r#"cp ca.crt client.crt client.key kubernetes/ &&
 exec kubernetes/kube-apiserver --etcd-servers="$(cat endpoints)" \
-    --etcd-cafile=ca.crt --etcd-certfile=client.crt --etcd-keyfile=client.key \
+    --etcd-cafile=kubernetes/ca.crt --etcd-certfile=kubernetes/client.crt --etcd-keyfile=kubernetes/client.key \
     --bind-address=127.0.0.1 --advertise-address="$address" --cert-dir=kubernetes \
     --token-auth-file=kubernetes/tokens.csv --authorization-mode=RBAC --service-cluster-ip-range=192.0.2.0/24 \
     --service-account-issuer=https://kube.invalid --service-account-key-file=kubernetes/accounts.key \
@@ -31,6 +35,7 @@ exec kubernetes/kube-apiserver --etcd-servers="$(cat endpoints)" \
 const CACHE_LAG_MAX: Duration = Duration::from_secs(90);
 /// This many new acknowledgements show that a writer's writes go on.
 const PROGRESS: usize = 10;
+const RESTARTS_MAX: usize = 6;
 
 /// A running API server and its writers.
 pub struct Kubernetes<'a> {
@@ -40,23 +45,26 @@ pub struct Kubernetes<'a> {
     given_up: Vec<Span>,
 }
 
+fn start_api_server(model: &Model) -> Child {
+    let address = &model.status()["applications"]["consumer"]["units"][UNIT]["public-address"];
+    model.start(&["ssh", UNIT, &format!("cd {DATA} && address={address} && {API_SERVER}")])
+}
+
 impl<'a> Kubernetes<'a> {
     /// Deploys it beside a cluster that has settled; returns once all writers write.
     pub fn deploy(model: &'a Model) -> Kubernetes<'a> {
         model.make_consumer("consumer");
         let members = model.units("etcd").len();
+        model.assert_known_by_their_own(&["consumer"]);
         model.wait_for("consumer", super::Active, &format!("at {members} endpoints"));
-        model.shell(UNIT, &format!("cd {DATA} && mkdir kubernetes && touch kubernetes/acknowledged"));
+        model.shell(UNIT, &format!("cd {DATA} && {PREPARE}"));
         for file in [&given("KUBE_APISERVER").display().to_string(), CLIENTS] {
             model.run(&["scp", file, &format!("{UNIT}:{DATA}/kubernetes/")]);
         }
-        let address = &model.status()["applications"]["consumer"]["units"][UNIT]["public-address"];
-        let lines = [
-            format!("address={address} && {API_SERVER}"),
-            "exec python3 kubernetes/clients.py write >> kubernetes/acknowledged 2> kubernetes/refused"
-                .to_owned(),
-        ];
-        let children = lines.map(|line| model.start(&["ssh", UNIT, &format!("cd {DATA} && {line}")]));
+        let write =
+            "exec python3 kubernetes/clients.py write >> kubernetes/acknowledged 2> kubernetes/refused";
+        let children =
+            [start_api_server(model), model.start(&["ssh", UNIT, &format!("cd {DATA} && {write}")])];
         let mut kubernetes = Kubernetes { model, children, pid: String::new(), given_up: Vec::new() };
         kubernetes.wait_for_writes(members);
         kubernetes.pid = kubernetes.current_pid();
@@ -78,6 +86,39 @@ impl<'a> Kubernetes<'a> {
             counts.keys().any(|(is_object, _)| *is_object) && counts.len() > members
         });
         writes
+    }
+
+    /// Acts as a slow control plane: restarts the API server this long after each change of the relation's
+    /// credentials, until it has the current ones and `is_over`. Fails the test if the API server refuses a write
+    /// outside those restarts. Returns their number.
+    pub fn follow_relation(&mut self, lag: Duration, members: usize, is_over: impl Fn() -> bool) -> usize {
+        let differ =
+            "for file in ca.crt client.crt client.key; do cmp -s $file kubernetes/$file || echo $file; done";
+        let model = self.model;
+        let has_changed = || !model.shell(UNIT, &format!("cd {DATA} && {differ}")).is_empty();
+        for restarts in 0..RESTARTS_MAX {
+            let before = self.refusals();
+            wait_until("other credentials, or the end", patience(), || has_changed() || is_over());
+            let is_due = has_changed();
+            if is_due {
+                std::thread::sleep(lag);
+            }
+            assert_eq!(&self.refusals()[before.len()..], "", "refused after {restarts} restarts");
+            if !is_due {
+                return restarts;
+            }
+            self.model.shell(UNIT, &format!("kill -9 {}", self.pid.trim()));
+            self.children[0].wait().unwrap();
+            self.children[0] = start_api_server(self.model);
+            self.wait_for_writes(members);
+            self.pid = self.current_pid();
+        }
+        panic!("the credentials have changed more than {RESTARTS_MAX} times");
+    }
+
+    /// The writer's notes about writes that the API server did not accept.
+    fn refusals(&self) -> String {
+        self.model.shell(UNIT, &format!("grep -F 127.0.0.1:6443 {DATA}/kubernetes/refused || true"))
     }
 
     /// Runs an operation that returns to the revision `kept`, and leaves this many members serving. Writes after

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::decide::rig::worlds::{authority, consumer, credentials, settled, three};
+use crate::decide::rig::worlds::{authority, credentials, settled, three};
 use crate::relations::ca_trust::UnitTrust;
 use crate::tls::{Authority, Request, Validity};
 use crate::world::{Membership, RestartDue, Service};
@@ -152,20 +152,6 @@ fn a_unit_that_cannot_write_its_files_says_so() {
 }
 
 #[test]
-fn clients_get_the_bundle_before_the_first_new_certificate() {
-    let mut w = settled(0, &three());
-    w.authority.answer = AuthorityReply::Usable(of_other());
-    let both = authority().union(&other()).sorted();
-    w.host.certificates.as_mut().unwrap().trusted = both.clone();
-    w.peers.units.values_mut().for_each(|peer| peer.trust.trusted = Some(both.clone()));
-    assert!(matches!(next(&w), Some(Next::Do(Step::WriteCredentials(_)))), "there are none");
-    w.related = vec![consumer("db:7")];
-    assert_eq!(next(&w), Some(Next::Wait(Waiting::Clients)));
-    w.attempts.run_age_s = CLIENTS_S;
-    assert!(matches!(next(&w), Some(Next::Do(Step::WriteCredentials(_)))));
-}
-
-#[test]
 fn a_member_with_an_expired_certificate_switches_at_once() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(of_other());
@@ -236,7 +222,7 @@ fn a_member_whose_ca_is_not_valid_switches_at_once() {
 }
 
 /// The files that a new authority would give to a unit.
-fn files_of_new_authority() -> Credentials {
+pub(super) fn files_of_new_authority() -> Credentials {
     files_of_authority(1_900_000_000, 2_100_000_000)
 }
 
@@ -256,7 +242,7 @@ fn files_of_authority(not_before_s: i64, not_after_s: i64) -> Credentials {
 }
 
 /// Gives this unit these files, and trust in these authorities.
-fn install(w: &mut World, files: &Credentials, trusted: &Bundle) {
+pub(super) fn install(w: &mut World, files: &Credentials, trusted: &Bundle) {
     let files = Credentials { ca: trusted.to_pem(), ..files.clone() };
     let leaves = [files.server_certificate.as_str(), files.client_certificate.as_str()];
     w.host.certificates = InstalledCertificates::read(&files.ca, &leaves);
@@ -281,31 +267,6 @@ fn half_written_files_are_completed_without_a_quorum() {
         install(&mut w, &half, &both);
         assert_eq!(next(&w), write(&new, &both));
     }
-}
-
-#[test]
-fn a_single_member_tells_its_clients_in_an_earlier_hook() {
-    let (old, new) = (files_of_new_authority(), files_of_new_authority());
-    let [before, after] = [&old, &new].map(|files| Bundle::parse(&files.ca).unwrap());
-    let both = before.union(&after).sorted();
-    let mut w = settled(0, &three()[..1]);
-    w.attempts.run_age_s = CLIENTS_S;
-    w.authority.answer = AuthorityReply::Usable(new.clone());
-    install(&mut w, &old, &both);
-    w.related = vec![consumer("db:7")];
-    let tell = |w: &mut World, ca: &Bundle, files: &Credentials| {
-        let told = [("client_ca", ca.to_pem()), ("client_cert", files.client_certificate.clone())];
-        w.related[0].published = told.map(|(key, text)| (key.to_owned(), text)).into();
-    };
-    tell(&mut w, &before, &old);
-    assert_eq!(next(&w), None, "clients would reject the new certificate");
-    assert!(rotation_blocker(&w).is_some());
-    tell(&mut w, &both, &old);
-    assert_eq!(next(&w), write(&new, &both));
-    install(&mut w, &new, &both);
-    assert_eq!(next(&w), None, "the server would reject the clients' old certificate");
-    tell(&mut w, &both, &new);
-    assert_eq!(next(&w), trust(&w, &after));
 }
 
 /// It may be about to join with a certificate from the old CA.

@@ -311,3 +311,28 @@ fn an_unreadable_relation_keeps_its_certificate_and_is_reported() {
          if its other side is gone: juju remove-relation 7 --force)"
     );
 }
+
+/// etcd's users and roles may know it by that name.
+#[test]
+fn a_relation_of_the_earlier_charm_keeps_the_shared_certificate() {
+    let signer = authority();
+    for kind in [CertificateAuthority::Relation, CertificateAuthority::Internal] {
+        let (mut w, shared) = world(kind, &signer);
+        w.peers.authority.certificate = Some(signer.certificate_pem.clone());
+        let own = pair_of(&signer, "client-db-7");
+        record(&mut w, &own);
+        publish(&mut w, &shared);
+        let mut later = w.clone();
+        assert_eq!(given(&later), Some(own), "this charm has given it the shared one for the time being");
+        w.peers.own = [("db-ingress-address".to_owned(), "10.0.0.1".to_owned())].into();
+        w.related.push(consumer("db:8"));
+        assert_eq!(given(&w), Some(shared.clone()));
+        assert_eq!(w.client_names().into_keys().collect::<Vec<_>>(), ["db-8"]);
+        let (_, told) = publication(&w, "t").unit.remove(0);
+        w.peers.own.extend(told.into_iter().filter_map(|(key, value)| Some((key, value?))));
+        assert!(w.own_record().member.is_some());
+        assert_eq!(given(&w), Some(shared.clone()), "after the takeover");
+        later.peers.units.values_mut().next().unwrap().record = w.own_record();
+        assert_eq!(given(&later), Some(shared), "on a unit that was added since");
+    }
+}

@@ -221,3 +221,31 @@ fn a_departing_founder_publishes_its_member_for_those_who_need_it() {
     w.peers.own = told.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     assert!(fails(&w) && publication(&w, "t").unit.is_empty());
 }
+
+/// It has neither certificates nor etcd, and Juju has shown it no other unit yet.
+#[test]
+fn a_joining_unit_publishes_what_the_leader_does() {
+    let mut leader = settled(0, &three());
+    leader.leadership = Leadership::Leader;
+    leader.related = vec![consumer("db:7"), consumer("proxy:8")];
+    let (relation, agreed) = publication(&leader, "t").application.unwrap();
+    let agreed: crate::juju::Databag =
+        agreed.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    let mut new = first_hook(3);
+    (new.peers.relation, new.peers.application) = (Some(relation), agreed.clone());
+    new.related = leader.related.clone();
+    for relation in ["db:7", "proxy:8"] {
+        assert_eq!(told(&new, relation), told(&leader, relation));
+    }
+    new.peers.own.insert("member-id".to_owned(), "67".to_owned());
+    assert!(
+        publication(&new, "t").unit.iter().all(|(id, _)| id.endpoint() != "db"),
+        "a member keeps its own"
+    );
+
+    leader.peers.application = agreed;
+    leader.related.clear();
+    leader.unread = vec![Unread { relation: "db:7".parse().unwrap(), why: "denied".into() }];
+    let ended = Changes::from([("published-proxy-8".to_owned(), None)]);
+    assert_eq!(publication(&leader, "t").application.unwrap().1, ended);
+}

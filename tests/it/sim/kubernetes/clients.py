@@ -45,7 +45,9 @@ class Server:
             answer = self.connection.getresponse()
             body = answer.read()
         except FAILURES:
+            # The next one reads the files again.
             self.connection.close()
+            self.connection = None
             raise
         if answer.status != status:
             raise OSError(f"{answer.status} {body[:200]}")

@@ -1,0 +1,124 @@
+//! The time that clients get during a change of the CA. Many read their files only when they start, and nothing
+//! reports when they have been restarted. So they get `ca_change_delay` twice: for the new CA before the members
+//! use it, and for their new certificates before the members drop the old CA.
+//!
+//! A client reads any one unit, so its time begins when the last one has told it. Each unit records when it saw
+//! that, and compares it only with its own clock.
+
+use crate::decide::{Next, Waiting};
+use crate::reason::{CertificateReason, Reason};
+use crate::relations::ca_trust::ClientsTold;
+use crate::tls::{self, Bundle};
+use crate::world::{InstalledCertificates, Related, World};
+
+/// A hook waits for this many seconds itself; anything longer is left to a later one.
+const WAITED_S: u64 = 12;
+/// Members switch this long before their certificates expire, in seconds: two regular checks.
+const BEFORE_EXPIRY_S: u64 = 600;
+
+/// What clients have to load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub(super) enum Load {
+    #[display("the new CA")]
+    Authority,
+    #[display("their new certificates")]
+    Certificate,
+}
+
+/// A round of the change that clients must be ready for.
+pub(super) struct Round<'a> {
+    pub load: Load,
+    /// The new CAs.
+    pub authorities: &'a Bundle,
+    /// This unit's files.
+    pub certificates: &'a InstalledCertificates,
+}
+
+impl Round<'_> {
+    /// `None` once the clients' time is over. `may_wait`: nothing else holds this unit up.
+    pub fn holds(&self, w: &World, may_wait: bool) -> Option<Next> {
+        if !w.has_clients() {
+            return None;
+        }
+        let (until_s, is_told) = (self.until_s(w), self.is_told(w));
+        if is_told && w.now_s >= until_s {
+            return None;
+        }
+        let reason = self.reason(until_s.max(w.now_s));
+        let is_soon = is_told && may_wait && until_s - w.now_s <= WAITED_S;
+        Some(if is_soon { Next::Wait(Waiting::Clients(reason)) } else { Next::Done(reason) })
+    }
+
+    /// When the clients' time ends (Unix time, in seconds). While the options are invalid, it is unknown how
+    /// much they get.
+    pub fn until_s(&self, w: &World) -> u64 {
+        let delay_s = w.options.as_ref().map_or(u64::MAX, |options| options.ca_change_delay_s);
+        self.since_s(w).saturating_add(delay_s).min(self.latest_s())
+    }
+
+    /// What this unit records. `is_ripe`: all other units have told their clients; `tells`: this hook writes to
+    /// a client. A record stays while a member is briefly missing, so that the time does not begin again.
+    pub fn record(&self, w: &World, is_ripe: bool, tells: bool) -> Option<ClientsTold> {
+        let has_begun = (is_ripe || self.recorded_s(w).is_some()) && (tells || self.is_told(w));
+        (w.has_clients() && has_begun).then(|| ClientsTold { what: self.name(), at_s: self.since_s(w) })
+    }
+
+    /// Juju passes nothing on before a hook ends.
+    fn since_s(&self, w: &World) -> u64 {
+        if !self.is_told(w) {
+            return w.now_s;
+        }
+        self.recorded_s(w).unwrap_or(w.now_s.saturating_sub(w.attempts.run_age_s))
+    }
+
+    /// A time in the future was recorded by a clock that has been corrected since.
+    fn recorded_s(&self, w: &World) -> Option<u64> {
+        let told = ClientsTold::read(&w.peers.own)?;
+        (told.what == self.name() && told.at_s <= w.now_s).then_some(told.at_s)
+    }
+
+    /// Whether an earlier hook of this unit has told every client that it has told anything.
+    fn is_told(&self, w: &World) -> bool {
+        let knows = |one: &Related| match self.load {
+            Load::Authority => {
+                Some(Bundle::parse(one.published.get("client_ca")?).ok()?.contains_all(self.authorities))
+            }
+            Load::Certificate => {
+                Some(tls::issuers(one.published.get("client_cert")?, self.authorities) != Bundle::default())
+            }
+        };
+        w.related.iter().filter_map(knows).all(|knows| knows)
+    }
+
+    /// Expired certificates help no client.
+    fn latest_s(&self) -> u64 {
+        let last_s = |old: &Bundle| {
+            let ends = old.certificates().iter().map(|authority| authority.not_after_s);
+            ends.max().map_or(u64::MAX, |end_s| u64::try_from(end_s).unwrap_or(0))
+        };
+        let own = self.certificates;
+        match self.load {
+            Load::Authority => own.not_after_s.min(last_s(&own.issuers)).saturating_sub(BEFORE_EXPIRY_S),
+            Load::Certificate => last_s(&own.trusted.without(self.authorities)),
+        }
+    }
+
+    /// Tells this round from the other, and from those of another change.
+    fn name(&self) -> String {
+        let load = if self.load == Load::Authority { "ca" } else { "certificate" };
+        let sorted = self.authorities.clone().sorted();
+        sorted
+            .certificates()
+            .iter()
+            .fold(load.to_owned(), |name, one| format!("{name}-{:.16}", one.fingerprint))
+    }
+
+    fn reason(&self, until_s: u64) -> Reason {
+        let time = time::OffsetDateTime::from_unix_timestamp(tls::seconds(until_s));
+        let until = time.map_or_else(
+            |_| "further notice".to_owned(),
+            |at| format!("{} {:02}:{:02}:{:02} UTC", at.date(), at.hour(), at.minute(), at.second()),
+        );
+        CertificateReason::ClientsLoading { until, what: self.load.to_string() }.into()
+    }
+}
