@@ -52,8 +52,8 @@ pub enum Step {
         /// How many, none of which changes anything.
         entries: u64,
     },
-    /// Hold automatic refreshes of etcd's snap in snapd.
-    #[display("Holding automatic refreshes of the etcd snap")]
+    /// Hold automatic refreshes of etcd's snap in snapd. It is also done if snapd answers that it cannot.
+    #[display("Asking snapd to hold automatic refreshes of the etcd snap")]
     HoldSnap,
     /// Install the restart rules for etcd's service.
     #[display("Writing the service's restart rules")]

@@ -96,6 +96,9 @@ pub(super) async fn remove_leftovers(leftovers: &[Leftover]) -> Result<()> {
             Some(rest) => replace(path, rest).with_context(|| format!("cannot write {}", path.display())),
         }?;
     }
+    if leftovers.iter().any(|one| one.kind == LeftoverKind::Authority) {
+        TrustStore::of_host().renew(true).await.context("cannot update the host's trust store")?;
+    }
     kicker.daemon_reload().await.context("cannot reload systemd")?;
     if has_kicker {
         files::remove_if_exists(KICKER_PROGRAM).with_context(|| format!("cannot remove {KICKER_PROGRAM}"))?;

@@ -99,7 +99,7 @@ impl TrustStore {
 
     /// `fresh` recreates every link, which is slow. Otherwise the program notices neither new content under
     /// an old name nor a removed file, and leaves the hash links unchanged. A new file does not need it.
-    async fn renew(&self, fresh: bool) -> Result<(), ProcessError> {
+    pub async fn renew(&self, fresh: bool) -> Result<(), ProcessError> {
         let run = Run::new("update-ca-certificates").args(&self.flags).args(fresh.then_some("--fresh"));
         run.timeout(Duration::from_secs(120)).output().await.map(drop)
     }

@@ -33,6 +33,12 @@ pub(super) async fn look() -> Result<Host> {
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
     let credentials = credentials()?;
+    let certificates = credentials.as_ref().and_then(certificates::installed);
+    let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
+    let inherited = inherited::look(
+        owner.as_ref().map(|owner| owner.unit.as_str()),
+        certificates.as_ref().map(|own| &own.trusted),
+    );
     let host = Host {
         source: None,
         package: host::package::is_installed().context("cannot tell whether Debian's etcd is installed")?,
@@ -40,7 +46,7 @@ pub(super) async fn look() -> Result<Host> {
         lifetime: Lifetime { reading_s: service::reading_s(&place), ..lifetime },
         drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
         config,
-        certificates: credentials.as_ref().and_then(certificates::installed),
+        certificates,
         credentials,
         request: private(StateFile::OwnRequest)?,
         draft: private(StateFile::Draft)?,
@@ -55,7 +61,7 @@ pub(super) async fn look() -> Result<Host> {
         usual_is_newer: place::usual_is_newer(&place),
         kept: kept::kept(&place),
         room: place::room(&place),
-        owner: StateFile::Owner.text()?.as_deref().map(Owner::parse),
+        owner,
         identity: place::identity(&place),
         roster: Reading::Unknown("it was not read".to_owned()),
         log_end: Reading::Unknown("it was not read".to_owned()),
@@ -68,7 +74,7 @@ pub(super) async fn look() -> Result<Host> {
         runs_in,
         root_data,
         volume,
-        inherited: inherited::look(),
+        inherited,
         checks: checks()?,
         tracked_channel: TrackedChannel::NotAsked,
         pending_upgrade: PendingUpgrade::read()?,

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::host::{self, files};
+use crate::paths::TRUSTED_AS;
+use crate::tls::Bundle;
 use crate::world::{Inherited, Leftover, LeftoverKind};
 
 const UNITS: &str = "etc/systemd/system";
@@ -24,8 +26,27 @@ const ALIASES: [&str; 2] = ["root/.bash_aliases", "home/ubuntu/.bash_aliases"];
 const STARTING_KEYS: [&str; 7] =
     ["Wants", "Requires", "BindsTo", "Upholds", "Unit", "OnFailure", "OnSuccess"];
 
-pub(super) fn look() -> Inherited {
-    find(Path::new("/"), host::etcd_service().unit())
+/// `owner`: the unit whose etcd this machine runs; `trusted`: the CAs that its server trusts.
+pub(super) fn look(owner: Option<&str>, trusted: Option<&Bundle>) -> Inherited {
+    let root = Path::new("/");
+    let mut found = find(root, host::etcd_service().unit());
+    let application = owner.and_then(|unit| unit.split('/').next());
+    found
+        .leftovers
+        .extend(application.zip(trusted).and_then(|(name, trusted)| authority(root, name, trusted)));
+    found
+}
+
+/// That charm's copy of the CA has the application's name; other charms on this machine keep the same CA under
+/// theirs. A link without its file shows that a removal was interrupted.
+fn authority(root: &Path, application: &str, trusted: &Bundle) -> Option<Leftover> {
+    let path = root.join(format!("usr/local/share/ca-certificates/{application}.crt"));
+    let link = root.join(format!("etc/ssl/certs/{application}.pem"));
+    let copy = text(&path).and_then(|pem| Bundle::parse(&pem).ok());
+    let is_copy = copy.is_some_and(|copy| copy != Bundle::default() && trusted.contains_all(&copy));
+    let is_interrupted = !path.exists() && link.read_link().is_ok_and(|target| target == path);
+    let is_left = application != TRUSTED_AS && (is_copy || is_interrupted);
+    is_left.then_some(Leftover { kind: LeftoverKind::Authority, path, rest: None })
 }
 
 fn find(root: &Path, service: &str) -> Inherited {
@@ -263,6 +284,26 @@ mod tests {
         assert_eq!(left(&[]), []);
         assert_eq!(left(&[(CHECK[1], "memberID:1 alarm:NOSPACE\n")]).len(), 1);
         assert_eq!(left(&[(KICKER_PROGRAM, KICKER_TEXT)]).len(), 1, "killed before the last change");
+    }
+
+    #[test]
+    fn only_the_applications_copy_of_a_trusted_ca_is_left_over() {
+        let (ca, other) =
+            (include_str!("../tls/fixtures/rsa.crt"), include_str!("../tls/fixtures/ecdsa.crt"));
+        let file = |name: &str| format!("usr/local/share/ca-certificates/{name}.crt");
+        let root = machine(&[
+            (&file("etcd"), ca),
+            (&file("mine"), other),
+            (&file(TRUSTED_AS), ca),
+            ("etc/ssl/certs/x", ""),
+        ]);
+        let found = |name| authority(root.path(), name, &Bundle::parse(ca).unwrap()).map(|one| one.path);
+        let path = root.path().join(file("etcd"));
+        assert_eq!(["etcd", "mine", "none", TRUSTED_AS].map(found), [Some(path.clone()), None, None, None]);
+        fs::remove_file(&path).unwrap();
+        assert_eq!(found("etcd"), None);
+        std::os::unix::fs::symlink(&path, root.path().join("etc/ssl/certs/etcd.pem")).unwrap();
+        assert_eq!(found("etcd"), Some(path), "killed before the bundle was rebuilt");
     }
 
     #[test]

@@ -33,6 +33,8 @@ pub enum LeftoverKind {
     Mount,
     /// etcdctl settings in shell start-up files.
     Aliases,
+    /// Its copy of the CA in the host's trust store.
+    Authority,
 }
 
 /// All of it.

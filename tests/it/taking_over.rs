@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::options::restarts;
-use crate::sim::{Active, Kind, Model, RESTART_MS, Writer, given, wait_until};
+use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, wait_until};
 use crate::{OLD, PRESENT, on_older_etcds};
 
 const COMMON: &str = "/var/snap/etcd/common";
@@ -48,8 +48,18 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
         assert_taken(&model, unit, kind);
     }
 
-    model.assert_known_by_their_own(&["consumer"]);
+    model.deploy_consumer("late");
     model.add_units(1).settle(4);
+    model.assert_known_by_their_own(&["late"]);
+    let names = model.shell(
+        "consumer/0",
+        &format!("grep -o '\"client_cert\":\"[^\"]*' {DATA}/seen.jsonl | sort -u | wc -l"),
+    );
+    assert_eq!(
+        (model.identity("consumer/0").as_str(), names.as_str()),
+        ("client", "1\n"),
+        "from every unit, always"
+    );
     model.remove_units(&["etcd/1"], 3);
     writer.stop(RESTART_MS);
     model.assert_no_hook_failed();
@@ -138,7 +148,7 @@ struct Seen {
     /// Id, name, peer URLs.
     members: Vec<(String, String, String)>,
     /// What all units publish to a client.
-    told: BTreeSet<String>,
+    told: BTreeSet<BTreeMap<String, String>>,
     /// Installed snap, its tracked channel, and the trusted authority, by unit.
     machines: Vec<String>,
 }
@@ -154,13 +164,8 @@ impl Seen {
     }
 }
 
-/// Everything except the client certificate: this charm gives each application its own, from the same
-/// authority.
-fn told(model: &Model) -> BTreeSet<String> {
-    let of = |said: BTreeMap<String, String>| {
-        format!("{} {} {}", said["connection_string"], said["version"], said["client_ca"])
-    };
-    model.told("consumer/0", "db").into_iter().map(of).collect()
+fn told(model: &Model) -> BTreeSet<BTreeMap<String, String>> {
+    model.told("consumer/0", "db").into_iter().collect()
 }
 
 fn members(model: &Model, unit: &str) -> Vec<(String, String, String)> {
@@ -199,8 +204,11 @@ fn assert_nothing_is_left(model: &Model, unit: &str) {
                 /etc/systemd/system/*/cdk-service-kicker.service /etc/cron.d/check_etcd-alarms \
                 /usr/lib/nagios/plugins/check_etcd-alarms.py /var/lib/nagios/etcd-alarm-list.txt \
                 /etc/systemd/system/snap.etcd.etcd.service.d/always-restart.conf \
+                /usr/local/share/ca-certificates/etcd.crt /etc/ssl/certs/etcd.pem \
                 /root/.bash_aliases /home/ubuntu/.bash_aliases 2>/dev/null || true";
     assert_eq!(model.shell(unit, left), "", "{unit}");
+    let verify = format!("openssl verify -untrusted {COMMON}/server.crt {COMMON}/server.crt");
+    assert!(model.shell(unit, &verify).contains(": OK"), "{unit} still trusts the CA in use");
     assert_eq!(model.shell(unit, "pgrep -f bin/cdk-service-kicke[r] || true"), "", "{unit}");
     let log = model.log();
     let told = "Removing the earlier charm's /etc/systemd/system/cdk-service-kicker.service";

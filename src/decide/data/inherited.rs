@@ -38,6 +38,7 @@ fn is_replaced(w: &World, leftover: &Leftover) -> bool {
         LeftoverKind::RestartRules => w.host.drop_in.is_some(),
         LeftoverKind::Mount => w.host.volume.unit.is_some(),
         LeftoverKind::Aliases => w.host.shell_profile.is_some(),
+        LeftoverKind::Authority => w.host.trusted.is_some(),
     }
 }
 
@@ -106,6 +107,15 @@ mod tests {
         assert_eq!(ripe, kinds, "the agent still runs the old plugin");
         let mut w = with(&[Aliases]);
         w.etcd.own_server = OwnServer::Down;
+        assert_eq!(removed(&w), []);
+    }
+
+    #[test]
+    fn the_machine_trusts_the_ca_all_the_time() {
+        let mut w = with(&[LeftoverKind::Authority]);
+        assert_eq!(removed(&w), [LeftoverKind::Authority]);
+        w.host.trusted = None;
+        w.attempts.failed.insert(StepKind::TrustAuthority, "no space left on device".into());
         assert_eq!(removed(&w), []);
     }
 
