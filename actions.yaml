@@ -30,8 +30,33 @@ restore:
     or packed with gzip, tar or zip. Run it on the leader; the other units rejoin on their own. The snapshot is checked
     first, and the old cluster is fenced against writes if it has a quorum. The previous data is kept beside the new
     data, and put back if the restore fails. If all data of the cluster is lost, this starts a new cluster from the
-    snapshot.
+    snapshot. With backup-id, revision or time, the data comes from the store for backups instead, and is rebuilt
+    while the cluster still serves.
   params:
+    backup-id:
+      type: string
+      default: ""
+      description: |
+        A full backup from list-backups, or latest. Together with revision or time: the one from which the log is
+        replayed.
+    revision:
+      type: [string, integer]
+      default: ""
+      description: The key-value revision to restore from the store, or latest for the last one there.
+    time:
+      type: string
+      default: ""
+      description: Restore from the store the last revision that was seen by this time, such as 2026-12-26T05:00:00Z.
+    source:
+      type: string
+      default: ""
+      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+    identity:
+      type: string
+      default: ""
+      description: |
+        Where the private key for encrypted backups is: the id of a Juju secret that is granted to this application, or
+        the path of a file on the unit. Never the key itself. Empty: as in the option backup_identity.
     check:
       type: boolean
       default: false
@@ -51,6 +76,28 @@ restore:
       description: |
         Also restore a database without a digest, such as a member's file or data directory. Its structure is checked,
         but not its values, and writes that only the member's log has are not restored.
+  additionalProperties: false
+create-backup:
+  description: Take a full backup of this unit's member now, put it into the store, and read it back.
+  params: {}
+  additionalProperties: false
+list-backups:
+  description: |
+    Show the full backups of every application in the store, the revisions and times that can be restored, holes in
+    the log, and the last drill. Needs no private key.
+  params: {}
+  additionalProperties: false
+verify-backup:
+  description: |
+    Do a drill now: rebuild the cluster's present revision from the store in a scratch etcd on this unit, and compare
+    the hashes of both. The cluster is not changed.
+  params:
+    identity:
+      type: string
+      default: ""
+      description: |
+        Where the private key for encrypted backups is: the id of a Juju secret that is granted to this application, or
+        the path of a file on the unit. Never the key itself. Empty: as in the option backup_identity.
   additionalProperties: false
 package-client-credentials:
   description: |

@@ -157,3 +157,40 @@ options:
     type: string
     default: ""
     description: Comma-separated Nagios service groups for the checks. Empty uses the value of nagios_context.
+  backup_directory:
+    type: string
+    default: ""
+    description: |
+      A directory for backups that exists on every unit: a mounted share, or a second disk, on which each unit then
+      keeps backups of its own. Use either this or the endpoint s3-credentials. Without both there are no backups.
+  backup_schedule:
+    type: string
+    default: "0/6:00"
+    description: |
+      When full backups are taken, in systemd's calendar notation and UTC, such as hourly or Mon..Fri 02:00. The
+      default is every six hours. One is also taken at once if there is none, or if the log has a hole.
+  backup_keep:
+    type: int
+    default: 28
+    description: |
+      How many of the newest full backups are kept, 1 to 5000. Those that backup_log_window needs stay too, and so does
+      the last one that has passed a drill.
+  backup_log_window:
+    type: string
+    default: 7d
+    description: |
+      How far back any revision can be restored, up to 60 days. Every write is in the store within 10 seconds. 0: only
+      full backups are taken.
+  backup_recipients:
+    type: string
+    default: ""
+    description: |
+      Public keys of age (age1…), separated by commas or blanks. New backups and the log are encrypted to each of them.
+      Keep a private key outside the model: nothing can be restored without one. Empty: no encryption.
+  backup_identity:
+    type: string
+    default: ""
+    description: |
+      Where a private key for backup_recipients is, for weekly drills and for restores: the id of a Juju secret that is
+      granted to this application, or the path of a file on every unit. Never the key itself. Empty: encrypted backups
+      are opened only by actions that name a key in their parameter identity.

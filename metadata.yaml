@@ -23,6 +23,10 @@ requires:
     interface: tls-certificates
     # Not needed with certificate_authority=internal.
     optional: true
+  s3-credentials:
+    interface: s3
+    optional: true
+    limit: 1
 
 provides:
   db:

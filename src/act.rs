@@ -2,6 +2,7 @@
 //! this machine or in etcd.
 
 mod authority;
+mod backups;
 mod download;
 mod error;
 mod fence;
@@ -63,6 +64,7 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
 ///
 /// # Errors
 /// [`StepError`]; the next run sees and completes whatever was left half done.
+#[expect(clippy::too_many_lines, reason = "one arm for each step")]
 pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), StepError> {
     let rebuild = || Rebuild::prepare(&world.host, tools);
     match step {
@@ -100,6 +102,8 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         }
         Step::UnmountStorage => Ok(storage::release().await?),
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
+        Step::StartBackupService(settings) => Ok(backups::start(settings).await?),
+        Step::RemoveBackupService => Ok(backups::remove().await?),
         Step::WriteConfig { settings, version, restart } => {
             Ok(files::write_config(settings, version, *restart, world)?)
         }

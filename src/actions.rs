@@ -4,6 +4,7 @@
 #[cfg(test)]
 mod against_etcd;
 mod alarms;
+mod backups;
 mod call;
 mod cluster;
 mod compact;
@@ -44,11 +45,13 @@ pub(crate) enum Action {
     AlarmDisarm,
     AlarmList,
     Compact(compact::Parameters),
+    CreateBackup,
     Debug,
     Defrag,
     Downgrade(downgrade::Parameters),
     Health,
     Install,
+    ListBackups,
     Maintain,
     #[strum(serialize = "package-client-credentials", serialize = "package-client-certificates")]
     #[strum(serialize = "generate-client-certificates")]
@@ -59,6 +62,7 @@ pub(crate) enum Action {
     SnapUpgrade(snap_upgrade::Parameters),
     Snapshot(snapshot::Parameters),
     Upgrade(upgrade::Parameters),
+    VerifyBackup(backups::Verify),
 }
 
 /// What follows from an action for the unit's status and relation data.
@@ -82,7 +86,10 @@ impl Action {
             Restore(_) => Follows::OwnHook,
             AlarmList
             | Compact(_)
+            | CreateBackup
             | Debug
+            | ListBackups
+            | VerifyBackup(_)
             | Defrag
             | Downgrade(_)
             | Health
@@ -110,6 +117,7 @@ impl Action {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
             Action::Compact(given) => compact::run(unit, &machine().await?, &given).await,
+            Action::CreateBackup => backups::create(&machine().await?.host, tools).await,
             Action::Debug => debug::run(context, &machine().await).await,
             Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
             Action::Downgrade(given) => {
@@ -118,6 +126,7 @@ impl Action {
             }
             Action::Health => health::run().await,
             Action::Install => install::run(&world?, tools).await,
+            Action::ListBackups => backups::list::run(&machine().await?.host).await,
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
             Action::PackageClientCredentials => package_credentials::run(unit, &machine().await?),
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
@@ -128,6 +137,7 @@ impl Action {
             Action::Upgrade(given) => {
                 upgrade::run(call, &call.on_leader(world?, "upgrade all units", given.check)?, &given).await
             }
+            Action::VerifyBackup(given) => backups::verify(&machine().await?.host, &given, tools).await,
         }
     }
 

@@ -14,6 +14,11 @@ pub fn now_s() -> u64 {
     u64::try_from(now().unix_timestamp()).unwrap_or_default()
 }
 
+/// The same in milliseconds.
+pub fn now_ms() -> u64 {
+    u64::try_from(now().unix_timestamp_nanos() / 1_000_000).unwrap_or_default()
+}
+
 /// The monotonic clock, which systemd uses for its timestamps; in µs.
 pub fn monotonic_us() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);

@@ -4,6 +4,7 @@
 //! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
 //! step the world is observed again, so no rule needs to know what another has done.
 
+pub(crate) mod backups;
 pub(crate) mod certificates;
 pub(crate) mod data;
 pub(crate) mod disasters;
@@ -87,12 +88,13 @@ pub fn next(w: &World) -> Next {
 }
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
-/// server on outdated data stops, and the checks follow their agent.
+/// server on outdated data stops, the checks follow their agent, and the backups their store.
 fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| nagios_checks::next(w))
+        .or_else(|| backups::next(w))
 }
 
 /// A departing unit gets no further: any later phase would set up what it is giving up.

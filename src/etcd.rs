@@ -16,12 +16,14 @@ mod damage;
 mod database;
 mod error;
 mod fence;
+mod history;
 mod lock;
 mod log;
 mod maintenance;
 mod member;
 mod reach;
 mod records;
+mod replay;
 mod snapshot;
 mod support;
 #[cfg(test)]
@@ -31,7 +33,7 @@ mod users;
 mod version;
 mod wal;
 
-pub use alone::{loopback, replaced_by_start_alone, start_alone, start_private};
+pub use alone::{Purpose, loopback, replaced_by_start_alone, start_alone, start_private};
 pub use capabilities::{KEEPS_MEMBERS, WITHOUT_V2};
 pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
@@ -48,11 +50,13 @@ pub use database::{
     removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
+pub use history::{Change, History, Revision};
 pub use lock::{Holder, Lock, Taken};
 pub use log::telling;
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
 pub use reach::reach;
+pub use replay::{Hash, Replay};
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::concern;
 pub use url::{host_of, port_of, tls_listener, url};

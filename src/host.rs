@@ -64,3 +64,8 @@ pub fn snap_service() -> Service {
 pub fn release_service() -> Service {
     Service::new("etcd-release")
 }
+
+/// The service that takes backups.
+pub fn backup_service() -> Service {
+    Service::new("etcd-backup")
+}

@@ -27,6 +27,8 @@
 //! and [`tls`] (certificates). [`relations`] has the data of each relation as types. Only [`process`] starts
 //! programs, only [`clock`] reads the clock, and [`paths`] says where things are on a unit.
 //!
+//! With a store, the same program also runs as a service that takes [`backups`].
+//!
 //! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
 #![cfg_attr(
@@ -36,6 +38,7 @@
 
 pub mod act;
 pub mod actions;
+pub mod backups;
 pub mod clock;
 pub mod data;
 pub mod decide;

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 
+use etcd_charm::backups::service;
 use etcd_charm::event::Event;
 use etcd_charm::juju::{self, Context, LogBuffer, StandardOutput, Tools};
 use etcd_charm::{actions, reconcile};
@@ -11,7 +12,13 @@ use etcd_charm::{actions, reconcile};
 fn main() -> ExitCode {
     // Each process does one short task, so no worker threads are needed.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.context("cannot start the runtime").and_then(|runtime| runtime.block_on(run())) {
+    let outcome = runtime.context("cannot start the runtime").and_then(|runtime| {
+        let outcome = runtime.block_on(run());
+        // A thread that waits for a share that has gone away would keep the process from ending.
+        runtime.shutdown_background();
+        outcome
+    });
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             juju::complain(&format!("{error:#}"));
@@ -21,6 +28,9 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> Result<()> {
+    if std::env::args_os().nth(1).is_some_and(|argument| argument == service::ARGUMENT) {
+        return service::run().await;
+    }
     let context = Context::from_environment()?;
     let event = Event::of(&context);
     let tools = Tools::default();

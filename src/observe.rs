@@ -2,6 +2,7 @@
 //! steps change them.
 
 mod attached_snap;
+mod backups;
 mod certificates;
 mod channel;
 mod etcd;

@@ -2,6 +2,7 @@
 //!
 //! An invalid value is never passed on: [`Options::parse`] returns either all options or every problem found.
 
+mod backups;
 mod calendar;
 mod compaction;
 mod error;
@@ -11,6 +12,7 @@ mod sans;
 mod snapd;
 pub mod typed;
 
+pub use backups::{Backups, KeyPlace, recipient};
 pub use calendar::Calendar;
 pub use compaction::AutoCompaction;
 pub use error::OptionError;
@@ -76,6 +78,8 @@ pub struct Options {
     pub snap_store_proxy: Option<String>,
     /// This application's names in Nagios.
     pub nagios: Nagios,
+    /// What is backed up where.
+    pub backups: Backups,
 }
 
 /// The `channel` option.
@@ -165,6 +169,7 @@ impl Reader<'_> {
             snap_proxy: self.proxy("snap_proxy", snapd::proxy),
             snap_store_proxy: self.proxy("snap_proxy_url", snapd::store_proxy),
             nagios: Nagios::of(&self.text("nagios_context"), &self.text("nagios_servicegroups")),
+            backups: self.backups(),
         }
     }
 
@@ -295,6 +300,13 @@ impl Reader<'_> {
     fn release(&mut self) -> Option<WantedRelease> {
         let read = release::read(&self.text("bin-source"), &self.text("source-sum"));
         read.map_err(|error| self.errors.push(error)).unwrap_or_default()
+    }
+
+    fn backups(&mut self) -> Backups {
+        let (keep, mut errors) = (self.integer("backup_keep", 28), Vec::new());
+        let backups = backups::read(|option| self.text(option), keep, &mut errors);
+        self.errors.extend(errors);
+        backups
     }
 
     fn snapshot_count(&mut self) -> Option<u64> {

@@ -17,6 +17,7 @@ pub mod proxy;
 pub mod recovery_mark;
 pub mod requests;
 pub mod rollout;
+pub mod s3;
 
 pub use databag::changes;
 pub use description::{Description, PairIn, Part, Role};
@@ -35,6 +36,7 @@ pub enum Endpoint {
     Prometheus,
     Grafana,
     Certificates,
+    S3,
 }
 
 impl Endpoint {
@@ -50,6 +52,7 @@ impl Endpoint {
             Endpoint::Prometheus => &prometheus::ENDPOINT,
             Endpoint::Grafana => &grafana::ENDPOINT,
             Endpoint::Certificates => &certificates::ENDPOINT,
+            Endpoint::S3 => &s3::ENDPOINT,
         }
     }
 

@@ -16,6 +16,7 @@ use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::PendingUpgrade;
+use crate::world::backups;
 use crate::world::{Credentials, Leftover, Owner, Place, SetAside, Source};
 
 /// A change to make.
@@ -184,6 +185,12 @@ pub enum Step {
         /// Files that should not exist: paths.
         remove: Vec<String>,
     },
+    /// Start the backup service with these settings, in place of one that runs.
+    #[display("Starting the backups to {}", _0.location)]
+    StartBackupService(Box<backups::Settings>),
+    /// Remove that service and its keys; the store stays as it is.
+    #[display("Removing the backup service")]
+    RemoveBackupService,
     /// Ask the cluster to add this unit as a learner.
     #[display("Joining the cluster as a learner at {peer_url}")]
     AddLearner {

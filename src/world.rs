@@ -5,6 +5,7 @@
 
 mod attempts;
 mod authority;
+pub mod backups;
 mod certificates;
 pub mod ciphers;
 mod clients;
@@ -28,6 +29,7 @@ pub mod recoveries;
 pub mod renewal;
 pub mod restart_safety;
 pub mod room;
+mod secret;
 mod service;
 pub mod shared_client;
 mod snapd;
@@ -49,6 +51,7 @@ pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
 pub use reading::Reading;
 pub use room::Room;
+pub use secret::SecretContent;
 pub use service::{Lifetime, Service};
 pub use snapd::{SnapdSays, Unready};
 pub use source::Source;
@@ -121,6 +124,8 @@ pub struct JujuFacts {
     pub related: Vec<Related>,
     /// The relations that cannot be read; they appear nowhere else.
     pub unread: Vec<Unread>,
+    /// The Juju secrets that options and relations name, by id.
+    pub secrets: BTreeMap<String, SecretContent>,
     /// UUID of the model; empty if Juju does not say.
     pub model: String,
 }

@@ -22,6 +22,7 @@ output "provides" {
 output "requires" {
   description = "The endpoints that the charm requires."
   value = {
-    certificates = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "certificates" }
+    certificates   = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "certificates" }
+    s3_credentials = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "s3-credentials" }
   }
 }

@@ -42,7 +42,7 @@ pub(super) async fn run(unit: &UnitName, look: &Local, parameters: &Parameters) 
 }
 
 /// A whole number above 0, as a number or as text; `None` for the current one.
-fn revision(given: &Value) -> Result<Option<i64>> {
+pub(super) fn revision(given: &Value) -> Result<Option<i64>> {
     let number = match given {
         Value::String(text) if text.is_empty() => return Ok(None),
         Value::String(text) => typed::whole_number(text),

@@ -8,6 +8,7 @@ use crate::clock;
 use crate::etcd::{self, Member};
 use crate::host;
 use crate::observe::{self, Local};
+use crate::world::backups::Standing;
 use crate::world::{Health, Membership, OwnServer};
 
 pub(super) async fn run() -> Result<Report> {
@@ -50,6 +51,7 @@ async fn report(look: &Local) -> Result<Report> {
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
+    results.extend(backups(look).into_iter().map(|(key, value)| (format!("backups.{key}"), value)));
     let alarms = alarms::told(&look.etcd.alarms);
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
     let failure = if let Some(cause) = without_quorum {
@@ -63,6 +65,19 @@ async fn report(look: &Local) -> Result<Report> {
     results.insert("alarms".to_owned(), alarms);
     results.insert("output".to_owned(), lines.join("\n"));
     Ok(Report { results, failure })
+}
+
+/// Their trouble does not fail the action, which is about the cluster.
+fn backups(look: &Local) -> Vec<(&'static str, String)> {
+    let Some(service) = &look.host.backups else {
+        return vec![("state", format!("there are no backups: {}", super::backups::NO_STORE))];
+    };
+    let mut all = vec![("state", service.trouble(clock::now_s()).unwrap_or("ok".to_owned()))];
+    all.extend(service.settings.as_ref().map(|settings| ("store", settings.location.to_string())));
+    if let Some(Standing { last_backup, log, last_drill, .. }) = service.standing.clone() {
+        all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);
+    }
+    all
 }
 
 /// What was newer than the installed snap at the last daily check.

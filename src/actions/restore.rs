@@ -1,4 +1,4 @@
-//! `restore`: replaces the cluster's data with the `snapshot` resource.
+//! `restore`: replaces the cluster's data with the `snapshot` resource, or with a revision from the store.
 //!
 //! Everything is first checked and built beside the running server. Then the old cluster is fenced and the data
 //! is swapped, with a journal that lets any later run finish or undo it. Once the restored member serves, the
@@ -6,6 +6,7 @@
 
 mod attached;
 mod check;
+mod stored;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,7 +14,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use self::attached::Attached;
+use self::attached::{Attached, Origin};
+use self::stored::Wish;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, target};
@@ -43,29 +45,42 @@ pub(crate) struct Parameters {
     target: String,
     skip_backup: bool,
     skip_hash_check: bool,
+    #[serde(flatten)]
+    wish: Wish,
 }
 
 impl Default for Parameters {
     fn default() -> Parameters {
-        Parameters { check: false, target: HOME.to_owned(), skip_backup: true, skip_hash_check: false }
+        Parameters {
+            check: false,
+            target: HOME.to_owned(),
+            skip_backup: true,
+            skip_hash_check: false,
+            wish: Wish::default(),
+        }
     }
 }
 
 pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -> Result<Report> {
     let tools = call.tools;
     if parameters.check {
-        return check::run(&world, parameters.skip_hash_check, tools).await;
+        return check::run(
+            &world,
+            Origin::of(&parameters.wish, parameters.skip_hash_check, &world, tools).await?,
+            tools,
+        )
+        .await;
     }
     let world = finish_interrupted(call, world).await?;
     if let Some(why) = restore_plan::why_not_here(&world) {
         bail!(why);
     }
-    let resource = attached::resource(world.unit.application(), tools).await?;
+    let origin = Origin::of(&parameters.wish, parameters.skip_hash_check, &world, tools).await?;
     if let Some(why) = restore_plan::why_not(&world) {
         bail!(why);
     }
     let target = (!parameters.skip_backup).then(|| target(&parameters.target)).transpose()?;
-    let attached = Attached::unpack(resource, &world, parameters.skip_hash_check).await?;
+    let attached = Attached::unpack(origin, &world, tools).await?;
     let plan = attached.plan(&world).await?;
     if let Fence::Impossible(why) = plan.fence {
         tools.progress(&unfenced(why)).await;

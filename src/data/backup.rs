@@ -105,15 +105,20 @@ impl Drop for Partial {
 
 /// Saves the member's database as `etcd-snapshot-YYYY-MM-DD-HH.MM.SS.tar.gz` (UTC) in `directory`, which must
 /// exist. Only its owner can read it: the user `ubuntu`, if there is one. A failure leaves nothing behind.
-/// `now_s`: Unix time. The member is not defragmented meanwhile, if the cluster grants the lock for that.
+/// `now_s`: Unix time.
 pub async fn save(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
+    while_locked(client, save_now(client, directory, now_s, progress)).await
+}
+
+/// Keeps the member from being defragmented while a snapshot is saved, if the cluster grants the lock for that.
+pub async fn while_locked<T>(client: &Client, saving: impl Future<Output = Result<T>>) -> Result<T> {
     let status = client.status().await.context("cannot start the snapshot")?;
     // A snapshot is needed most when there is no quorum or the database is full, so no error here prevents it.
     let lock = match status.raft_leader {
         Some(_) => client.lock_database(&status).await.ok().flatten(),
         None => None,
     };
-    let saved = save_now(client, directory, now_s, progress).await;
+    let saved = saving.await;
     if let Some(lock) = lock
         && let Err(error) = lock.unlock().await
     {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::clock;
-use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error};
+use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error, Purpose};
 use crate::host::directory::{self, Workshop};
 use crate::host::files;
 use crate::process::Run;
@@ -40,9 +40,24 @@ impl Private<'_> {
     /// Starts it, does the `work`, and stops it. Afterwards the database contains everything that the log
     /// did, and the work. A failure or a kill leaves the data as a crash of etcd would.
     pub async fn run<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
+        let done = self.during(Purpose::Prepare, async |client| self.prepare(client, work).await).await?;
+        // The server has been killed. Its lock on the database shows when it is gone.
+        let database = File::open(database(self.data)).context("cannot open the database")?;
+        insist(self.patience, async || database.try_lock()).await.context("etcd does not stop")?;
+        etcd::commit_all(&log(self.data), &self::database(self.data)).context("cannot close etcd's log")?;
+        directory::sync(self.data.join("member")).context("cannot sync the data to disk")?;
+        Ok(done)
+    }
+
+    /// Starts it, does the `work`, and kills it.
+    pub async fn during<T>(
+        &self,
+        purpose: Purpose,
+        work: impl AsyncFnOnce(&Client) -> Result<T>,
+    ) -> Result<T> {
         let workshop = Workshop::open(self.workshop);
         let workshop = workshop.with_context(|| format!("cannot create {}", self.workshop.display()))?;
-        let (config, client) = self.set_up(workshop.path())?;
+        let (config, client) = self.set_up(workshop.path(), purpose)?;
         // It ends with this process, however that ends.
         let server = Run::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
@@ -52,24 +67,23 @@ impl Private<'_> {
             .env(etcd::UNSUPPORTED_ARCH, etcd::architecture())
             .timeout(3 * self.patience)
             .status();
-        let done = tokio::select! {
+        let serving = async {
+            let served = insist(self.patience, async || client.confirm_quorum().await).await;
+            served.context("etcd does not start on the data")?;
+            work(&client.with_timeout(self.patience)).await
+        };
+        tokio::select! {
             ended = server => {
                 let says = etcd::telling(&ended.context("cannot run etcd")?.stderr);
                 Err(anyhow!("etcd does not start on the data: {}", says.unwrap_or_default()))
             }
             // Boxed, since the compiler limits how deeply futures are nested.
-            done = Box::pin(self.serve(client, work)) => done,
-        }?;
-        // The server has been killed. Its lock on the database shows when it is gone.
-        let database = File::open(database(self.data)).context("cannot open the database")?;
-        insist(self.patience, async || database.try_lock()).await.context("etcd does not stop")?;
-        etcd::commit_all(&log(self.data), &self::database(self.data)).context("cannot close etcd's log")?;
-        directory::sync(self.data.join("member")).context("cannot sync the data to disk")?;
-        Ok(done)
+            done = Box::pin(serving) => done,
+        }
     }
 
     /// Writes the server's files. Returns its configuration, and a client that it accepts.
-    fn set_up(&self, workshop: &Path) -> Result<(PathBuf, Client)> {
+    fn set_up(&self, workshop: &Path, purpose: Purpose) -> Result<(PathBuf, Client)> {
         let write = |name: &str, text: &[u8]| {
             let path = workshop.join(name);
             files::write_atomic(&path, text, 0o600)
@@ -83,20 +97,18 @@ impl Private<'_> {
             ca: write("ca.crt", &root.ca_pem)?,
         };
         let ports = free_ports().context("cannot find free ports on loopback")?;
-        let config = write("etcd.conf.yml", etcd::start_private(self.data, &tls, ports)?.as_bytes())?;
+        let config =
+            write("etcd.conf.yml", etcd::start_private(self.data, &tls, ports, purpose)?.as_bytes())?;
         Ok((config.into(), Client::connect(&etcd::loopback(ports[0]), &root)?))
     }
 
-    async fn serve<T>(&self, client: Client, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
-        let served = insist(self.patience, async || client.confirm_quorum().await).await;
-        served.context("etcd does not start on the data")?;
-        let client = client.with_timeout(self.patience);
+    async fn prepare<T>(&self, client: &Client, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
         // Before 3.5.25 and 3.6.6 `force-new-cluster` overlooks a learner in a raft snapshot.
         let own = client.status().await?.member;
         for other in client.members().await?.iter().filter(|member| member.id != own) {
             client.remove(other.id).await.with_context(|| format!("cannot remove member {}", other.id))?;
         }
-        let done = work(&client).await?;
+        let done = work(client).await?;
         let applied = client.status().await?.raft_applied_index;
         let is_saved = async || {
             // This adds an entry to the log, changes nothing, and works under any alarm.

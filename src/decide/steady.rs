@@ -1,6 +1,7 @@
 //! Whether a unit that was healthy still is, judging by its machine and its server alone. If so, and no timed
 //! work is due, the regular check need not ask Juju for the rest of the world.
 
+use super::backups;
 use super::reports::status;
 use super::server::ports;
 use crate::etcd::{Member, Permission};
@@ -16,6 +17,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         && members.iter().all(serves);
     let has_work = host.restart_due.is_some()
         || host.half_done().is_some()
+        || host.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
         || ports::port_change_pending(host)
         || status::certificates_need_a_look(host, now_s)
         || status::filling(host, etcd).is_some();

@@ -37,12 +37,26 @@ pub fn replaced_by_start_alone(config: &str) -> Option<String> {
     (!kept.is_empty()).then_some(kept)
 }
 
-/// The configuration of a server that only prepares the data in `data`: alone in its cluster, on loopback at
+/// What a private server is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Its data will serve afterwards.
+    Prepare,
+    /// Revisions are replayed on it, and its data is thrown away.
+    Replay,
+}
+
+/// The configuration of a private server on the data in `data`: alone in its cluster, on loopback at
 /// `[client, peer]`, and with `tls` for both. It owes nothing to the member's own configuration, which etcd
 /// may have written. The member gets its name and client URLs back at its next start.
-pub fn start_private(data: &Path, tls: &ClientTls, [client, peer]: [u16; 2]) -> Result<String, ConfigError> {
+pub fn start_private(
+    data: &Path,
+    tls: &ClientTls,
+    [client, peer]: [u16; 2],
+    purpose: Purpose,
+) -> Result<String, ConfigError> {
     let (client, peer) = (loopback(client), loopback(peer));
-    Ok(yaml::to_string(&json!({
+    let mut keys = json!({
         "name": "private",
         "data-dir": data.display().to_string(),
         "listen-client-urls": client,
@@ -53,10 +67,6 @@ pub fn start_private(data: &Path, tls: &ClientTls, [client, peer]: [u16; 2]) -> 
         "initial-cluster-state": "existing",
         "force-new-cluster": true,
         "strict-reconfig-check": false,
-        "heartbeat-interval": 50,
-        "election-timeout": 500,
-        // Every other entry is followed by a raft snapshot.
-        "snapshot-count": 1,
         // No quota, so it raises no alarm of its own.
         "quota-backend-bytes": -1,
         "enable-grpc-gateway": false,
@@ -65,7 +75,30 @@ pub fn start_private(data: &Path, tls: &ClientTls, [client, peer]: [u16; 2]) -> 
         "logger": "zap",
         "log-outputs": ["stderr"],
         "log-level": "warn",
-    }))?)
+    });
+    let tuning: &[(&str, Value)] = match purpose {
+        Purpose::Prepare => &[
+            ("heartbeat-interval", 50.into()),
+            ("election-timeout", 500.into()),
+            // Every other entry is followed by a raft snapshot.
+            ("snapshot-count", 1.into()),
+        ],
+        Purpose::Replay => &[
+            // No lease is shorter than one and a half election timeouts.
+            ("heartbeat-interval", 1000.into()),
+            ("election-timeout", 10_000.into()),
+            ("snapshot-count", 10_000.into()),
+            ("max-wals", 1.into()),
+            // One range delete is recorded as the deletion of each key.
+            ("max-txn-ops", i32::MAX.into()),
+            ("max-request-bytes", (1 << 30).into()),
+            ("unsafe-no-fsync", true.into()),
+        ],
+    };
+    for (key, value) in tuning {
+        keys[key] = value.clone();
+    }
+    Ok(yaml::to_string(&keys)?)
 }
 
 /// The address of a loopback listener with TLS.
@@ -102,7 +135,7 @@ mod tests {
     #[test]
     fn a_private_server_is_closed_to_other_machines_and_authorities() {
         let tls = ClientTls { certificate: "/c".into(), key: "/k".into(), ca: "/a".into() };
-        let private = start_private(Path::new("/d"), &tls, [7, 8]).unwrap();
+        let private = start_private(Path::new("/d"), &tls, [7, 8], Purpose::Prepare).unwrap();
         let on_disk = read_config(&private).unwrap();
         assert_eq!(on_disk.listen_client_urls, ["https://127.0.0.1:7"]);
         assert_eq!(on_disk.listen_peer_urls, ["https://127.0.0.1:8"]);

@@ -180,7 +180,11 @@ impl Client {
         Ok(Some(found))
     }
 
-    async fn revoke(&self, lease: i64) -> Result<()> {
+    pub(super) async fn renew(&self, lease: i64) -> Result<()> {
+        self.call("lease renewal", async |mut client| client.lease_keep_alive(lease).await).await.map(drop)
+    }
+
+    pub(super) async fn revoke(&self, lease: i64) -> Result<()> {
         match self.call("lease revoke", async |mut client| client.lease_revoke(lease).await).await {
             // It has already expired: nothing is held.
             Err(Error::Other { message, .. }) if message.contains("requested lease not found") => Ok(()),
@@ -233,9 +237,7 @@ fn interval(ttl_s: i64) -> Duration {
 async fn keep_alive(client: Client, lease: i64, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
-        let renewed =
-            client.call("lease renewal", async |mut client| client.lease_keep_alive(lease).await).await;
-        if let Err(error) = renewed {
+        if let Err(error) = client.renew(lease).await {
             tracing::debug!(%error, "could not renew the lock's lease");
         }
     }

@@ -7,7 +7,7 @@
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 use super::Result;
 use super::client::Client;
@@ -127,11 +127,17 @@ pub fn has_digest(bytes: u64) -> bool {
 }
 
 /// Hashes everything seen so far except the last 32 bytes, since those may be the digest.
-#[derive(Default)]
 struct Digester {
-    hash: Sha256,
+    /// This library is twice as fast as `sha2` on processors without instructions for SHA.
+    hash: Context,
     tail: Vec<u8>,
     bytes: u64,
+}
+
+impl Default for Digester {
+    fn default() -> Digester {
+        Digester { hash: Context::new(&SHA256), tail: Vec::new(), bytes: 0 }
+    }
 }
 
 impl Digester {
@@ -143,7 +149,7 @@ impl Digester {
         self.tail.drain(..surplus);
     }
 
-    fn finish(self) -> Result<(u64, String)> {
+    fn finish(mut self) -> Result<(u64, String)> {
         let broken = |why| Err(Error::BrokenSnapshot(why));
         if self.bytes <= DIGEST as u64 {
             return broken("it is empty");
@@ -151,16 +157,18 @@ impl Digester {
         if !has_digest(self.bytes) {
             return broken("it does not end with a digest: it is truncated, or a plain copy of a database");
         }
-        if self.hash.clone().finalize().as_slice() != self.tail {
+        if self.hash.clone().finish().as_ref() != self.tail {
             return broken("its digest does not match its content");
         }
-        let whole = self.hash.chain_update(&self.tail).finalize();
-        Ok((self.bytes, format!("{whole:x}")))
+        self.hash.update(&self.tail);
+        Ok((self.bytes, self.hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest as _, Sha256};
+
     use super::*;
 
     /// Structured like etcd's: pages, then their digest.

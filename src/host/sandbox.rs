@@ -11,17 +11,18 @@ use anyhow::{Context as _, Result, ensure};
 use super::{Service, files, record};
 
 /// The drop-in that turns settings off, and so also their record.
-const DROP_IN: &str = "sandbox";
+pub const DROP_IN: &str = "sandbox";
 const PROBE: &str = "etcd-sandbox-probe";
 const PROBE_UNIT: &str = "/run/systemd/system/etcd-sandbox-probe.service";
 /// Each attempt reloads systemd, and there is one for each setting.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The lines that turn each setting off. Source: `systemd.exec(5)`.
-const OFF: [&str; 22] = [
+const OFF: [&str; 23] = [
     // Without its exceptions the data would be read-only.
     "ProtectSystem=no\nReadWritePaths=",
     "ReadOnlyPaths=",
+    "TemporaryFileSystem=\nBindPaths=\nBindReadOnlyPaths=",
     "InaccessiblePaths=",
     "ProtectHome=no",
     "PrivateTmp=no",
@@ -68,7 +69,7 @@ pub async fn fit(service: &Service, unit: &str) -> Result<()> {
     let written = if off.is_empty() {
         service.remove_dropin(DROP_IN)
     } else {
-        tracing::warn!(off = ?off, "this machine does not allow all of etcd's sandbox");
+        tracing::warn!(off = ?off, "this machine does not allow all of the sandbox of {}", service.unit());
         let head = "# Written by the charm: what this machine does not allow.\n[Service]";
         service.write_dropin(DROP_IN, &format!("{head}\n{}\n", off.join("\n"))).map(drop)
     };
@@ -96,7 +97,7 @@ async fn starts(unit: &str, off: &[&str]) -> Result<bool> {
     let (_, rest) = unit.split_once("[Service]").context("the unit file has no section [Service]")?;
     let settings = rest.split("\n[").next().unwrap_or(rest);
     let text = format!(
-        "[Unit]\nStartLimitIntervalSec=0\n[Service]{settings}\nType=oneshot\nExecStart=\nExecStart=/bin/true\n{}\n",
+        "[Unit]\nStartLimitIntervalSec=0\n[Service]{settings}\nType=oneshot\nRestart=no\nExecStart=\nExecStart=/bin/true\n{}\n",
         off.join("\n")
     );
     files::write_atomic(PROBE_UNIT, text.as_bytes(), 0o644).context("cannot write a unit to try it with")?;

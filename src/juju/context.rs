@@ -62,7 +62,7 @@ pub struct RelationContext {
 
 /// The model's proxies: those for charms (`juju-http-proxy` and so on), which a charm must apply itself, or
 /// if there are none the older ones for everything (`http-proxy` and so on).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Proxies {
     /// URL for HTTP.
     pub http: Option<String>,

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod relations;
+mod secrets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -94,6 +95,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     // Storage that is being detached must not be used any more.
     let storage = storage?.filter(|_| !matches!(event, Event::Detaching(_)));
     let juju = JujuFacts {
+        secrets: secrets::read(options.as_ref().ok(), &related, tools).await,
         event,
         unit: unit.clone(),
         version: context.juju,

@@ -55,6 +55,10 @@ reasons! {
             the log and snapd's copy of both",
         remedy: "nothing; the charm moves the data once there is \
             [room](../explanation/what-is-kept-where.md#room-on-the-disk), or storage";
+    Backups { why: String = "the log is behind; last backup: 3 h ago; log: 90 s behind; last drill: passed 2 days ago" }
+        Active: "backups: {why}",
+        meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
+        remedy: "[fix the cause](../how-to/back-up.md#when-backups-fail); they continue by themselves";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from it",
         meaning: "another systemd unit starts etcd, even while a restore or an upgrade needs it stopped",

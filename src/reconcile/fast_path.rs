@@ -44,7 +44,10 @@ impl LastCheck {
         let may_end = |warning: &Warning| {
             matches!(
                 warning,
-                Warning::Filling { .. } | Warning::RelationUnread { .. } | Warning::DataStays { .. }
+                Warning::Filling { .. }
+                    | Warning::RelationUnread { .. }
+                    | Warning::DataStays { .. }
+                    | Warning::Backups { .. }
             )
         };
         // Juju runs no further hook if an option is changed back before this one ends.

@@ -27,11 +27,13 @@ pub enum Check {
     Alarms,
     /// The certificates do not expire soon.
     Certificates,
+    /// The backups are recent, and can be restored.
+    Backups,
 }
 
 impl Check {
     /// All of them.
-    pub const ALL: [Check; 3] = [Check::Service, Check::Alarms, Check::Certificates];
+    pub const ALL: [Check; 4] = [Check::Service, Check::Alarms, Check::Certificates, Check::Backups];
 
     /// The name that Nagios shows and that files use.
     pub fn short_name(self) -> &'static str {
@@ -39,6 +41,7 @@ impl Check {
             Check::Service => "snap.etcd.etcd",
             Check::Alarms => "etcd-alarms",
             Check::Certificates => "etcd-certificates",
+            Check::Backups => "etcd-backups",
         }
     }
 
@@ -54,11 +57,12 @@ pub fn host_name(bag: &Databag) -> Option<String> {
 }
 
 /// To this unit's databag. Checks in `published` that are not this charm's stay.
-pub fn publish(published: &Databag) -> Changes {
+pub fn publish(published: &Databag, offered: &[Check]) -> Changes {
     let known = published.get("monitors").and_then(|text| yaml::from_str::<Value>(text).ok());
     let nested = known.as_ref().and_then(|known| known.pointer("/monitors/remote/nrpe")?.as_object());
     let mut checks: Map<String, Value> = nested.cloned().unwrap_or_default();
-    for check in Check::ALL {
+    checks.retain(|name, _| !Check::ALL.iter().any(|check| check.short_name() == name));
+    for check in offered {
         checks.insert(check.short_name().to_owned(), json!({ "command": check.command() }));
     }
     let monitors = json!({ "monitors": { "remote": { "nrpe": checks } } });
@@ -72,6 +76,7 @@ pub fn plugin(check: Check) -> (&'static str, &'static str) {
     match check {
         Check::Service => ("check_etcd_service", include_str!("../../templates/check_etcd_service")),
         Check::Alarms => ("check_etcd_alarms", include_str!("../../templates/check_etcd_alarms")),
+        Check::Backups => ("check_etcd_backups", include_str!("../../templates/check_etcd_backups")),
         Check::Certificates => {
             ("check_etcd_certificates", include_str!("../../templates/check_etcd_certificates"))
         }
@@ -97,7 +102,7 @@ mod tests {
         let strange =
             "monitors:\n  remote:\n    nrpe:\n      disk: {command: check_disk, max_check_attempts: 3}\n";
         let published = Databag::from([("monitors".to_owned(), strange.to_owned())]);
-        let told = publish(&published);
+        let told = publish(&published, &Check::ALL[..3]);
         let monitors: Value = yaml::from_str(told["monitors"].as_deref().unwrap()).unwrap();
         let checks = monitors.pointer("/monitors/remote/nrpe").unwrap();
         assert_eq!(checks["snap.etcd.etcd"]["command"], "check_snap.etcd.etcd");
@@ -106,13 +111,18 @@ mod tests {
         assert_eq!(checks["disk"]["max_check_attempts"], 3);
         assert_eq!(told["primary"].as_deref(), Some("False"));
         let again: Databag = told.clone().into_iter().filter_map(|(key, text)| Some((key, text?))).collect();
-        assert_eq!(publish(&again), told, "saying it again changes nothing");
+        assert_eq!(publish(&again, &Check::ALL[..3]), told, "saying it again changes nothing");
     }
 
     #[test]
     fn unreadable_checks_are_replaced() {
         let published = Databag::from([("monitors".to_owned(), "[".to_owned())]);
-        assert!(publish(&published)["monitors"].as_deref().unwrap().contains("check_etcd-alarms"));
+        assert!(
+            publish(&published, &Check::ALL[..3])["monitors"]
+                .as_deref()
+                .unwrap()
+                .contains("check_etcd-alarms")
+        );
         let agent = Databag::from([("nagios_hostname".to_owned(), String::new())]);
         assert_eq!(host_name(&agent), None);
     }

@@ -1,5 +1,6 @@
 //! What was observed on this machine.
 
+use super::backups::BackupService;
 use super::{
     ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
     Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
@@ -80,6 +81,8 @@ pub struct Host {
     pub inherited: Inherited,
     /// The monitoring agent's files.
     pub checks: Checks,
+    /// The backup service, if any of it is there.
+    pub backups: Option<BackupService>,
     /// The state of the member's data in `place`.
     pub data: Data,
     /// An unfinished restore.

@@ -18,6 +18,24 @@ type Row = (&'static [&'static str], &'static str);
 
 const OPTIONS: &[Row] = &[
     (&["port=0"], "port: 0 is not a port; accepted: 1 to 65535"),
+    (
+        &["backup_directory=backups"],
+        "backup_directory: \"backups\"; accepted: empty, or an absolute path such as /srv/etcd-backups",
+    ),
+    (
+        &["backup_schedule=0 2 * * *", "backup_keep=0"],
+        "backup_schedule: \"0 2 * * *\" is in cron's notation; accepted: times in systemd's calendar notation such as \
+         hourly or 0/6:00, in UTC; backup_keep: 0; accepted: 1 to 5000",
+    ),
+    (
+        &["backup_log_window=7", "backup_recipients=me"],
+        "backup_log_window: \"7\"; accepted: a time up to 60 days such as 7d or 36h, or 0 for no log; \
+         backup_recipients: \"me\"; accepted: public keys of age (age1…), as age-keygen prints them",
+    ),
+    (
+        &["backup_identity=key"],
+        "backup_identity: accepted: the id of a Juju secret (secret:…), or the absolute path of a file on the unit",
+    ),
     (&["port=70000"], "port: 70000 is not a port; accepted: 1 to 65535"),
     (&["port=2380"], "management_port: 2380 is also the client port; the two must differ"),
     (
@@ -137,6 +155,11 @@ const OPTIONS_OF_JUJU: &[Row] = &[
 const FREE: [&str; 2] = ["nagios_context", "nagios_servicegroups"];
 
 const ACTIONS: &[Row] = &[
+    (
+        &["restore", "time=noon"],
+        "time: \"noon\"; accepted: a time with its zone, such as 2026-12-26T05:00:00Z",
+    ),
+    (&["restore", "time=2026-12-26T05:00:00Z", "revision=5"], "give either revision or time"),
     (
         &["snapshot", "target=backups"],
         "target: backups is not an absolute path; accepted: one such as /home/ubuntu/etcd-snapshots",

@@ -4,6 +4,8 @@
 //! A test fails if something cannot be measured, but never because of a high figure: other programs may be
 //! loading the machine. This is also why both sides of a comparison take turns, and why medians are reported.
 
+#[cfg(target_arch = "x86_64")]
+mod backups;
 mod deploying;
 mod footprint;
 mod hooks;

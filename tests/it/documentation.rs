@@ -41,7 +41,7 @@ const MAKE: &str =
 
 /// Pages read one after the other on the same model: each one except the last leaves it as the next one needs
 /// it.
-const SHARED: [&[&str]; 4] = [
+const SHARED: [&[&str]; 5] = [
     &[
         "docs/how-to/change-ports.md",
         "docs/how-to/use-storage.md",
@@ -52,7 +52,7 @@ const SHARED: [&[&str]; 4] = [
     ],
     &[
         "docs/how-to/deploy.md",
-        "docs/how-to/back-up.md",
+        "docs/how-to/take-a-snapshot.md",
         "docs/how-to/change-options.md",
         "docs/how-to/users-and-roles.md",
         "docs/how-to/client-credentials.md",
@@ -64,6 +64,7 @@ const SHARED: [&[&str]; 4] = [
     ],
     &["README.md", "docs/how-to/try-without-juju.md"],
     &["docs/how-to/upgrade-etcd.md", "docs/how-to/downgrade-etcd.md"],
+    &["docs/how-to/back-up.md", "docs/how-to/restore-from-the-store.md"],
 ];
 
 /// Pages with their own model.
@@ -100,6 +101,12 @@ fn how_to_recover_lost_quorum() {
 #[test]
 fn how_to_migrate_from_the_debian_package() {
     read_in_turn(&ALONE[2..3]);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn how_to_back_up() {
+    read_in_turn(SHARED[4]);
 }
 
 #[test]

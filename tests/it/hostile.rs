@@ -39,6 +39,8 @@ const NOT_ATTACHED: End =
 const NO_PACKAGE: End = Failed("there is no Debian package of etcd on this unit; ");
 const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: juju attach-resource etcd snapshot=FILE.gz, ");
+const NO_STORE: End =
+    Failed("this unit has no store for backups: relate s3-credentials or set backup_directory");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");
@@ -51,6 +53,9 @@ const NOTHING_INSTALLED: Rows = &[
         Failed("keys-version: v2 cannot be saved: this unit has no etcd configuration yet; "),
     ),
     (&["restore"], NO_SNAPSHOT),
+    (&["create-backup"], NO_STORE),
+    (&["list-backups"], NO_STORE),
+    (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], NO_CERTIFICATES),
     (&["package-client-certificates"], NO_CERTIFICATES),
     (&["generate-client-certificates"], NO_CERTIFICATES),
@@ -86,6 +91,9 @@ const STOPPED: Rows = &[
         Failed("keys-version: v2 cannot be saved: etcd is not running on this unit; "),
     ),
     (&["restore"], NO_SNAPSHOT),
+    (&["create-backup"], NO_STORE),
+    (&["list-backups"], NO_STORE),
+    (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], NOT_RUNNING),
     (&["package-client-certificates"], NOT_RUNNING),
     (&["generate-client-certificates"], NOT_RUNNING),
@@ -121,6 +129,9 @@ const DISK_FULL: Rows = &[
     ),
     (&["snapshot", "keys-version=v2"], V2_OFF),
     (&["restore"], NO_SNAPSHOT),
+    (&["create-backup"], NO_STORE),
+    (&["list-backups"], NO_STORE),
+    (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], UNWRITABLE),
     (&["package-client-certificates"], UNWRITABLE),
     (&["generate-client-certificates"], UNWRITABLE),

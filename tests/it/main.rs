@@ -13,6 +13,8 @@
 )]
 
 mod actions;
+#[cfg(target_arch = "x86_64")]
+mod backups;
 mod bad_archives;
 mod bad_inputs;
 mod bench;

@@ -1,12 +1,14 @@
 //! Drives `juju-sim` as an operator would: through its command line, with one model per test.
 //!
-//! `driver` runs its commands, `wait` waits for conditions, `cluster` has what operators do with etcd, and
-//! `consumer`, `writer` and `kubernetes` are etcd's clients. All of them work on one [`Model`].
+//! `driver` runs its commands, `wait` waits for conditions, `cluster` has what operators do with etcd, `bucket`
+//! is a store for its backups, and `consumer`, `writer` and `kubernetes` are etcd's clients. All of them work on one [`Model`].
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+#[cfg(target_arch = "x86_64")]
+mod bucket;
 mod cluster;
 mod consumer;
 mod driver;
@@ -19,6 +21,8 @@ mod turn;
 mod wait;
 mod writer;
 
+#[cfg(target_arch = "x86_64")]
+pub use bucket::{Bucket, S3};
 pub use cluster::{ETCDCTL, ids_in};
 pub use consumer::DATA;
 pub use driver::Model;

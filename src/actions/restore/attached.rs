@@ -1,4 +1,4 @@
-//! The `snapshot` resource, unpacked beside the member's data and checked, and what `restore` reports about it.
+//! What is restored, unpacked beside the member's data and checked, and what `restore` reports about it.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,8 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 
 use super::super::alarms::in_words;
 use super::super::report::Results;
-use crate::data::restoring::archive::{self, Content};
+use super::stored::{Rebuilt, Wish};
+use crate::data::restoring::archive::{self, Content, Database};
 use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, Contents};
@@ -17,30 +18,72 @@ use crate::observe;
 use crate::world::World;
 use crate::world::room::SPARE_BYTES;
 
+/// Where it comes from.
+pub(super) enum Origin<'a> {
+    /// The `snapshot` resource.
+    File {
+        path: PathBuf,
+        may_lack_digest: bool,
+    },
+    Store(&'a Wish),
+}
+
+impl<'a> Origin<'a> {
+    pub async fn of(
+        wish: &'a Wish,
+        may_lack_digest: bool,
+        world: &World,
+        tools: &Tools,
+    ) -> Result<Origin<'a>> {
+        if wish.is_given()? {
+            return Ok(Origin::Store(wish));
+        }
+        Ok(Origin::File { path: resource(world.unit.application(), tools).await?, may_lack_digest })
+    }
+}
+
 /// Its files are removed when it is dropped.
 pub(super) struct Attached {
     pub workshop: Workshop,
     pub content: Content,
     /// What its database says; nothing for a backup of the v2 store.
     pub contents: Contents,
+    rebuilt: Option<Rebuilt>,
 }
 
 impl Attached {
-    pub async fn unpack(resource: PathBuf, world: &World, may_lack_digest: bool) -> Result<Attached> {
+    pub async fn unpack(origin: Origin<'_>, world: &World, tools: &Tools) -> Result<Attached> {
         let home = Path::new(&world.host.place.data).join(swap::WORKSHOP);
         let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
-        // The disk must hold the database twice: as received and as restored.
-        let free = files::free_bytes(&home).context("cannot read the free disk space")?;
-        let limit = free.saturating_sub(SPARE_BYTES) / 2;
-        let extracting = move || archive::extract(&resource, &home, limit, may_lack_digest);
-        let content = tokio::task::spawn_blocking(extracting).await??;
-        let mut attached = Attached { workshop, content, contents: Contents::default() };
+        let (content, rebuilt) = match origin {
+            Origin::File { path, may_lack_digest } => {
+                // The disk must hold the database twice: as received and as restored.
+                let free = files::free_bytes(&home).context("cannot read the free disk space")?;
+                let limit = free.saturating_sub(SPARE_BYTES) / 2;
+                let extracting = move || archive::extract(&path, &home, limit, may_lack_digest);
+                (tokio::task::spawn_blocking(extracting).await??, None)
+            }
+            Origin::Store(wish) => {
+                let rebuilt =
+                    Box::pin(wish.rebuild(world, &home, tools)).await.context("nothing was changed")?;
+                let (bytes, format) =
+                    (home.join(archive::DATABASE).metadata()?.len(), "backup in the store".to_owned());
+                let warning = rebuilt.warning.clone();
+                (Content::Database(Database { bytes, is_proved: true, format, warning }), Some(rebuilt))
+            }
+        };
+        let mut attached = Attached { workshop, content, rebuilt, contents: Contents::default() };
         if attached.v2_store().is_none() {
             let described = etcd::describe(&attached.database());
             attached.contents =
                 described.context("the snapshot is not etcd's, or is damaged; attach another one")?;
         }
         Ok(attached)
+    }
+
+    /// Which backup and revision it is, if it comes from the store.
+    pub fn facts(&self) -> impl Iterator<Item = (&'static str, String)> {
+        self.rebuilt.iter().flat_map(|rebuilt| rebuilt.facts.clone())
     }
 
     pub fn database(&self) -> PathBuf {
@@ -90,11 +133,12 @@ impl Attached {
             ("disarmed", (!alarms.is_empty()).then(|| in_words(alarms))),
             ("admitted", admitted.map(str::to_owned)),
         ];
-        all.into_iter().filter_map(|(key, value)| Some((format!("restore.{key}"), value?))).collect()
+        let all = all.into_iter().filter_map(|(key, value)| Some((key, value?))).chain(self.facts());
+        all.map(|(key, value)| (format!("restore.{key}"), value)).collect()
     }
 }
 
-pub(super) async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
+async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
     let fetched = tools.resource("snapshot").await;
     fetched.context("cannot fetch the snapshot resource; fix the cause, then run restore again")?.with_context(|| {
         format!(

@@ -1,22 +1,21 @@
-//! `restore check=true`: what the attached file is, and what a restore would do. It changes nothing, and fails
+//! `restore check=true`: what the attached file or the backup is, and what a restore would do. It changes nothing, and fails
 //! if the restore would be refused.
 
 use anyhow::{Context as _, Result, ensure};
 
 use super::super::alarms::in_words;
 use super::super::report::{Report, Results};
-use super::attached::{Attached, resource};
+use super::attached::{Attached, Origin};
 use crate::decide::disasters::restore_plan::{Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
 use crate::juju::Tools;
 use crate::world::{Data, World};
 
-pub(super) async fn run(world: &World, may_lack_digest: bool, tools: &Tools) -> Result<Report> {
-    let resource = resource(world.unit.application(), tools).await?;
+pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Result<Report> {
     // Unpacking would create the directory where snapd puts its link.
     ensure!(world.installed_version().is_some(), "etcd is not installed on this unit yet: see its status");
     tools.progress("unpacking and checking the snapshot").await;
-    let attached = Attached::unpack(resource, world, may_lack_digest).await?;
+    let attached = Attached::unpack(origin, world, tools).await?;
     let plan = attached.plan(world).await;
     let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let (bytes, quota) = (attached.content.bytes(), plan.as_ref().map_or(in_effect, |plan| plan.quota));
@@ -27,6 +26,7 @@ pub(super) async fn run(world: &World, may_lack_digest: bool, tools: &Tools) -> 
         ("quota-bytes", quota.to_string()),
         ("quota-used-percent", (bytes.saturating_mul(100) / quota).to_string()),
     ];
+    said.extend(attached.facts());
     if attached.v2_store().is_none() {
         let (database, contents) = (attached.database(), &attached.contents);
         let keys = tokio::task::spawn_blocking(move || etcd::count_keys(&database)).await?;

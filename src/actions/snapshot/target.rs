@@ -85,7 +85,7 @@ pub(in crate::actions) fn human(bytes: u64) -> String {
 
 const TELL_EVERY: Duration = Duration::from_secs(5);
 
-pub(super) async fn telling<T>(
+pub(in crate::actions) async fn telling<T>(
     work: impl Future<Output = T>,
     progress: impl fmt::Display,
     tools: &Tools,

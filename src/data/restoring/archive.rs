@@ -70,7 +70,7 @@ impl Content {
         }
     }
 
-    /// What the operator has to know about a database without a digest.
+    /// What the operator has to know about it, such as that it has no digest.
     pub fn warning(&self) -> Option<&str> {
         match self {
             Content::Database(database) => database.warning.as_deref(),

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result};
 
 use crate::data::private::{self, Private};
 use crate::etcd::{self, Client};
-use crate::host::directory;
+use crate::host::directory::{self, Workshop};
 use crate::process::Run;
 
 /// The only member of the new cluster.
@@ -70,12 +70,30 @@ pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<
     Ok(built)
 }
 
+/// Does the `work` on a scratch etcd that starts with exactly this database. `data`: a directory for it, which is
+/// removed afterwards.
+pub async fn on_scratch<T>(
+    (programs, patience): (&Path, Duration),
+    database: &Path,
+    data: &Path,
+    work: impl AsyncFnOnce(&Client) -> Result<T>,
+) -> Result<T> {
+    let home = Workshop::open(data).with_context(|| format!("cannot create {}", data.display()))?;
+    let (data, workshop) = (&home.path().join("data"), &home.path().join("private"));
+    let peer_url = &etcd::loopback(1);
+    let member =
+        Member { programs, name: "private", peer_url, token: "scratch", user: None, revision: 0, patience };
+    run_tool(&member, database, data, 0).await?;
+    Private { programs, data, workshop, patience }.during(etcd::Purpose::Replay, work).await
+}
+
 /// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.
 async fn run_tool(member: &Member<'_>, database: &Path, data: &Path, bump: i64) -> Result<bool> {
     let utility = member.programs.join("etcdutl");
     let tool = if utility.exists() { utility } else { member.programs.join("etcdctl") };
     let restore = Run::new(&tool).env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
-    let can_bump = restore.clone().arg("--help").status().await?.text().contains("--bump-revision");
+    let can_bump =
+        bump > 0 && restore.clone().arg("--help").status().await?.text().contains("--bump-revision");
     let mut run = restore
         .arg(database)
         .arg("--data-dir")

@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::Next;
 use crate::decide::server::service;
+use crate::decide::{Next, backups};
 use crate::options::Options;
+use crate::paths::backups::{FOR_NAGIOS, REPORTS};
 use crate::paths::{COMMON, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES};
 use crate::relations::Endpoint;
 use crate::relations::nrpe::{Check, host_name, plugin};
@@ -23,6 +24,11 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }
     let remove = have.files.keys().filter(|path| !wanted.contains_key(*path)).cloned().collect();
     Next::unless_failed(w, Step::WriteChecks { write: wanted, remove })
+}
+
+/// The check for backups is the last, and is left out without a store.
+pub(super) fn offered(w: &World) -> &'static [Check] {
+    &Check::ALL[..Check::ALL.len() - usize::from(!backups::are_expected(w))]
 }
 
 /// Every file that should exist, by path; `None` while that is unknown.
@@ -42,7 +48,7 @@ fn files(w: &World, options: &Options, agent: &Related) -> BTreeMap<String, Stri
     let host = agent.said.first().and_then(host_name);
     let host = host.unwrap_or_else(|| format!("{}-{unit}", options.nagios.context));
     let mut files = BTreeMap::new();
-    for check in Check::ALL {
+    for &check in offered(w) {
         let (name, text) = plugin(check);
         files.insert(format!("{NRPE_PLUGINS}/{name}"), text.to_owned());
         let command = check.command();
@@ -68,6 +74,7 @@ fn arguments(w: &World, options: &Options, check: Check) -> String {
         Check::Certificates => {
             ["ca", "server", "client"].map(|name| format!("{COMMON}/{name}.crt")).join(" ")
         }
+        Check::Backups => format!("{REPORTS}/{FOR_NAGIOS}"),
     }
 }
 
@@ -78,6 +85,7 @@ fn nagios_service(check: Check, host: &str, groups: &str) -> String {
         Check::Service => "etcd is running",
         Check::Alarms => "etcd has no alarms",
         Check::Certificates => "etcd's certificates are valid",
+        Check::Backups => "etcd is backed up",
     };
     format!(
         "{HEADER}define service {{\n    use active-service\n    host_name {host}\n    \

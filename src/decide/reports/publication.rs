@@ -8,7 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::monitoring;
+use super::{monitoring, nagios_checks};
+use crate::decide::backups;
 use crate::decide::certificates::{ca_rotation, client_certificates, created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
@@ -160,9 +161,10 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
     match one.endpoint {
         Endpoint::Db => (client_data(w, one).as_ref().map(db::publish), None),
         Endpoint::Proxy => (client_data(w, one).as_ref().map(proxy::publish), None),
-        Endpoint::Nrpe => (Some(nrpe::publish(&one.published)), None),
+        Endpoint::Nrpe => (Some(nrpe::publish(&one.published, nagios_checks::offered(w))), None),
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
         Endpoint::Grafana => (monitoring::for_grafana(w, one), None),
+        Endpoint::S3 => (None, Some(backups::request(w))),
         // See `certificate_request`.
         Endpoint::Certificates => (None, None),
     }

@@ -12,6 +12,7 @@ mod words;
 use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::etcd::Version;
+use crate::relations::Endpoint;
 use crate::step::{Removal, Step};
 use crate::world::{Data, Leadership, World};
 
@@ -46,6 +47,7 @@ fn check_patience(waiting: &Waiting) -> Verdict {
 }
 
 /// Lists every kind of step, so that whoever adds one has to decide what it requires.
+#[expect(clippy::too_many_lines, reason = "one arm for each step")]
 fn check_step(w: &World, step: &Step) -> Verdict {
     match step {
         Step::AddLearner { .. } => members::check_join(w),
@@ -96,6 +98,16 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(leftovers.iter().all(is_left), "this is not the earlier charm's")
         }
         Step::WriteChecks { remove, .. } => data::check_removed_files(remove),
+        Step::StartBackupService(settings) => demand(
+            w.peers.cluster.cluster == Some(settings.cluster) || w.host.backups.is_some(),
+            "no such cluster is agreed",
+        ),
+        Step::RemoveBackupService => {
+            let has_store = w.related.iter().any(|one| one.endpoint == Endpoint::S3)
+                || w.unread.iter().any(|one| one.endpoint() == Some(Endpoint::S3))
+                || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
+            demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
+        }
         Step::PutAway(paths) => data::check_put_away(w, paths),
         Step::DistrustAuthority => demand(w.event.is_leaving(), "this unit still needs its authority"),
         // None of these touches data or membership, nor starts, stops or restarts a server.

@@ -51,6 +51,7 @@ pub(crate) fn first_hook(number: u32) -> World {
     let unit: crate::juju::UnitName = format!("etcd/{number}").parse().unwrap();
     let address = format!("10.0.0.{}", number + 1);
     let juju = JujuFacts {
+        secrets: Default::default(),
         unit: unit.clone(),
         event: Event::Look("install".into()),
         version: "3.6.0".parse().unwrap(),
@@ -98,6 +99,7 @@ pub(crate) fn first_hook(number: u32) -> World {
 /// Nothing is installed on it; it is marked as this unit's.
 fn bare_machine(unit: &crate::juju::UnitName) -> Host {
     Host {
+        backups: None,
         snap: Reading::Known(None),
         unready: None,
         source: Some(Source::Channel("3.4/stable".parse().unwrap())),

@@ -14,7 +14,7 @@ const SIZES: [(u64, usize); 3] = [(64, 5), (512, 3), (2048, 1)];
 const TARGET: f64 = 2.0;
 
 /// Text like the records of a container platform: gzip reduces it to a third.
-const RECORDS: &str = r#""".join('{"uid":"%s","name":"pod-%d","phase":"Running","address":"10.1.%d.%d"}\n'
+pub const RECORDS: &str = r#""".join('{"uid":"%s","name":"pod-%d","phase":"Running","address":"10.1.%d.%d"}\n'
     % (os.urandom(16).hex(), n, n % 250, n % 199) for n in range(12000))[:1 << 20].encode()"#;
 
 /// etcdctl can only write to a file, so gzip has to run after it.

@@ -167,6 +167,16 @@ impl<'a> Kubernetes<'a> {
         self.model.ledger.note_writes(writes);
     }
 
+    /// Deletes all objects through the API server, as an operator might by mistake.
+    pub fn delete_everything(&self) {
+        let first = self.writes().into_iter().find(Write::is_object).unwrap();
+        let request = "curl -fsS -o /dev/null -X DELETE --cacert apiserver.crt --noproxy '*' \
+                       -H \"Authorization: Bearer $(cut -d, -f1 tokens.csv)\" \
+                       https://127.0.0.1:6443/api/v1/namespaces/default/configmaps";
+        self.model.shell(UNIT, &format!("cd {DATA}/kubernetes && {request}"));
+        assert!(!first.is_in(&self.keys()), "{first:?} is still there");
+    }
+
     fn faults_of_list(&self, name: &str, query: &str, before: &Keys) -> Vec<String> {
         judge::of_list(name, before, &self.ask(&format!("list '{query}'")), &self.keys())
     }

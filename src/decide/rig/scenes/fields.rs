@@ -27,6 +27,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
+            secrets,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
         texts!(&w.peers => Peers {
@@ -40,7 +41,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             request, draft, trusted, shell_profile, place, runs_in, kept, owner, identity, log_end, old_records,
             damage, healed, is_removed, dispensable, usual_is_newer, inherited, checks, data, restore, recovery,
             root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
-            upgrade_refused, room, roster,
+            upgrade_refused, room, roster, backups,
         }),
         texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {

@@ -11,7 +11,7 @@ use crate::etcd::{
 };
 use crate::event::Event;
 use crate::host::{Installed, Offer};
-use crate::options::CertificateAuthority;
+use crate::options::{CertificateAuthority, KeyPlace};
 use crate::paths::{DATA, NRPE_PLUGINS};
 use crate::relations::Endpoint;
 use crate::relations::authority::{Draft, OwnRequest};
@@ -21,9 +21,10 @@ use crate::state::healed::Healed;
 use crate::state::snapd_options::HTTP;
 use crate::state::store_check::StoreCheck;
 use crate::step::StepKind;
+use crate::world::backups::BackupService;
 use crate::world::{
     AuthorityReply, ConfigFile, Data, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place, Reading,
-    Service, Source, TrackedChannel, Unread, Unready, World,
+    SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
 };
 
 #[derive(Clone, Copy)]
@@ -54,7 +55,17 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 27] = [
+pub(super) const TOLD: [Twist; 29] = [
+    twist("backups go to a directory, and their key is in a secret", |w| {
+        if let Ok(options) = &mut w.juju.options {
+            options.backups.directory = Some("/srv/backups".into());
+            options.backups.identity = Some(KeyPlace::Secret("secret:a".into()));
+            w.juju
+                .secrets
+                .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
+        }
+    }),
+    twist("some of a backup service is there", |w| w.host.backups = Some(BackupService::default())),
     twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
     twist("the model has a proxy", |w| {
         w.proxies.http = Some("http://10.0.0.99:3128".into());

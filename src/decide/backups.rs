@@ -1,0 +1,238 @@
+//! Backups. Here: whether this unit runs their service, and with which settings. The service itself asks [`duty`]
+//! and [`retention`], and restores and drills ask [`plan`].
+//!
+//! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
+
+pub(crate) mod duty;
+pub(crate) mod plan;
+pub(crate) mod retention;
+
+use crate::decide::Next;
+use crate::etcd::quota_bytes;
+use crate::event::{Event, LeavingHook};
+use crate::juju::Databag;
+use crate::options::{KeyPlace, Options};
+use crate::reason::Warning;
+use crate::relations::s3::{self, Bucket};
+use crate::relations::{Changes, Endpoint};
+use crate::step::{Step, StepKind};
+use crate::world::backups::{BackupService, Location, PrivateKeys, Settings};
+use crate::world::{Reading, Related, World};
+
+enum Wanted {
+    Nothing,
+    /// Whatever is there; with the reason, if the operator has to know.
+    Unchanged(Option<String>),
+    Service(Box<Settings>),
+}
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let (have, settings) = match (w.host.backups.as_ref(), wanted(w)) {
+        (Some(_), Wanted::Nothing) => return Next::unless_failed(w, Step::RemoveBackupService),
+        (None, Wanted::Nothing) => return None,
+        (have, Wanted::Unchanged(_)) => (have, Box::new(have?.settings.clone()?)),
+        (have, Wanted::Service(settings)) => (have, settings),
+    };
+    let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && is_set_up(have);
+    // Once in a run: a service that does not stay up is reported.
+    if have.is_some_and(is_so) || w.attempts.done(StepKind::StartBackupService) {
+        return None;
+    }
+    Next::unless_failed(w, Step::StartBackupService(settings))
+}
+
+fn is_set_up(service: &BackupService) -> bool {
+    service.is_current && service.is_started
+}
+
+/// Whether the service gives no rule anything to do or to report.
+pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
+    is_set_up(service) && service.trouble(now_s).is_none()
+}
+
+/// Whether the operator has asked for backups.
+pub(crate) fn are_expected(w: &World) -> bool {
+    w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(None))
+}
+
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let failed = [StepKind::StartBackupService, StepKind::RemoveBackupService];
+    let failed = failed.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
+    let waits = match wanted(w) {
+        Wanted::Unchanged(why) => why,
+        Wanted::Nothing | Wanted::Service(_) => None,
+    };
+    let reported = || w.host.backups.as_ref()?.trouble(w.now_s);
+    failed.or(waits).or_else(reported).map(|why| Warning::Backups { why })
+}
+
+/// What the application asks of the provider of a bucket.
+pub(crate) fn request(w: &World) -> Changes {
+    s3::request(wished_bucket(w), w.juju.version.has_secrets())
+}
+
+/// A name that S3 accepts, and that nobody else has.
+fn wished_bucket(w: &World) -> String {
+    format!("etcd-{}", w.model).trim_end_matches('-').to_owned()
+}
+
+fn wanted(w: &World) -> Wanted {
+    match &w.event {
+        // The keys go with the unit. Until then its member may be the raft leader.
+        Event::Leaving(LeavingHook::Stop) => Wanted::Nothing,
+        Event::Leaving(_) => Wanted::Unchanged(None),
+        _ => settings(w).unwrap_or_else(Wanted::Unchanged),
+    }
+}
+
+fn settings(w: &World) -> Result<Wanted, Option<String>> {
+    let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
+    let Options { backups: options, quota_backend_bytes, .. } = w.options.as_ref().map_err(|_| None)?;
+    let (relation, cluster) = w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(None)?;
+    let model: String = w.model.chars().take(8).collect();
+    let keys = match &options.identity {
+        // The service says that it has no key; that must not keep it from taking backups.
+        Some(KeyPlace::Secret(id)) => secret(w, id).ok().map(PrivateKeys::of_secret),
+        Some(KeyPlace::File(path)) => Some(PrivateKeys::File(path.clone())),
+        None => None,
+    };
+    Ok(Wanted::Service(Box::new(Settings {
+        source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
+        cluster,
+        location,
+        quota_bytes: quota_bytes(*quota_backend_bytes),
+        proxies: w.proxies.clone(),
+        schedule: options.schedule.clone(),
+        keep: options.keep,
+        log_window_s: options.log_window_s,
+        recipients: options.recipients.clone(),
+        keys,
+    })))
+}
+
+/// Why the secret that `backup_identity` names cannot be read.
+pub(crate) fn key_note(w: &World) -> Option<Warning> {
+    let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
+    let why =
+        format!("backup_identity: {}: juju grant-secret {id} {}", secret(w, id).err()?, w.unit.application());
+    w.host.backups.as_ref().map(|_| Warning::Backups { why })
+}
+
+/// The store, if there is one. An error without a reason: the status names it anyway.
+fn location(w: &World) -> Result<Option<Location>, Option<String>> {
+    let directory = w.options.as_ref().map_err(|_| None)?.backups.directory.clone();
+    if w.why_unread(Endpoint::S3.name()).is_some() {
+        return Err(None);
+    }
+    match (w.related.iter().find(|one| one.endpoint == Endpoint::S3), directory) {
+        (Some(one), Some(_)) => Err(Some(format!(
+            "there are two stores: reset backup_directory, or remove the relation to {}",
+            one.application
+        ))),
+        (Some(one), None) => match bucket(w, one) {
+            Ok(bucket) => Ok(Some(Location::Bucket(Box::new(bucket)))),
+            Err(why) => Err(Some(format!("{}: {why}", one.application))),
+        },
+        (None, directory) => Ok(directory.map(Location::Directory)),
+    }
+}
+
+fn bucket(w: &World, provider: &Related) -> Result<Bucket, String> {
+    let bag = match &provider.said_by_application {
+        Reading::Known(bag) => bag,
+        Reading::Unknown(why) => return Err(format!("its databag cannot be read: {why}")),
+    };
+    let keys = s3::secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
+    Bucket::read(bag, keys, &wished_bucket(w))
+}
+
+fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {
+    let read = w.secrets.get(id);
+    let why = read.and_then(|secret| secret.0.why_unknown()).unwrap_or("Juju was not asked");
+    read.and_then(|secret| secret.0.known()).ok_or_else(|| format!("the secret cannot be read ({why})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::world::SecretContent;
+
+    fn bag(pairs: &[(&str, &str)]) -> Databag {
+        pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+    }
+
+    /// Its provider has the keys in a secret.
+    fn related() -> World {
+        let mut w = settled(0, &three());
+        let said_by_application = Reading::Known(bag(&[("bucket", "b"), ("secret-extra", "secret:a")]));
+        let provider =
+            Related { endpoint: Endpoint::S3, said_by_application, ..consumer("s3-credentials:9") };
+        w.related.push(Related { application: "s3".into(), ..provider });
+        let keys = Reading::Known(bag(&[("access-key", "name"), ("secret-key", "hidden")]));
+        w.juju.secrets.insert("secret:a".into(), SecretContent(keys));
+        w
+    }
+
+    fn running() -> World {
+        let mut w = related();
+        let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
+        let settings = Some(*settings);
+        w.host.backups = Some(BackupService {
+            settings,
+            is_current: true,
+            is_started: true,
+            up_s: Some(1),
+            standing: None,
+        });
+        w
+    }
+
+    #[test]
+    fn without_a_store_nothing_runs_and_with_one_no_key_is_shown() {
+        let none = settled(0, &three());
+        assert_eq!((next(&none), note(&none), are_expected(&none)), (None, None, false));
+        let w = running();
+        assert_eq!((next(&w), note(&w)), (None, None));
+        assert!(!format!("{:?} {:?}", w.host.backups, w.secrets).contains("hidden"));
+    }
+
+    #[test]
+    fn the_service_keeps_its_settings_while_others_cannot_be_known() {
+        let changes: [(fn(&mut World), &str); 3] = [
+            (|w| w.juju.secrets.clear(), "s3: the secret cannot be read"),
+            (|w| w.related.last_mut().unwrap().said_by_application = Reading::Known(bag(&[])), "no keys yet"),
+            (|w| w.juju.options.as_mut().unwrap().backups.directory = Some("/srv".into()), "two stores"),
+        ];
+        for (change, why) in changes {
+            let mut w = running();
+            change(&mut w);
+            assert_eq!(next(&w), None);
+            assert!(note(&w).unwrap().to_string().contains(why), "{why}");
+        }
+    }
+
+    #[test]
+    fn it_is_started_again_after_a_refresh_and_reported_if_it_is_silent() {
+        let mut w = running();
+        w.host.backups.as_mut().unwrap().is_current = false;
+        assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
+        let mut w = running();
+        let service = w.host.backups.as_mut().unwrap();
+        service.up_s = Some(500);
+        assert!(!is_steady(service, 0));
+        assert!(note(&w).unwrap().to_string().contains("does not work"));
+    }
+
+    #[test]
+    fn it_goes_with_its_store_and_with_the_last_hook() {
+        let mut w = running();
+        w.juju.event = Event::Leaving(LeavingHook::PeerDeparted);
+        assert_eq!(next(&w), None);
+        w.juju.event = Event::Leaving(LeavingHook::Stop);
+        assert_eq!(next(&w), Some(Next::Do(Step::RemoveBackupService)));
+        let mut w = running();
+        w.related.clear();
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveBackupService));
+    }
+}

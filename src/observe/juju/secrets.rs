@@ -1,0 +1,31 @@
+//! Reads the Juju secrets of others that options and relations name.
+
+use std::collections::BTreeMap;
+
+use crate::juju::Tools;
+use crate::options::{KeyPlace, Options};
+use crate::relations::{Endpoint, s3};
+use crate::world::{Reading, Related, SecretContent};
+
+pub(super) async fn read(
+    options: Option<&Options>,
+    related: &[Related],
+    tools: &Tools,
+) -> BTreeMap<String, SecretContent> {
+    let providers = related.iter().filter(|one| one.endpoint == Endpoint::S3);
+    let for_buckets = providers.filter_map(|one| s3::secret_id(one.said_by_application.known()?));
+    let identity = match options.and_then(|options| options.backups.identity.as_ref()) {
+        Some(KeyPlace::Secret(id)) => Some(id.as_str()),
+        Some(KeyPlace::File(_)) | None => None,
+    };
+    let mut all = BTreeMap::new();
+    for id in for_buckets.chain(identity) {
+        let content = match tools.secret_get(id).await {
+            Ok(Some(content)) => Reading::Known(content),
+            Ok(None) => Reading::Unknown("there is none".to_owned()),
+            Err(error) => Reading::Unknown(error.reason()),
+        };
+        all.insert(id.to_owned(), SecretContent(content));
+    }
+    all
+}

@@ -1,0 +1,184 @@
+//! The options about backups.
+
+use std::time::Duration;
+
+use super::calendar::{self, Calendar};
+use super::error::OptionError;
+use super::typed;
+
+const DAY_S: u64 = 86_400;
+/// Each adds up to 2 KiB to every object.
+const RECIPIENTS_MAX: usize = 20;
+/// Where etcd or the charm keep their own files.
+const TAKEN: [&str; 3] = ["/var/snap/etcd", "/var/lib/etcd-charm", "/media/etcd"];
+
+/// The options that start with `backup_`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Backups {
+    /// A directory as the store.
+    pub directory: Option<String>,
+    /// When full backups are taken: the text of a [`Calendar`].
+    pub schedule: String,
+    /// How many of them are kept at least.
+    pub keep: usize,
+    /// How far back the log reaches, in seconds; 0: there is none.
+    pub log_window_s: u64,
+    /// Public keys of age, sorted.
+    pub recipients: Vec<String>,
+    /// Where a private key is.
+    pub identity: Option<KeyPlace>,
+}
+
+/// Where the operator has put private keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeyPlace {
+    /// In the Juju secret with this id, including `secret:`.
+    Secret(String),
+    /// In this file on the unit.
+    File(String),
+}
+
+impl KeyPlace {
+    /// `None` for an empty text. An error never repeats the text, which may be a key.
+    pub fn parse(text: &str) -> Result<Option<KeyPlace>, &'static str> {
+        let id = text.strip_prefix("secret:").unwrap_or(text);
+        let is_id = |id: &str| id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        match text {
+            "" => Ok(None),
+            _ if is_private_key(text) => Err(EXPOSED),
+            _ if text.starts_with('/') => Ok(Some(KeyPlace::File(text.to_owned()))),
+            _ if id.rsplit('/').next().is_some_and(is_id) => {
+                Ok(Some(KeyPlace::Secret(format!("secret:{id}"))))
+            }
+            _ => Err(
+                "accepted: the id of a Juju secret (secret:…), or the absolute path of a file on the unit",
+            ),
+        }
+    }
+}
+
+const EXPOSED: &str = "this is a private key, which Juju has now recorded: make a new pair, and keep its private key in a Juju secret or a file";
+
+fn is_private_key(text: &str) -> bool {
+    text.to_uppercase().contains("AGE-SECRET-KEY")
+}
+
+/// `text`: an option's value. Invalid ones are added to `errors`.
+pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<OptionError>) -> Backups {
+    let mut all = Checked { text: &text, errors };
+    let count = usize::try_from(keep).ok().filter(|count| (1..=5000).contains(count));
+    Backups {
+        directory: all.read("backup_directory", directory),
+        schedule: all.read("backup_schedule", schedule),
+        keep: all.read("backup_keep", |_| count.ok_or(format!("{keep}; accepted: 1 to 5000"))),
+        log_window_s: all.read("backup_log_window", window),
+        recipients: all.read("backup_recipients", recipients),
+        identity: all.read("backup_identity", |text| Ok(KeyPlace::parse(text)?)),
+    }
+}
+
+struct Checked<'a> {
+    text: &'a dyn Fn(&str) -> String,
+    errors: &'a mut Vec<OptionError>,
+}
+
+impl Checked<'_> {
+    fn read<T: Default>(&mut self, option: &'static str, read: impl Fn(&str) -> Result<T, String>) -> T {
+        let value = read(&(self.text)(option));
+        value.map_err(|problem| self.errors.push(OptionError { option, problem })).unwrap_or_default()
+    }
+}
+
+/// The path goes into a unit file, where some characters have a meaning.
+fn directory(text: &str) -> Result<Option<String>, String> {
+    let path = text.strip_prefix("file://").unwrap_or(text);
+    let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+    let is_odd = path.contains(|c: char| c.is_control() || "\"'\\%#".contains(c)) || parts.contains(&"..");
+    let tidy = format!("/{}", parts.join("/"));
+    match TAKEN.iter().find(|taken| std::path::Path::new(&tidy).starts_with(taken)) {
+        _ if text.is_empty() => Ok(None),
+        _ if text.starts_with("s3://") => Err(format!("{text:?} is a bucket; relate s3-credentials instead")),
+        _ if !path.starts_with('/') || parts.is_empty() || is_odd => {
+            Err(format!("{text:?}; accepted: empty, or an absolute path such as /srv/etcd-backups"))
+        }
+        Some(taken) => {
+            Err(format!("{taken} is etcd's own; accepted: a directory on a share or a second disk"))
+        }
+        None => Ok(Some(tidy)),
+    }
+}
+
+fn schedule(text: &str) -> Result<String, String> {
+    let text = if text.is_empty() { "0/6:00" } else { text };
+    let accepted = "accepted: times in systemd's calendar notation such as hourly or 0/6:00, in UTC";
+    let wrong = || format!("{text:?}{}; {accepted}", calendar::fault(text));
+    Calendar::parse(text).map(|_| text.to_owned()).ok_or_else(wrong)
+}
+
+fn window(text: &str) -> Result<u64, String> {
+    let seconds = match text.to_lowercase().as_str() {
+        "" => Some(7 * DAY_S),
+        "0" | "off" | "no" | "none" | "false" => Some(0),
+        _ => typed::duration(text).as_ref().map(Duration::as_secs),
+    };
+    let seconds = seconds.filter(|seconds| *seconds <= 60 * DAY_S);
+    seconds
+        .ok_or_else(|| format!("{text:?}; accepted: a time up to 60 days such as 7d or 36h, or 0 for no log"))
+}
+
+/// A public key of age, post-quantum or classic.
+#[expect(deprecated, reason = "the `age` of today's distributions knows only classic keys")]
+pub fn recipient(text: &str) -> Option<Box<dyn age::Recipient>> {
+    let classic = || text.parse::<age::x25519::Recipient>().ok().map(|key| Box::new(key) as _);
+    text.parse::<age::pq::Recipient>().ok().map(|key| Box::new(key) as _).or_else(classic)
+}
+
+/// Also as `age-keygen` prints one, and as a file of recipients has them.
+fn recipients(text: &str) -> Result<Vec<String>, String> {
+    if is_private_key(text) {
+        return Err(EXPOSED.to_owned());
+    }
+    let text = text.to_lowercase().replace("# public key:", "").replace("public key:", "");
+    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
+    let mut keys: Vec<String> = lines.flat_map(typed::items).map(str::to_owned).collect();
+    keys.sort();
+    keys.dedup();
+    let accepted = "accepted: public keys of age (age1…), as age-keygen prints them";
+    match keys.iter().find(|key| recipient(key).is_none()) {
+        Some(key) => Err(format!("{key:?}; {accepted}")),
+        None if keys.len() > RECIPIENTS_MAX => {
+            Err(format!("{} keys; accepted: up to {RECIPIENTS_MAX}", keys.len()))
+        }
+        // Backups would not be encrypted, although somebody meant them to be.
+        None if keys.is_empty() && !text.is_empty() => Err(format!("it has no key; {accepted}")),
+        None => Ok(keys),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_people_paste_them() {
+        assert_eq!(directory("/srv//my backups/"), Ok(Some("/srv/my backups".to_owned())));
+        for wrong in ["backups", "/", "/srv/../etc", "/srv/100%", "/media/etcd/b", "s3://b"] {
+            assert!(directory(wrong).is_err(), "{wrong}");
+        }
+        assert_eq!([window(""), window("Off"), window("1 week")], [Ok(7 * DAY_S), Ok(0), Ok(7 * DAY_S)]);
+        assert!(window("7").is_err() && window("1y").is_err());
+        let key = age::pq::Identity::generate().to_public().to_string();
+        for typed in [format!("Public key: {key}"), format!("# ops\r\n{key}\r\n# public key: {key}")] {
+            assert_eq!(recipients(&typed), Ok(vec![key.clone()]));
+        }
+        assert!(recipients(&key[..30]).is_err() && recipients("# none").is_err());
+        let id = "d4k2m8nmp25c77u0a1b0";
+        assert_eq!(KeyPlace::parse(id), Ok(Some(KeyPlace::Secret(format!("secret:{id}")))));
+    }
+
+    #[test]
+    fn a_private_key_is_refused_and_not_repeated() {
+        assert_eq!(recipients("AGE-SECRET-KEY-1QQQ"), Err(EXPOSED.to_owned()));
+        assert_eq!(KeyPlace::parse("AGE-SECRET-KEY-1QQQ"), Err(EXPOSED));
+    }
+}

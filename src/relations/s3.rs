@@ -1,0 +1,168 @@
+//! Endpoint `s3-credentials`, interface `s3`: the bucket for backups, from either track of s3-integrator.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::Changes;
+use super::description::{Description, Part, Role};
+use crate::juju::Databag;
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "s3-credentials",
+    role: Role::Requires,
+    reads: &[Part::TheirApplication, Part::OwnApplication],
+    credentials: None,
+};
+
+/// Text that no log may show.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret(pub String);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+/// A place in a bucket, and how to get there.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Bucket {
+    /// A URL without a final slash.
+    pub endpoint: String,
+    /// The endpoint's host name includes the bucket's; otherwise that goes into each path.
+    pub is_in_host_name: bool,
+    /// What requests are signed for.
+    pub region: String,
+    /// The bucket's name.
+    pub name: String,
+    /// A folder in it, without slashes at its ends; may be empty.
+    pub path: String,
+    /// Authorities to trust beside the machine's, PEM.
+    pub authorities: String,
+    /// The name of the key.
+    pub access_key: Secret,
+    /// The key.
+    pub secret_key: Secret,
+}
+
+/// What the leader asks for. The provider's own bucket wins over this wish.
+pub fn request(bucket: String, has_secrets: bool) -> Changes {
+    Changes::from([
+        ("bucket".to_owned(), Some(bucket)),
+        ("version".to_owned(), Some("1".to_owned())),
+        ("requested-secrets".to_owned(), has_secrets.then(|| r#"["access-key","secret-key"]"#.to_owned())),
+    ])
+}
+
+/// The Juju secret with the keys, unless they are in the databag itself.
+pub fn secret_id(bag: &Databag) -> Option<&str> {
+    bag.get("secret-extra").map(|id| id.trim()).filter(|id| id.starts_with("secret:"))
+}
+
+impl Bucket {
+    /// From the provider's databag and whatever has its `keys`; `wished`: the bucket that was asked for. An error
+    /// names the provider's option to correct.
+    pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Bucket, String> {
+        let text = |bag: &Databag, key: &str| {
+            bag.get(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
+        };
+        let key = |name| text(keys, name).map(Secret).ok_or("it has given no keys yet: see its status");
+        let (access_key, secret_key) = (key("access-key")?, key("secret-key")?);
+        let (name, region) = (text(bag, "bucket"), text(bag, "region"));
+        let (name, region) = (name.unwrap_or(wished.to_owned()), region.unwrap_or("us-east-1".to_owned()));
+        let name = name.trim_start_matches("s3://").trim_matches('/').to_owned();
+        let endpoint = text(bag, "endpoint").unwrap_or(format!("s3.{region}.amazonaws.com"));
+        let (scheme, host) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
+        let (scheme, host) = (scheme.to_lowercase(), host.trim_end_matches('/'));
+        let path = text(bag, "path").unwrap_or_default();
+        let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+
+        let has_only = |text: &str, more: &str| {
+            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+        };
+        let checks = [
+            ("bucket", has_only(&name, "-._:")),
+            ("region", has_only(&region, "-._")),
+            (
+                "endpoint",
+                matches!(scheme.as_str(), "http" | "https")
+                    && has_only(host, "-._:[]/")
+                    && !host.starts_with(['/', ':']),
+            ),
+            ("access-key", access_key.0.chars().all(|c| c.is_ascii_graphic())),
+            (
+                "path",
+                path.iter().all(|part| !matches!(*part, "." | "..") && !part.contains(char::is_control)),
+            ),
+        ];
+        if let Some((option, _)) = checks.iter().find(|(_, is_good)| !is_good) {
+            return Err(format!("its {option} cannot be used: correct it there"));
+        }
+        let is_in_host_name = match text(bag, "s3-uri-style") {
+            Some(style) => ["host", "virtual"].iter().any(|word| style.to_lowercase().contains(word)),
+            // Amazon's certificate does not cover a name with dots.
+            None => host.ends_with(".amazonaws.com") && !name.contains('.'),
+        };
+        let is_missing = is_in_host_name && !host.starts_with(&format!("{name}."));
+        let chain = text(bag, "tls-ca-chain").map(|chain| serde_json::from_str::<Vec<String>>(&chain));
+        let chain = chain.transpose().map_err(|_| "its tls-ca-chain cannot be used: correct it there")?;
+        Ok(Bucket {
+            endpoint: if is_missing {
+                format!("{scheme}://{name}.{host}")
+            } else {
+                format!("{scheme}://{host}")
+            },
+            is_in_host_name,
+            region,
+            name,
+            path: path.join("/"),
+            authorities: chain.unwrap_or_default().join("\n"),
+            access_key,
+            secret_key,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(pairs: &[(&str, &str)]) -> Result<Bucket, String> {
+        let keys = [("access-key", "a"), ("secret-key", "s\n")];
+        let bag: Databag =
+            keys.iter().chain(pairs).map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        Bucket::read(&bag, &bag, "wished")
+    }
+
+    #[test]
+    fn a_bucket_is_read_as_operators_type_it() {
+        let amazon = read(&[("region", "eu-west-1")]).unwrap();
+        assert_eq!(amazon.endpoint, "https://wished.s3.eu-west-1.amazonaws.com");
+        assert_eq!((amazon.is_in_host_name, amazon.secret_key.0.as_str()), (true, "s"));
+        let own =
+            read(&[("endpoint", " 10.2.0.9:7480/ "), ("bucket", "s3://b/"), ("path", "/a//b/")]).unwrap();
+        assert_eq!((own.endpoint.as_str(), own.is_in_host_name), ("https://10.2.0.9:7480", false));
+        assert_eq!((own.name.as_str(), own.path.as_str(), own.region.as_str()), ("b", "a/b", "us-east-1"));
+        let by_host = read(&[("endpoint", "HTTP://s3.example"), ("s3-uri-style", "Host")]).unwrap();
+        assert_eq!(by_host.endpoint, "http://wished.s3.example");
+        assert!(!format!("{own:?}").contains("\"s\""));
+    }
+
+    #[test]
+    fn what_cannot_be_used_is_named() {
+        let all = [
+            ("endpoint", "ftp://a"),
+            ("endpoint", "a b"),
+            ("endpoint", "http:///a"),
+            ("bucket", "a?b"),
+            ("path", "a/../b"),
+            ("tls-ca-chain", "x"),
+        ];
+        for (key, value) in all {
+            assert_eq!(read(&[(key, value)]), Err(format!("its {key} cannot be used: correct it there")));
+        }
+        assert!(read(&[("secret-key", "")]).unwrap_err().contains("no keys yet"));
+    }
+}

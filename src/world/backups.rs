@@ -1,0 +1,113 @@
+//! The backup service on this machine: what hooks tell it, and what it reports.
+
+use serde::{Deserialize, Serialize};
+
+use crate::etcd::ClusterId;
+use crate::juju::Proxies;
+use crate::relations::s3::{Bucket, Secret};
+
+/// A service that has said nothing for this many seconds does not work.
+const SILENT_S: u64 = 120;
+
+/// The service, as far as it is there.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BackupService {
+    /// `None` if they are missing, or another revision of the charm wrote them in another form.
+    pub settings: Option<Settings>,
+    /// Its program is a copy of the one that runs now.
+    pub is_current: bool,
+    /// It runs, or systemd is about to start it again; and it starts at boot.
+    pub is_started: bool,
+    /// For how long it has been running, in seconds.
+    pub up_s: Option<u64>,
+    /// Its last report.
+    pub standing: Option<Standing>,
+}
+
+impl BackupService {
+    /// What is wrong with the backups, if anything.
+    pub fn trouble(&self, now_s: u64) -> Option<String> {
+        match self.standing.as_ref().filter(|standing| now_s.abs_diff(standing.at_s) < SILENT_S) {
+            Some(standing) => standing.trouble.as_ref().map(|_| standing.to_string()),
+            None if self.up_s.is_some_and(|up_s| up_s < SILENT_S) => None,
+            None => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
+        }
+    }
+}
+
+/// All that the service needs to know.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Settings {
+    /// This application's folder in the store. No other application has this name, not even a later one in the same
+    /// model.
+    pub source: String,
+    /// Only this cluster is backed up: the data of a restore may still be put back before the application agrees.
+    pub cluster: ClusterId,
+    /// The store.
+    pub location: Location,
+    /// etcd's quota in bytes, for the room that a directory on its disk must leave.
+    pub quota_bytes: u64,
+    /// The model's proxies.
+    pub proxies: Proxies,
+    /// See [`crate::options::Backups`], also for the next three.
+    pub schedule: String,
+    /// How many full backups are kept at least.
+    pub keep: usize,
+    /// How far back the log reaches, in seconds; 0: there is none.
+    pub log_window_s: u64,
+    /// Public keys.
+    pub recipients: Vec<String>,
+    /// For drills, and for restores that name no others.
+    pub keys: Option<PrivateKeys>,
+}
+
+/// Where backups go.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[serde(rename_all = "kebab-case")]
+pub enum Location {
+    /// A directory on each unit, which may be the same share.
+    Directory(String),
+    /// A bucket.
+    #[display("s3://{}/{} at {}", _0.name, _0.path, _0.endpoint)]
+    Bucket(Box<Bucket>),
+}
+
+/// Keys that open encrypted backups.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PrivateKeys {
+    /// The content of a Juju secret.
+    Given(Secret),
+    /// A file on this unit.
+    File(String),
+}
+
+impl PrivateKeys {
+    /// From a Juju secret, whatever its keys are called.
+    pub fn of_secret(content: &crate::juju::Databag) -> PrivateKeys {
+        PrivateKeys::Given(Secret(content.values().cloned().collect::<Vec<_>>().join("\n")))
+    }
+}
+
+/// How the backups stand, as the service sees them in the store. Its [`Display`](std::fmt::Display) is one line.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[serde(rename_all = "kebab-case")]
+#[display(
+    "{}last backup: {last_backup}; log: {log}; last drill: {last_drill}",
+    trouble.as_ref().map(|trouble| format!("{trouble}; ")).unwrap_or_default()
+)]
+pub struct Standing {
+    /// When it was reported (Unix time, in seconds).
+    pub at_s: u64,
+    /// The age of the last good full backup, in words.
+    pub last_backup: String,
+    /// How far the log is behind, in words.
+    pub log: String,
+    /// The outcome and age of the last drill, in words.
+    pub last_drill: String,
+    /// What is wrong.
+    pub trouble: Option<String>,
+    /// Data would be lost if the cluster were lost now.
+    pub is_critical: bool,
+}

@@ -1,0 +1,69 @@
+//! Writes for the benchmarks, on a unit of etcd and with its client pair. Prints one number.
+//!
+//! - `load fast URL COUNT CLIENTS` sends `COUNT` transactions, each client one after another; prints the last revision.
+//! - `load steady URL COUNT` sends a thousand a second, answered or not; prints their 99th percentile in milliseconds.
+
+use std::fs;
+use std::io::Write as _;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use etcd_client::{Certificate, Client, ConnectOptions, Identity, KvClient, TlsOptions, Txn, TxnOp};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let figure = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["fast", url, count, clients] => {
+            fast(connect(url).await?, count.parse()?, clients.parse()?).await?.to_string()
+        }
+        ["steady", url, count] => steady(connect(url).await?, count.parse()?).await?.to_string(),
+        _ => bail!("usage: load fast URL COUNT CLIENTS | load steady URL COUNT"),
+    };
+    Ok(writeln!(std::io::stdout(), "{figure}")?)
+}
+
+async fn connect(url: &str) -> Result<KvClient> {
+    let file = |name| fs::read(format!("/var/snap/etcd/common/{name}"));
+    let tls = TlsOptions::new()
+        .ca_certificate(Certificate::from_pem(file("ca.crt")?))
+        .identity(Identity::from_pem(file("client.crt")?, file("client.key")?));
+    let mut client = Client::connect([url], Some(ConnectOptions::new().with_tls(tls))).await?.kv_client();
+    client.get("load", None).await?;
+    Ok(client)
+}
+
+/// Returns the revision.
+async fn write(client: &mut KvClient, number: u64) -> Result<i64> {
+    let put = TxnOp::put(format!("load/{}", number % 5000), format!("{number:0256}"), None);
+    Ok(client.txn(Txn::new().and_then([put])).await?.header().map_or(0, |header| header.revision()))
+}
+
+async fn fast(client: KvClient, count: u64, clients: usize) -> Result<i64> {
+    let mut all = JoinSet::new();
+    for first in 0..clients as u64 {
+        let mut client = client.clone();
+        all.spawn(async move {
+            let mut revision = 0;
+            for number in (first..count).step_by(clients) {
+                revision = write(&mut client, number).await?;
+            }
+            anyhow::Ok(revision)
+        });
+    }
+    all.join_all().await.into_iter().try_fold(0, |last, revision| Ok(revision?.max(last)))
+}
+
+async fn steady(client: KvClient, count: u64) -> Result<f64> {
+    let (begun, mut all) = (Instant::now(), JoinSet::new());
+    for number in 0..count {
+        let (due, mut client) = (begun + Duration::from_millis(number), client.clone());
+        sleep_until(due).await;
+        all.spawn(async move { write(&mut client, number).await.map(|_| due.elapsed()) });
+    }
+    let mut times: Vec<Duration> = all.join_all().await.into_iter().collect::<Result<_>>()?;
+    times.sort();
+    Ok(times[times.len() * 99 / 100].as_secs_f64() * 1000.0)
+}

@@ -1,0 +1,152 @@
+//! Backups in real S3 servers: the day on which a model is lost, and the day on which somebody deletes too much.
+//! The pages about backups cover a directory as the store.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, patience, run_script, wait_until};
+use crate::{COMING, OLD, PRESENT};
+
+const NAGIOS: &str = "/usr/local/lib/nagios/plugins/check_etcd_backups /run/etcd-backup/nagios; echo $?";
+
+pub fn cluster(kind: Kind, units: u32, options: &[&str]) -> Model {
+    let model = Model::new(kind);
+    let options = ["certificate_authority=internal"].iter().chain(options);
+    model.deploy_etcd_with(units, &options.flat_map(|option| ["--config", option]).collect::<Vec<_>>());
+    model
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+/// Returns the revision.
+fn put(model: &Model, words: &str) -> String {
+    let answer: Value =
+        serde_json::from_str(&model.etcdctl("etcd/0", &format!("put {words} -w json"))).unwrap();
+    answer["header"]["revision"].to_string()
+}
+
+#[test]
+fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
+    let home = tempfile::tempdir().unwrap();
+    let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
+    let objects = home.path().join("objects.tar");
+    let (source, lease) = the_old_model(recipient.trim(), &objects);
+
+    let model = cluster(COMING, 1, &[]);
+    model.make_bucket(Bucket::MinioOnTrack2, Some(&objects));
+    model.settle(1);
+    let listed = model.await_backups("etcd/0", "(this application)");
+    assert!(listed.contains(&format!("source {source}\n")) && listed.contains("encrypted"), "{listed}");
+    let refused =
+        |words: &[&str]| model.failing_action("etcd/0", &[&["restore", "revision=latest"], words].concat());
+    assert!(refused(&[]).contains(&format!("has no keys: name another in source= ({source})")));
+    let from = format!("source={source}");
+    assert!(refused(&[&from]).contains(&format!("the key for {}", recipient.trim())));
+    let secret =
+        model.run(&["add-secret", "backup-key", &format!("key#file={}", home.path().join("key").display())]);
+    let identity = format!("identity={}", secret.trim());
+    assert!(refused(&[&from, &identity]).contains("juju grant-secret"));
+
+    model.run(&["grant-secret", "backup-key", "etcd"]);
+    model.run_action("etcd/0", &["restore", "revision=latest", &from, &identity]);
+    assert_eq!(["first", "meanwhile", "last"].map(|key| model.get("etcd/0", key)), ["1", "2", "3"]);
+    let held = model.etcdctl("etcd/0", &format!("lease timetolive {lease} --keys"));
+    assert!(held.contains("TTL(3000s)") && held.contains("[last]"), "{held}");
+
+    // The new application goes on in its own folder, and leaves the old one's alone.
+    model.configure("backup_keep=1").settle(1);
+    let revision = put(&model, "later 4");
+    let now = model.await_backups("etcd/0", &format!("to {revision},"));
+    let old = |listed: &str| listed.split_once(&format!("source {source}\n")).unwrap().1.to_owned();
+    assert_eq!(old(&now), old(&listed));
+    model.remove_relation("etcd", "s3-integrator");
+    let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service 2>/dev/null; true";
+    wait_until("the service and its keys to go", patience(), || model.shell("etcd/0", left).is_empty());
+    assert!(
+        text(&model.run_action("etcd/0", &["health"])["backups"]["state"]).contains("there are no backups")
+    );
+    model.assert_no_hook_failed();
+}
+
+/// Returns its folder in the store, and a lease that it has.
+fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
+    let model = cluster(PRESENT, 3, &[&format!("backup_recipients={recipient}")]);
+    model.deploy_charm("nrpe", "nrpe");
+    model.integrate("etcd", "nrpe").make_bucket(Bucket::MinioOnTrack2, None);
+    model.settle(3);
+    put(&model, "first 1");
+    model.await_backups("etcd/0", "restorable");
+
+    model.run(&["config", "s3", "secret-key=another-key"]);
+    model.wait_active("s3");
+    let revision = put(&model, "meanwhile 2");
+    let unit = model.raft_leader(&model.units("etcd"));
+    wait_until("a warning", patience(), || model.shell(&unit, NAGIOS).ends_with("\n1\n"));
+    model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
+    model.run(&["config", "s3-integrator", "secret-key=another-key"]);
+    model.await_backups(&unit, &format!("to {revision},"));
+    model.check_all().settle(3);
+    wait_until("a good report", patience(), || model.shell(&unit, NAGIOS).starts_with("OK: last backup: "));
+    model.assert_no_hook_failed();
+
+    let lease = model.etcdctl("etcd/0", "lease grant 3000").split(' ').nth(1).unwrap().to_owned();
+    let revision = put(&model, &format!("last 3 --lease {lease}"));
+    assert!(!model.await_backups("etcd/0", &format!("to {revision},")).contains("hole"));
+    let source = text(&model.run_action("etcd/0", &["list-backups"])["source"]).to_owned();
+    model.kill_machines(model.units("etcd"));
+    model.carry_away_objects(objects);
+    (source, lease)
+}
+
+#[test]
+fn kubernetes_gets_back_the_second_before_its_objects_were_deleted() {
+    let model = cluster(OLD, 1, &[]);
+    model.make_bucket(Bucket::SeaweedOnTrack1, None);
+    model.settle(1);
+    let mut kubernetes = Kubernetes::deploy(&model);
+    model.await_backups("etcd/0", "last drill passed");
+
+    let time = format!("time={}", model.shell("etcd/0", "date --rfc-3339=ns").trim());
+    std::thread::sleep(Duration::from_secs(1));
+    kubernetes.delete_everything();
+    let checked = model.run_action("etcd/0", &["restore", &time, "check=true"]);
+    let kept = text(&checked["snapshot"]["source-revision"]);
+    assert_ne!(checked["snapshot"]["replayed-revisions"], "0");
+
+    // While the store is away nothing changes.
+    model.run_action(S3, &["stop"]);
+    assert!(model.failing_action("etcd/0", &["restore", &time]).starts_with("nothing was changed"));
+    model.run_action(S3, &["start"]);
+    kubernetes.go_back(kept.parse().unwrap(), 1, || {
+        assert_eq!(model.run_action("etcd/0", &["restore", &time])["restore"]["source-revision"], kept);
+    });
+    kubernetes.finish("the restore", 1);
+    model.assert_no_hook_failed();
+}
+
+/// `make test-full` runs this.
+mod long {
+    use super::*;
+
+    #[test]
+    fn backups_and_drills_work_inside_their_sandbox_and_after_a_reboot() {
+        let model = cluster(Kind { machines: Some("full"), ..PRESENT }, 1, &[]);
+        model.settle(1);
+        model.configure("backup_directory=/home/ubuntu/my backups").settle(1);
+        let report = || model.run_action("etcd/0", &["health"])["backups"]["state"].to_string();
+        wait_until("a complaint", patience(), || report().contains("there is no directory"));
+        model.shell("etcd/0", "install -d -o ubuntu -m 700 '/home/ubuntu/my backups'");
+        model.await_backups("etcd/0", "last drill passed");
+        let inside = "nsenter -m -t $(systemctl show -p MainPID --value etcd-backup) sh -c \
+                      'ls /var/lib/etcd-charm; touch /etc/x /var/lib/etcd-charm/backups/x 2>&1 | grep -c Read-only'";
+        assert_eq!(model.shell("etcd/0", inside), "backups\n2\n");
+        model.reboot("etcd/0").settle(1);
+        let revision = put(&model, "after reboot");
+        assert!(!model.await_backups("etcd/0", &format!("to {revision},")).contains("hole"));
+        model.assert_no_hook_failed();
+    }
+}

@@ -1,0 +1,72 @@
+//! A real S3 server on a machine of the model, and an integrator that hands out its bucket.
+
+use std::path::Path;
+
+use super::driver::Model;
+use super::{Blocked, given, test_charm};
+
+/// The server's unit.
+pub const S3: &str = "s3/0";
+
+/// Which server, and which track of the integrator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bucket {
+    /// With a private CA, and the keys in a secret.
+    MinioOnTrack2,
+    /// Without TLS, and the keys in the databag.
+    SeaweedOnTrack1,
+}
+
+impl Model {
+    /// Deploys both and relates etcd. `objects`: an archive from [`Model::carry_away_objects`].
+    pub fn make_bucket(&self, kind: Bucket, objects: Option<&Path>) {
+        let (variable, program, tls, track) = match kind {
+            Bucket::MinioOnTrack2 => ("MINIO", "/usr/local/bin/minio", "tls=true", "track=2"),
+            Bucket::SeaweedOnTrack1 => ("SEAWEEDFS", "/usr/local/bin/weed", "tls=false", "track=1"),
+        };
+        self.run(&["deploy", &test_charm("s3-server"), "s3", "--config", "bucket=backups", "--config", tls]);
+        self.run(&["deploy", &test_charm("s3-integrator"), "--config", track]);
+        self.wait_for("s3", Blocked, "");
+        self.run(&["scp", &given(variable).display().to_string(), &format!("{S3}:{program}")]);
+        if let Some(archive) = objects {
+            self.run(&["scp", &archive.display().to_string(), &format!("{S3}:/tmp/s3.tar")]);
+            self.shell(S3, "tar -C /srv -xf /tmp/s3.tar");
+        }
+        self.run(&["config", "s3", &format!("program={program}")]);
+        self.wait_active("s3");
+        let status = self.status();
+        let endpoint =
+            status["applications"]["s3"]["units"][S3]["workload-status"]["message"].as_str().unwrap();
+        let mut options = vec![format!("endpoint={endpoint}")];
+        if kind == Bucket::MinioOnTrack2 {
+            options.push(format!("tls-ca-chain={}", self.run_action(S3, &["ca"])["ca"].as_str().unwrap()));
+        }
+        let keys =
+            ["bucket=backups", "path=/prod/", "access-key=test-access-key", "secret-key=test-secret-key"];
+        let words =
+            ["config", "s3-integrator"].into_iter().chain(keys).chain(options.iter().map(String::as_str));
+        self.run(&words.collect::<Vec<_>>());
+        self.integrate("etcd", "s3-integrator");
+    }
+
+    /// Stops the server, and saves what it has in this file of the host.
+    pub fn carry_away_objects(&self, archive: &Path) {
+        self.run_action(S3, &["stop"]);
+        self.shell(S3, "tar -C /srv -cf /tmp/s3.tar s3");
+        self.run(&["scp", &format!("{S3}:/tmp/s3.tar"), &archive.display().to_string()]);
+    }
+
+    /// Waits until `list-backups` shows this text, and returns all that it shows.
+    #[track_caller]
+    pub fn await_backups(&self, unit: &str, text: &str) -> String {
+        let mut output = String::new();
+        super::wait_until(&format!("{text:?} among the backups"), super::patience(), || {
+            output = self.action(unit, &["list-backups"]).0["output"].as_str().unwrap_or_default().to_owned();
+            output.contains(text) || {
+                std::thread::sleep(std::time::Duration::from_secs(2));
+                false
+            }
+        });
+        output
+    }
+}
