@@ -112,8 +112,9 @@ fn the_data_there_is_restored(model: &Model) {
     assert_eq!(model.get("etcd/1", "kept"), "yes");
 }
 
-/// How a new encrypted volume reads, at least at its start: filling all of it would take long.
-const NOISE: &str = "dd if=/dev/urandom of=$D bs=1M count=8 conv=notrunc,fsync status=none";
+/// How a new encrypted volume reads, at least where the charm looks: filling all of it would take long.
+const NOISE: &str = "for at in 0 1 2 4 8 16 32 $(seq 64 64 960) 1023; do \
+                     dd if=/dev/urandom of=$D bs=1M seek=$at count=1 conv=notrunc,fsync status=none; done";
 
 #[test]
 fn a_new_volume_that_reads_as_random_bytes_is_formatted() {

@@ -17,9 +17,22 @@ const VALUES_MIN: usize = 170;
 const SAMPLE_BYTES: u64 = 64 * 1024;
 /// Samples at equal distances.
 const SAMPLES: u64 = 16;
+/// How formats begin that look random and that `blkid` does not know: gzip, zstd, xz, bzip2, lz4, zip, 7z, and what
+/// OpenSSL and age have encrypted.
+const ARCHIVES: [&[u8]; 9] = [
+    b"\x1f\x8b\x08",
+    b"\x28\xb5\x2f\xfd",
+    b"\xfd7zXZ",
+    b"BZh",
+    b"\x04\x22\x4d\x18",
+    b"PK\x03\x04",
+    b"7z\xbc\xaf",
+    b"Salted__",
+    b"age-encryption",
+];
 
-/// Whether every sector that is looked at is random or zero. Those are both ends, and the places where file
-/// systems keep spare superblocks, which outlive a damaged start: powers of two, and fractions of the size.
+/// Whether every sector that is looked at is random. Those are both ends, and the places where file systems
+/// keep spare superblocks, which outlive a damaged start: powers of two, and fractions of the size.
 pub(super) fn has_no_structure(path: &Path) -> Result<bool> {
     let mut device = File::open(path)?;
     let size = device.seek(SeekFrom::End(0))?;
@@ -30,20 +43,20 @@ pub(super) fn has_no_structure(path: &Path) -> Result<bool> {
     {
         let mut bytes = vec![0; usize::try_from(length.min(size - start)).map_err(std::io::Error::other)?];
         device.read_exact_at(&mut bytes, start)?;
-        if !bytes.chunks(SECTOR_BYTES).all(is_random_or_zero) {
+        let is_archive = start == 0 && ARCHIVES.iter().any(|header| bytes.starts_with(header));
+        if is_archive || !bytes.chunks(SECTOR_BYTES).all(is_random) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-fn is_random_or_zero(sector: &[u8]) -> bool {
+fn is_random(sector: &[u8]) -> bool {
     let mut is_seen = [false; 256];
     for byte in sector {
         is_seen[usize::from(*byte)] = true;
     }
-    let values = is_seen.iter().filter(|is_seen| **is_seen).count();
-    values >= VALUES_MIN || (values == 1 && is_seen[0])
+    is_seen.iter().filter(|is_seen| **is_seen).count() >= VALUES_MIN
 }
 
 #[cfg(test)]
@@ -71,17 +84,28 @@ mod tests {
         }
     }
 
+    #[test]
+    fn an_archive_is_somebodys_data_whether_zeros_or_random_bytes_follow_it() {
+        let (file, size) = (tempfile::NamedTempFile::new().unwrap(), 6 * END_BYTES);
+        file.as_file().set_len(size).unwrap();
+        scramble(file.as_file(), 0, 3 * END_BYTES);
+        assert!(!has_no_structure(file.path()).unwrap());
+        scramble(file.as_file(), 0, size);
+        file.as_file().write_all_at(b"\x1f\x8b\x08", 0).unwrap();
+        assert!(!has_no_structure(file.path()).unwrap());
+    }
+
     #[tokio::test]
     async fn a_file_system_with_both_ends_overwritten_is_somebodys_data() {
-        let (file, size) = (tempfile::NamedTempFile::new().unwrap(), 1024 * END_BYTES);
-        file.as_file().set_len(size).unwrap();
+        let (file, size) = (tempfile::NamedTempFile::new().unwrap(), 64 * END_BYTES);
         let scramble_ends = || {
-            scramble(file.as_file(), 0, 8 * END_BYTES);
+            scramble(file.as_file(), 0, END_BYTES);
             scramble(file.as_file(), size - END_BYTES, END_BYTES);
         };
-        scramble_ends();
+        scramble(file.as_file(), 0, size);
         assert!(has_no_structure(file.path()).unwrap());
-        let make = Run::new("/sbin/mkfs.ext4").args(["-q", "-E", "lazy_journal_init=1"]).arg(file.path());
+        let make =
+            Run::new("/sbin/mkfs.ext4").args(["-q", "-E", "lazy_journal_init=1,nodiscard"]).arg(file.path());
         make.output().await.unwrap();
         scramble_ends();
         assert!(!has_no_structure(file.path()).unwrap());
