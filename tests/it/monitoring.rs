@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::on_both_etcds;
-use crate::sim::{Kind, Model, wait_until};
+use crate::sim::{Kind, Model, patience, wait_until};
 
 on_both_etcds!(nagios_reports_problems_and_also_when_it_cannot_check);
 
@@ -15,7 +15,7 @@ const FILES: &str =
 const LOG_IN: &str = ". /etc/profile.d/etcd.sh";
 
 /// Files, databag and the checks themselves, run as the agent runs them: healthy, with an alarm, without an
-/// answer, and gone.
+/// answer, without a raft leader, and gone.
 fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
     let model = Model::with_cluster(kind, 1);
     model.configure("quota_backend_bytes=16777216");
@@ -36,6 +36,7 @@ fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
     an_alarm_is_critical(&model);
     certificates_that_end_or_are_gone(&model);
     silence_is_unknown(&model);
+    no_raft_leader_is_critical(&model);
 
     // One agent replaces the other.
     model.deploy_charm("nrpe", "another");
@@ -69,9 +70,15 @@ fn the_operators_words_are_followed(model: &Model) {
 
 fn an_alarm_is_critical(model: &Model) {
     let fill = format!(
-        "head -c 900000 /dev/zero | tr '\\0' x > /tmp/value; {LOG_IN}; \
-         for i in $(seq 60); do etcdctl put key < /tmp/value >/dev/null 2>&1 || exit 0; done; exit 1"
+        "{LOG_IN}; for i in $(seq 60); do etcdctl put key < /tmp/value >/dev/null 2>&1 || exit 0; done; exit 1"
     );
+    let nearly = format!(
+        "head -c 900000 /dev/zero | tr '\\0' x > /tmp/value; {LOG_IN}; \
+         for i in $(seq 150); do head -c 200000 /tmp/value | etcdctl put key; \
+         [ $i -lt 50 ] || check_nrpe {ALARMS} || exit 0; done; exit 1"
+    );
+    model.shell("etcd/0", &nearly);
+    check(model, ALARMS, 1, "WARNING: the database is at ");
     model.shell("etcd/0", &fill);
     check(model, ALARMS, 2, "CRITICAL: ");
     model.run_action("etcd/0", &["maintain"]);
@@ -107,4 +114,46 @@ fn silence_is_unknown(model: &Model) {
     wait_until("etcd to answer again", Duration::from_secs(30), || {
         model.shell("etcd/0", &format!("check_nrpe {ALARMS} || true")).starts_with("OK: ")
     });
+}
+
+/// The check is pointed at a second server, whose only peer stops. It is a learner at first.
+fn no_raft_leader_is_critical(model: &Model) {
+    let etcd = "/snap/etcd/current/bin/etcd";
+    let start = |name: &str, port: u16, cluster: &str| {
+        let (client, peer) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
+        let flags = format!(
+            "--name {name} --data-dir /tmp/{name} --listen-client-urls {client} --advertise-client-urls {client} \
+             --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --initial-cluster {cluster}"
+        );
+        model.shell(
+            "etcd/0",
+            &format!("env -i setsid {etcd} {flags} </dev/null >/tmp/{name}.log 2>&1 & echo $!"),
+        )
+    };
+    let etcdctl = |words: &str| {
+        let line = format!("env -i {etcd}ctl --endpoints http://127.0.0.1:4001 {words} 2>&1");
+        let mut said = String::new();
+        wait_until(words, patience(), || {
+            said = model.shell("etcd/0", &format!("{line} && echo done; true"));
+            said.ends_with("done\n")
+        });
+        said
+    };
+    let says = |code: u8, begins: &str| {
+        let line = "/usr/local/lib/nagios/plugins/check_etcd_alarms http://127.0.0.1:4003; echo \"exit $?\"";
+        wait_until(begins, Duration::from_secs(60), || {
+            let said = model.shell("etcd/0", line);
+            said.starts_with(begins) && said.ends_with(&format!("exit {code}\n"))
+        });
+    };
+    let first = start("a", 4001, "a=http://127.0.0.1:4002");
+    let added = etcdctl("member add b --learner --peer-urls http://127.0.0.1:4004");
+    let both = "a=http://127.0.0.1:4002,b=http://127.0.0.1:4004 --initial-cluster-state existing";
+    let second = start("b", 4003, both);
+    says(1, "WARNING: this member is a learner");
+    etcdctl(&format!("member promote {}", added.split_whitespace().nth(1).unwrap()));
+    says(0, "OK: ");
+    model.shell("etcd/0", &format!("kill -9 {first}"));
+    says(2, "CRITICAL: this member has no raft leader");
+    model.shell("etcd/0", &format!("kill -9 {second}"));
 }
