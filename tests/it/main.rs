@@ -13,6 +13,7 @@
 )]
 
 mod actions;
+mod alerts;
 #[cfg(target_arch = "x86_64")]
 mod backups;
 mod bad_archives;

@@ -1,0 +1,154 @@
+# Alert rules for etcd; docs/reference/alerts.md says what to do about each. The charm sends them to COS with the labels and the
+# size of its own cluster. As it stands the file is for a plain Prometheus that is related to an application "etcd" with three
+# voters. For another cluster, replace the matcher in every selector, and the number in both `vector(3)`.
+groups:
+  - name: etcd
+    rules:
+      # A machine that vanishes takes its collector with it, so these two count who is left.
+      - alert: EtcdMembersMissing
+        expr: (count(etcd_server_is_learner{juju_application="etcd"} == 0) or vector(0)) < vector(3)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Not all voters of etcd report."
+      - alert: EtcdNoQuorum
+        expr: |-
+          (count(etcd_server_has_leader{juju_application="etcd"} == 1 and etcd_server_is_learner{juju_application="etcd"} == 0)
+            or vector(0)) <= vector(3) / 2
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "No majority of voters reports a raft leader."
+      - alert: EtcdNoLeader
+        expr: etcd_server_has_leader{juju_application="etcd"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} has no raft leader."
+      # Only a warning: one stopped member of three is no outage.
+      - alert: EtcdNotScraped
+        expr: up{juju_application="etcd"} < 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} does not answer requests for metrics."
+      - alert: EtcdPeerUnreachable
+        expr: sum by (To) (rate(etcd_network_peer_sent_failures_total{juju_application="etcd"}[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages to member {{ $labels.To }} fail."
+      - alert: EtcdFrequentElections
+        expr: max(increase(etcd_server_leader_changes_seen_total{juju_application="etcd"}[15m])) >= 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The raft leader keeps changing."
+      - alert: EtcdRestarting
+        expr: changes(process_start_time_seconds{juju_application="etcd"}[30m]) > 3
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} keeps restarting."
+      # Streams can end with an error when their client leaves, and etcd refuses changes of members until they are safe.
+      - alert: EtcdRequestsFailing
+        expr: |-
+          sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd",grpc_type="unary",grpc_method!~"Member.*",
+            grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
+          / sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd"}[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} fails over 1% of {{ $labels.grpc_method }} requests."
+      - alert: EtcdManyRequestsFailing
+        expr: |-
+          sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd",grpc_type="unary",grpc_method!~"Member.*",
+            grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
+          / sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} fails over 5% of {{ $labels.grpc_method }} requests."
+      - alert: EtcdProposalsFailing
+        expr: rate(etcd_server_proposals_failed_total{juju_application="etcd"}[15m]) > 5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes through {{ or $labels.juju_unit $labels.instance }} are not committed."
+      - alert: EtcdSlowPeer
+        expr: histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{juju_application="etcd"}[5m])) > 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Round trips from {{ or $labels.juju_unit $labels.instance }} to member {{ $labels.To }} are slow."
+      - alert: EtcdSlowLog
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{juju_application="etcd"}[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} takes over 0.5 s to sync its write-ahead log."
+      - alert: EtcdVerySlowLog
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{juju_application="etcd"}[5m])) > 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} takes over 1 s to sync its write-ahead log."
+      - alert: EtcdSlowCommits
+        expr: histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket{juju_application="etcd"}[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} takes over 0.25 s to commit to its database."
+      - alert: EtcdDatabaseFilling
+        expr: etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} / etcd_server_quota_backend_bytes{juju_application="etcd"} > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The database of {{ or $labels.juju_unit $labels.instance }} is over 80% of its quota."
+      - alert: EtcdDatabaseNearlyFull
+        expr: etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} / etcd_server_quota_backend_bytes{juju_application="etcd"} > 0.95
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The database of {{ or $labels.juju_unit $labels.instance }} is over 95% of its quota."
+      - alert: EtcdDatabaseFullSoon
+        expr: |-
+          predict_linear(etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"}[4h], 14400)
+          > etcd_server_quota_backend_bytes{juju_application="etcd"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The database of {{ or $labels.juju_unit $labels.instance }} will reach its quota within four hours."
+      - alert: EtcdDatabaseFragmented
+        expr: |-
+          etcd_mvcc_db_total_size_in_use_in_bytes{juju_application="etcd"}
+          / etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} < 0.5
+          and etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} > 104857600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over half of the database file of {{ or $labels.juju_unit $labels.instance }} is unused."
+      - alert: EtcdNeverCompacted
+        expr: |-
+          delta(etcd_debugging_mvcc_current_revision{juju_application="etcd"}[6h]) > 100000
+          and changes(etcd_debugging_mvcc_compact_revision{juju_application="etcd"}[6h]) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The history on {{ or $labels.juju_unit $labels.instance }} grows and nobody compacts it."
+      # etcd has this metric from 3.6 on. It counts each time that an alarm is raised, so it can stay above 0 after a disarm;
+      # a write that succeeds shows that the alarm is over.
+      - alert: EtcdAlarm
+        expr: |-
+          etcd_debugging_server_alarms{juju_application="etcd"} > 0
+          unless on (juju_unit, instance) rate(etcd_mvcc_put_total{juju_application="etcd"}[3m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} reports the alarm {{ $labels.alarm_type }}."
+      - alert: EtcdManyOpenFiles
+        expr: process_open_fds{juju_application="etcd"} / process_max_fds{juju_application="etcd"} > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} uses over 80% of the files that it may open."

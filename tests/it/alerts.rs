@@ -1,0 +1,145 @@
+//! Every alert rule fires when it should and not just before, and has its entry in the runbook.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::sim::{given, run_script};
+
+const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/templates/alert-rules.yaml");
+const RUNBOOK: &str = include_str!("../../docs/reference/alerts.md");
+
+/// An alert, the minute at which it is looked at, series in promtool's notation with one sample a minute, and
+/// two replacements for their `?`: one that fires the alert, and one that nearly does.
+type Case = (&'static str, u32, &'static [&'static str], &'static str, &'static str);
+
+const VOTERS: &[&str] = &[
+    "etcd_server_is_learner{instance='a'} 0x20",
+    "etcd_server_has_leader{instance='a'} 1x20",
+    "etcd_server_is_learner{instance='b'} 0x20",
+    "etcd_server_has_leader{instance='b'} 1x20",
+    "etcd_server_is_learner{instance='c'} ?",
+];
+/// The third voter has vanished, and a learner does not make up for it.
+const LAST_VOTERS: &[&str] = &[
+    "etcd_server_is_learner{instance='a'} 0x20",
+    "etcd_server_has_leader{instance='a'} 1x20",
+    "etcd_server_is_learner{instance='b'} 0x20",
+    "etcd_server_has_leader{instance='b'} ?",
+    "etcd_server_is_learner{instance='d'} 1x20",
+    "etcd_server_has_leader{instance='d'} 1x20",
+];
+/// Only the second line counts as failures.
+const REQUESTS: &[&str] = &[
+    "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='OK'} 0+1000x20",
+    "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='Unavailable'} 0+?x20",
+    "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='NotFound'} 0+20x20",
+    "grpc_server_handled_total{grpc_type='bidi_stream',grpc_method='Watch',grpc_code='Unavailable'} 0+9x20",
+    "grpc_server_handled_total{grpc_type='unary',grpc_method='MemberAdd',grpc_code='Unavailable'} 0+9x20",
+];
+const ROUND_TRIPS: &[&str] = &[
+    "etcd_network_peer_round_trip_time_seconds_bucket{le='?'} 0+9x20",
+    "etcd_network_peer_round_trip_time_seconds_bucket{le='+Inf'} 0+9x20",
+];
+const SYNCS: &[&str] = &[
+    "etcd_disk_wal_fsync_duration_seconds_bucket{le='?'} 0+9x20",
+    "etcd_disk_wal_fsync_duration_seconds_bucket{le='+Inf'} 0+9x20",
+];
+const COMMITS: &[&str] = &[
+    "etcd_disk_backend_commit_duration_seconds_bucket{le='?'} 0+9x20",
+    "etcd_disk_backend_commit_duration_seconds_bucket{le='+Inf'} 0+9x20",
+];
+const SIZE: &[&str] =
+    &["etcd_mvcc_db_total_size_in_bytes{} ?x20", "etcd_server_quota_backend_bytes{} 1000x20"];
+const UNUSED: &[&str] =
+    &["etcd_mvcc_db_total_size_in_bytes{} ?x20", "etcd_mvcc_db_total_size_in_use_in_bytes{} 40000000x20"];
+const HISTORY: &[&str] =
+    &["etcd_debugging_mvcc_current_revision{} 0+9000x60", "etcd_debugging_mvcc_compact_revision{} ?"];
+const ALARM: &[&str] = &["etcd_debugging_server_alarms{alarm_type='NOSPACE'} 1x9", "etcd_mvcc_put_total{} ?"];
+
+const CASES: &[Case] = &[
+    ("EtcdMembersMissing", 20, VOTERS, "0 stale", "0 stale _x10 0x9"),
+    ("EtcdNoQuorum", 5, LAST_VOTERS, "1 stale", "1x20"),
+    ("EtcdNoLeader", 2, &["etcd_server_has_leader{} ?"], "1 0 0", "1 1 0"),
+    ("EtcdNotScraped", 6, &["up{} ?"], "0x6", "1 1 0x4"),
+    ("EtcdPeerUnreachable", 20, &["etcd_network_peer_sent_failures_total{To='b'} ?"], "0+1x20", "0 9x19"),
+    (
+        "EtcdFrequentElections",
+        14,
+        &["etcd_server_leader_changes_seen_total{} ?"],
+        "1 2 3 4 5x10",
+        "1 2 3 4x11",
+    ),
+    ("EtcdRestarting", 14, &["process_start_time_seconds{} ?"], "1 2 3 4 5x10", "1 2 3 4x11"),
+    ("EtcdRequestsFailing", 20, REQUESTS, "11", "10"),
+    ("EtcdManyRequestsFailing", 10, REQUESTS, "54", "53"),
+    ("EtcdProposalsFailing", 40, &["etcd_server_proposals_failed_total{} 0+?x40"], "310", "290"),
+    ("EtcdSlowPeer", 20, ROUND_TRIPS, "0.16", "0.15"),
+    ("EtcdSlowLog", 20, SYNCS, "0.512", "0.5"),
+    ("EtcdVerySlowLog", 20, SYNCS, "1.024", "1"),
+    ("EtcdSlowCommits", 20, COMMITS, "0.256", "0.25"),
+    ("EtcdDatabaseFilling", 20, SIZE, "810", "790"),
+    ("EtcdDatabaseNearlyFull", 20, SIZE, "960", "940"),
+    ("EtcdDatabaseFullSoon", 20, SIZE, "100+4", "100+3"),
+    ("EtcdDatabaseFragmented", 20, UNUSED, "110000000", "100000000"),
+    ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
+    ("EtcdAlarm", 9, ALARM, "7x9", "7+1x9"),
+    ("EtcdManyOpenFiles", 20, &["process_open_fds{} ?x20", "process_max_fds{} 100x20"], "81", "79"),
+];
+
+/// Names and severities.
+fn rules() -> Vec<(String, String)> {
+    let file: Value = yaml_serde::from_str(&std::fs::read_to_string(RULES).unwrap()).unwrap();
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let all = file["groups"][0]["rules"].as_array().unwrap().iter();
+    all.map(|rule| (text(&rule["alert"]), text(&rule["labels"]["severity"]))).collect()
+}
+
+/// One test of promtool: with this replacement, the alert fires so many times.
+fn promtool_test(&(alert, minute, series, ..): &Case, replacement: &str, firing: u32) -> Value {
+    let input = |line: &&str| {
+        let line = line.replace('?', replacement).replace('{', "{juju_application='etcd',");
+        let (name, values) = line.split_once(' ').unwrap();
+        json!({ "series": name, "values": values })
+    };
+    let count = format!("count(ALERTS{{alertname='{alert}',alertstate='firing'}}) or vector(0)");
+    let expected = [json!({ "labels": "{}", "value": firing })];
+    json!({
+        "interval": "1m",
+        "input_series": series.iter().map(input).collect::<Vec<_>>(),
+        "promql_expr_test": [{ "expr": count, "eval_time": format!("{minute}m"), "exp_samples": expected }],
+    })
+}
+
+#[test]
+fn every_rule_fires_and_stays_silent_under_promtool() {
+    let rules = rules();
+    let tested: BTreeSet<&str> = CASES.iter().map(|case| case.0).collect();
+    assert_eq!(tested, rules.iter().map(|(name, _)| name.as_str()).collect());
+    let both = |case: &Case| [promtool_test(case, case.3, 1), promtool_test(case, case.4, 0)];
+    let mut tests: Vec<Value> = CASES.iter().flat_map(both).collect();
+    // All machines have vanished.
+    tests.extend(
+        ["EtcdMembersMissing", "EtcdNoQuorum"].map(|name| promtool_test(&(name, 10, &[], "", ""), "", 1)),
+    );
+    let file = json!({ "rule_files": [RULES], "evaluation_interval": "1m", "tests": tests });
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("tests.json"), file.to_string()).unwrap();
+    let promtool = given("PROMTOOL");
+    let said = run_script(
+        folder.path(),
+        "\"$1\" test rules tests.json >&2; echo passed",
+        &[promtool.to_str().unwrap()],
+    );
+    assert_eq!(said, "passed\n");
+}
+
+#[test]
+fn the_runbook_has_one_entry_for_each_rule_with_its_severity_and_a_command() {
+    let entry = |text: &str| {
+        let (name, body) = text.split_once("\n\n").unwrap();
+        assert!(body.contains("`juju"), "{name} names no command");
+        (name.to_owned(), body.split(' ').next().unwrap().to_lowercase())
+    };
+    assert_eq!(RUNBOOK.split("\n### ").skip(1).map(entry).collect::<Vec<_>>(), rules());
+}
