@@ -41,6 +41,10 @@ provides:
   grafana:
     interface: grafana-dashboard
     optional: true
+  cos-agent:
+    interface: cos_agent
+    optional: true
+    limit: 1
   nrpe-external-master:
     interface: nrpe-external-master
     optional: true

@@ -5,7 +5,9 @@ pub mod authority;
 pub mod ca_trust;
 pub mod certificates;
 pub mod cluster;
+pub mod cos_agent;
 pub mod csr;
+mod dashboard;
 mod databag;
 pub mod db;
 mod description;
@@ -35,6 +37,7 @@ pub enum Endpoint {
     Nrpe,
     Prometheus,
     Grafana,
+    CosAgent,
     Certificates,
     S3,
 }
@@ -51,6 +54,7 @@ impl Endpoint {
             Endpoint::Nrpe => &nrpe::ENDPOINT,
             Endpoint::Prometheus => &prometheus::ENDPOINT,
             Endpoint::Grafana => &grafana::ENDPOINT,
+            Endpoint::CosAgent => &cos_agent::ENDPOINT,
             Endpoint::Certificates => &certificates::ENDPOINT,
             Endpoint::S3 => &s3::ENDPOINT,
         }

@@ -128,6 +128,8 @@ pub struct JujuFacts {
     pub secrets: BTreeMap<String, SecretContent>,
     /// UUID of the model; empty if Juju does not say.
     pub model: String,
+    /// Its name, likewise.
+    pub model_name: String,
 }
 
 /// Juju leadership. It never means that this unit may start a cluster.

@@ -11,6 +11,7 @@ output "offers" {
 output "provides" {
   description = "The endpoints that the charm provides."
   value = {
+    cos_agent            = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "cos-agent" }
     db                   = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "db" }
     grafana              = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "grafana" }
     nrpe_external_master = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "nrpe-external-master" }

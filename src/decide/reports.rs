@@ -1,5 +1,6 @@
 //! What the unit tells operators, related applications and monitoring.
 
+mod collector;
 pub(crate) mod housekeeping;
 pub(crate) mod monitoring;
 pub(crate) mod nagios_checks;

@@ -90,6 +90,8 @@ pub struct Context {
     pub relation: Option<RelationContext>,
     /// The model's UUID.
     pub model_uuid: Option<String>,
+    /// The model's name.
+    pub model_name: Option<String>,
     /// The model's proxies.
     pub proxies: Proxies,
 }
@@ -125,6 +127,7 @@ impl Context {
             action_name,
             relation: relation(&var)?,
             model_uuid: var("JUJU_MODEL_UUID"),
+            model_name: var("JUJU_MODEL_NAME"),
             proxies: proxies(var),
         })
     }

@@ -107,6 +107,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         related,
         unread,
         model: context.model_uuid.clone().unwrap_or_default(),
+        model_name: context.model_name.clone().unwrap_or_default(),
     };
     Ok(Facts {
         juju,

@@ -1,11 +1,11 @@
 //! Prometheus can scrape what it is given, Grafana shows it, and both follow the cluster with the same
-//! request.
+//! request. So does the collector of COS.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::sim::{Active, Kind, Model};
+use crate::sim::{Active, Cos, Kind, Model, patience, wait_until};
 use crate::{COMING, OLD};
 
 #[test]
@@ -18,9 +18,6 @@ fn prometheus_and_grafana_follow_etcd_3_4() {
 fn prometheus_and_grafana_follow_etcd_3_7_on_juju_4_0() {
     prometheus_and_grafana_follow_the_cluster(COMING);
 }
-
-/// etcd reads these from probes that it evaluates every 30 s, so a new member has none.
-const ROUND_TRIPS: &str = "etcd_network_peer_round_trip_time_seconds_bucket";
 
 /// Related before there is an etcd; then another unit, another leader, another Prometheus, a rejection, one
 /// unit fewer, another port, and the end.
@@ -41,7 +38,10 @@ fn prometheus_and_grafana_follow_the_cluster(kind: Kind) {
     model.wait_all_idle();
     let targets = scraped(&model, "first/0");
     assert_eq!(targets.len(), 2);
-    the_dashboard_shows_what_there_is(&model, &targets);
+    let cos = Cos::relate(&model);
+    cos.start(&cos.collected("etcd/0", "rules.json"));
+    assert_eq!(cos.collected("etcd/0", "published"), cos.collected("etcd/1", "published"));
+    assert!(cos.collected("etcd/0", "rules.json").contains("vector(2)"));
 
     model.make_leader("etcd/1");
     model.check_all();
@@ -56,12 +56,15 @@ fn prometheus_and_grafana_follow_the_cluster(kind: Kind) {
     assert_ne!(only_request(&model, "second/0", &["etcd/1"]), id, "two relations, two requests");
     assert_eq!(scraped(&model, "second/0"), targets);
     a_refusal_is_seen(&model);
+    every_query_finds_data(&model, &cos);
 
     model.remove_units(&["etcd/1"], 1);
     model.wait_all_idle();
     assert_eq!(only_request(&model, "first/0", &["etcd/0"]), id);
     let left = scraped(&model, "first/0");
     assert!(left.len() == 1 && left.is_subset(&targets), "{left:?}");
+    assert!(cos.collected("etcd/0", "rules.json").contains("vector(1)"));
+    model.remove_relation("collector", "etcd");
     model.configure("port=3379").settle(1);
     model.wait_all_idle();
     assert_eq!(only_request(&model, "first/0", &["etcd/0"]), id);
@@ -110,29 +113,44 @@ fn scraped(model: &Model, prometheus: &str) -> BTreeSet<String> {
     lines.lines().map(answered).collect()
 }
 
-/// Every metric used by the dashboard exists on a member of such a cluster.
-fn the_dashboard_shows_what_there_is(model: &Model, targets: &BTreeSet<String>) {
-    let dashboard: Value =
-        serde_json::from_str(&model.shell("grafana/0", "cat /var/lib/grafana/etcd.json")).unwrap();
+fn queries(dashboard: &str) -> Vec<String> {
+    let dashboard: Value = serde_json::from_str(dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
-    let queries = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
-    let mut metrics = BTreeSet::new();
-    for query in queries {
-        let text = query["expr"].as_str().unwrap();
-        // Each brace follows a name.
-        let before =
-            text.split('{').map(|part| part.rsplit(|c: char| !c.is_alphanumeric() && c != '_').next());
-        let count = text.matches('{').count();
-        metrics.extend(before.take(count).map(|name| name.unwrap().to_owned()));
-    }
-    // Prometheus' own metric, and one that members get later.
-    assert!(metrics.remove("up") && metrics.remove(ROUND_TRIPS) && metrics.len() > 20, "{metrics:?}");
-    for target in targets {
-        let text = model.shell("first/0", &format!("cat '/var/lib/prometheus/scraped-{target}'"));
-        let has = |metric: &str| text.lines().any(|line| line.split(['{', ' ']).next() == Some(metric));
-        let missing: Vec<&String> = metrics.iter().filter(|metric| !has(metric)).collect();
-        assert!(missing.is_empty(), "{target} has no {missing:?}");
-    }
+    let targets = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
+    targets.map(|target| target["expr"].as_str().unwrap().to_owned()).collect()
+}
+
+/// A query for each metric that the rules use, except those that a healthy member lacks.
+fn metrics_of_rules(rules: &str) -> Vec<String> {
+    let before = rules.split("{juju_model=").filter_map(|part| part.rsplit(['(', ' ', '"']).next());
+    let mut names: BTreeSet<&str> = before.filter(|name| !name.contains('}')).collect();
+    assert!(
+        names.remove("etcd_debugging_server_alarms") && names.remove("etcd_network_peer_sent_failures_total")
+    );
+    names.iter().map(|name| format!("count({name})")).collect()
+}
+
+/// Those of both dashboards, with a few series each. Round trips come last: etcd measures them every 30 s.
+fn every_query_finds_data(model: &Model, cos: &Cos<'_>) {
+    // What Grafana puts in for "All".
+    let variables = ["$juju_model_uuid", "$juju_model", "$juju_application"];
+    let of_cos = variables
+        .iter()
+        .fold(cos.collected("etcd/0", "dashboard.json"), |text, name| text.replace(name, ".*"));
+    let all =
+        [queries(&of_cos), queries(&model.shell("grafana/0", "cat /var/lib/grafana/etcd.json"))].concat();
+    assert!(all.len() > 50, "{all:?}");
+    let mut open = [all, metrics_of_rules(&cos.collected("etcd/0", "rules.json"))].concat();
+    wait_until("every query to find one to eight series", patience(), || {
+        let mut found = cos.query(&open).into_iter();
+        open.retain(|_| !(1..=8).contains(&found.next().unwrap().len()));
+        eprintln!("without data, or with too much: {open:?}");
+        open.is_empty()
+    });
+    // The rules select the same series: none of them misses a member.
+    wait_until("no alert about members", patience(), || {
+        cos.query(&["ALERTS{alertname=~'EtcdMembersMissing|EtcdNoQuorum'}"])[0].is_empty()
+    });
 }
 
 fn a_refusal_is_seen(model: &Model) {

@@ -11,6 +11,7 @@ use std::process::Command;
 mod bucket;
 mod cluster;
 mod consumer;
+mod cos;
 mod driver;
 mod kills;
 #[cfg(target_arch = "x86_64")]
@@ -25,6 +26,7 @@ mod writer;
 pub use bucket::{Bucket, S3};
 pub use cluster::{ETCDCTL, ids_in};
 pub use consumer::DATA;
+pub use cos::Cos;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
 pub use kubernetes::Kubernetes;

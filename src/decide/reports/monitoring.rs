@@ -85,7 +85,7 @@ fn watcher(w: &World) -> Option<&Related> {
     all.min_by_key(|one| one.relation.number())
 }
 
-fn origin(w: &World) -> Origin<'_> {
+pub(super) fn origin(w: &World) -> Origin<'_> {
     Origin { model: &w.model, application: w.unit.application() }
 }
 

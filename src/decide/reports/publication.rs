@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{monitoring, nagios_checks};
+use super::{collector, monitoring, nagios_checks};
 use crate::decide::backups;
 use crate::decide::certificates::{ca_rotation, client_certificates, created_pairs, related_authority};
 use crate::decide::data::ownership;
@@ -165,6 +165,7 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
         Endpoint::Grafana => (monitoring::for_grafana(w, one), None),
         Endpoint::S3 => (None, Some(backups::request(w))),
+        Endpoint::CosAgent => (collector::wanted(w), None),
         // See `certificate_request`.
         Endpoint::Certificates => (None, None),
     }

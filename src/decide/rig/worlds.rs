@@ -73,6 +73,7 @@ pub(crate) fn first_hook(number: u32) -> World {
         related: vec![],
         unread: vec![],
         model: "m".into(),
+        model_name: "prod".into(),
     };
     World {
         juju,

@@ -9,8 +9,8 @@ use proptest::test_runner::TestRunner;
 use super::scenes;
 use crate::world::{Addresses, Attempts, Authority, Etcd, Host, JujuFacts, Peers, Volume, World};
 
-/// The same in every world: it is only compared with what was recorded.
-const CONSTANT: &str = "JujuFacts.model";
+/// The same in every world: they are only compared with what was recorded, or passed on.
+const CONSTANT: [&str; 2] = ["JujuFacts.model", "JujuFacts.model_name"];
 
 const SCENES_MAX: usize = 5000;
 
@@ -27,7 +27,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
-            secrets,
+            model_name, secrets,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
         texts!(&w.peers => Peers {
@@ -66,7 +66,7 @@ fn scenes_vary_everything_that_a_world_has() {
             }
         }
         constant = seen.iter().filter(|(_, values)| values.len() < 2).map(|(field, _)| *field).collect();
-        if constant == [CONSTANT] {
+        if constant == CONSTANT {
             return;
         }
     }

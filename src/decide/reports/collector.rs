@@ -1,0 +1,76 @@
+//! What the collector of COS on this machine is told. It is told whatever state etcd is in: a cluster without
+//! a quorum needs its alerts most.
+
+use super::monitoring::origin;
+use crate::decide::server::service;
+use crate::relations::Changes;
+use crate::relations::cos_agent::{self, Watched};
+use crate::world::World;
+
+/// For this unit's databag; `None` leaves what is there.
+pub(super) fn wanted(w: &World) -> Option<Changes> {
+    let url = configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
+    let target = url.strip_prefix("http://")?;
+    cos_agent::publish(Watched { origin: origin(w), model_name: &w.model_name, voters: voters(w), target })
+}
+
+/// An option that the server has not followed yet changes nothing.
+fn configured_url(w: &World) -> Option<String> {
+    let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
+    urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
+}
+
+/// Members that are down count, or their loss would silence its own alert. If no server answers, the units'
+/// records say who votes.
+fn voters(w: &World) -> usize {
+    let listed = w.last_known().iter().filter(|member| !member.learner).count();
+    if listed > 0 {
+        return listed;
+    }
+    let others = w.peers.all().filter(|peer| peer.record.was_member()).count();
+    (others + usize::from(w.own_record().was_member())).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{peer_of, settled, three};
+    use crate::world::{ConfigFile, Leadership, Membership};
+
+    fn config(w: &World) -> String {
+        wanted(w).unwrap()["config"].clone().unwrap()
+    }
+
+    #[test]
+    fn every_unit_says_the_same_with_or_without_a_quorum() {
+        let healthy = config(&settled(0, &three()));
+        assert!(healthy.contains("vector(3)") && healthy.contains("[\"127.0.0.1:2381\"]"), "{healthy}");
+        let mut w = settled(2, &three());
+        w.leadership = Leadership::Follower;
+        assert_eq!(config(&w), healthy);
+        w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
+        assert_eq!(config(&w), healthy);
+        w.etcd.membership = Membership::NobodyToAsk;
+        let record = peer_of(&w.unit).record.write(&w.own_record()).into_iter();
+        w.juju.peers.own = record.filter_map(|(key, value)| Some((key, value?))).collect();
+        assert_eq!(config(&w), healthy);
+    }
+
+    #[test]
+    fn a_learner_is_not_counted() {
+        let mut members = three();
+        members[2].learner = true;
+        let told = config(&settled(0, &members));
+        assert!(told.contains("vector(2)") && !told.contains("vector(3)"), "{told}");
+    }
+
+    #[test]
+    fn the_target_is_where_the_server_listens() {
+        let mut w = settled(0, &three());
+        w.juju.options.as_mut().unwrap().port = 2381;
+        w.host.config = Some(ConfigFile::new("listen-metrics-urls: http://127.0.0.1:2381\n"));
+        assert!(config(&w).contains("[\"127.0.0.1:2381\"]"));
+        w.host.config = None;
+        assert!(config(&w).contains("[\"127.0.0.1:2382\"]"));
+    }
+}
