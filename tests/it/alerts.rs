@@ -143,3 +143,58 @@ fn the_runbook_has_one_entry_for_each_rule_with_its_severity_and_a_command() {
     };
     assert_eq!(RUNBOOK.split("\n### ").skip(1).map(entry).collect::<Vec<_>>(), rules());
 }
+
+mod long {
+    use super::*;
+    use crate::PRESENT;
+    use crate::sim::{Cos, Model, patience, wait_until};
+
+    /// The published rules, with every minute and hour shortened to a tenth.
+    fn in_quick_time(rules: &str) -> String {
+        let mut rules = rules.to_owned();
+        for (count, unit, seconds) in (1..=30).flat_map(|count| [(count, 'm', 6), (count, 'h', 360)]) {
+            for (before, after) in [('[', ']'), ('"', '"')] {
+                let quick = format!("{before}{}s{after}", count * seconds);
+                rules = rules.replace(&format!("{before}{count}{unit}{after}"), &quick);
+            }
+        }
+        rules.replace("14400", "1440")
+    }
+
+    /// The alerts of a severity that have fired since Prometheus started.
+    fn fired(cos: &Cos<'_>, severity: &str) -> BTreeSet<String> {
+        let query = format!("count_over_time(ALERTS{{alertstate='firing',severity='{severity}'}}[1h])");
+        let series = cos.query(&[query]).remove(0);
+        series.iter().map(|one| one["metric"]["alertname"].as_str().unwrap().to_owned()).collect()
+    }
+
+    #[test]
+    fn a_rolling_restart_is_silent_one_lost_machine_warns_and_two_page() {
+        let model = Model::with_cluster(PRESENT, 3);
+        model.deploy_charm("grafana", "grafana");
+        model.wait_active("grafana");
+        let cos = Cos::relate(&model);
+        cos.start(&in_quick_time(&cos.collected("etcd/0", "rules.json")));
+        let is_quiet = |query: &str| {
+            let found = cos.query(&[query, "ALERTS"]);
+            found[0].len() == 3 && found[1].is_empty()
+        };
+        wait_until("three members to report", patience(), || is_quiet("etcd_server_has_leader == 1"));
+
+        model.configure("heartbeat_interval=120").settle(3);
+        let restarted = "changes(process_start_time_seconds[1h]) == 1";
+        wait_until("three restarts to be seen, and nothing pending", patience(), || is_quiet(restarted));
+        assert_eq!((fired(&cos, "warning"), fired(&cos, "critical")), Default::default());
+
+        // A follower, since an election could fill a minute of this quick time.
+        let leader = model.raft_leader(&model.units("etcd"));
+        let follower = model.units("etcd").into_iter().find(|unit| *unit != leader).unwrap();
+        model.kill_machines([follower]);
+        wait_until("a warning", patience(), || fired(&cos, "warning").contains("EtcdMembersMissing"));
+        assert_eq!(fired(&cos, "critical"), BTreeSet::new());
+
+        model.kill_machines([leader]);
+        wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdNoQuorum"));
+        assert!(fired(&cos, "critical").contains("EtcdNoLeader"));
+    }
+}
