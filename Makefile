@@ -82,8 +82,12 @@ doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
 doc: basics ## build the API documentation: target/doc/etcd_charm/index.html
 	@cargo doc --locked --quiet --no-deps --workspace --document-private-items
 
-test: setup lint doc sim image ## run all tests but the long ones, against real etcd
-	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+# Downloads, the image and the largest crates each use only one processor, so two kinds of work run side by side. Nothing
+# goes through the pipe; the second attempt fails if the first one has.
+test: basics ## run all tests but the long ones, against real etcd
+	@$(MAKE) --no-print-directory -o basics setup sim image >&2 | \
+		$(MAKE) --no-print-directory -o basics charm lint doc PLATFORM=$(ARCHITECTURE)
+	@$(MAKE) --no-print-directory -o basics setup sim image
 	@scripts/lint-python
 	@scripts/test
 	@JUJU= IMITATE=4.0 scripts/integration -q -m quick

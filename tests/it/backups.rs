@@ -102,33 +102,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
     (source, lease)
 }
 
-#[test]
-fn kubernetes_gets_back_the_second_before_its_objects_were_deleted() {
-    let model = cluster(OLD, 1, &[]);
-    model.make_bucket(Bucket::SeaweedOnTrack1, None);
-    model.settle(1);
-    let mut kubernetes = Kubernetes::deploy(&model);
-    model.await_backups("etcd/0", "last drill passed");
-
-    let time = format!("time={}", model.shell("etcd/0", "date --rfc-3339=ns").trim());
-    std::thread::sleep(Duration::from_secs(1));
-    kubernetes.delete_everything();
-    let checked = model.run_action("etcd/0", &["restore", &time, "check=true"]);
-    let kept = text(&checked["snapshot"]["source-revision"]);
-    assert_ne!(checked["snapshot"]["replayed-revisions"], "0");
-
-    // While the store is away nothing changes.
-    model.run_action(S3, &["stop"]);
-    assert!(model.failing_action("etcd/0", &["restore", &time]).starts_with("nothing was changed"));
-    model.run_action(S3, &["start"]);
-    kubernetes.go_back(kept.parse().unwrap(), 1, || {
-        assert_eq!(model.run_action("etcd/0", &["restore", &time])["restore"]["source-revision"], kept);
-    });
-    kubernetes.finish("the restore", 1);
-    model.assert_no_hook_failed();
-}
-
-/// `make test-full` runs this.
+/// `make test-full` runs the test on a booted machine, and `make faults` the one with Kubernetes.
 mod long {
     use super::*;
 
@@ -147,6 +121,32 @@ mod long {
         model.reboot("etcd/0").settle(1);
         let revision = put(&model, "after reboot");
         assert!(!model.await_backups("etcd/0", &format!("to {revision},")).contains("hole"));
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn kubernetes_gets_back_the_second_before_its_objects_were_deleted() {
+        let model = cluster(OLD, 1, &[]);
+        model.make_bucket(Bucket::SeaweedOnTrack1, None);
+        model.settle(1);
+        let mut kubernetes = Kubernetes::deploy(&model);
+        model.await_backups("etcd/0", "last drill passed");
+
+        let time = format!("time={}", model.shell("etcd/0", "date --rfc-3339=ns").trim());
+        std::thread::sleep(Duration::from_secs(1));
+        kubernetes.delete_everything();
+        let checked = model.run_action("etcd/0", &["restore", &time, "check=true"]);
+        let kept = text(&checked["snapshot"]["source-revision"]);
+        assert_ne!(checked["snapshot"]["replayed-revisions"], "0");
+
+        // While the store is away nothing changes.
+        model.run_action(S3, &["stop"]);
+        assert!(model.failing_action("etcd/0", &["restore", &time]).starts_with("nothing was changed"));
+        model.run_action(S3, &["start"]);
+        kubernetes.go_back(kept.parse().unwrap(), 1, || {
+            assert_eq!(model.run_action("etcd/0", &["restore", &time])["restore"]["source-revision"], kept);
+        });
+        kubernetes.finish("the restore", 1);
         model.assert_no_hook_failed();
     }
 }

@@ -226,7 +226,10 @@ pub(super) fn is_needed(w: &World) -> bool {
 
 /// The machine belonged to an earlier unit, and so does its unfinished work.
 fn had_earlier_unit(w: &World) -> bool {
-    w.host.owner.as_ref().is_some_and(|owner| owner.relation != w.peers.relation)
+    w.host
+        .owner
+        .as_ref()
+        .is_some_and(|owner| owner.relation != w.peers.relation || !owner.is(&w.unit, &w.model))
 }
 
 /// Most of the remaining units are healthy voters, if any remain.
