@@ -3,7 +3,8 @@
 //! It runs a few loops side by side on one thread. They share what is known, and none waits for another, so a store
 //! that hangs stops neither the recording nor the reports. A hook restarts the service to change its settings.
 
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(target_arch = "x86_64")]
+#[cfg(test)]
 mod against_etcd;
 mod chores;
 mod shared;

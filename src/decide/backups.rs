@@ -158,6 +158,8 @@ mod tests {
     use crate::decide::rig::worlds::{consumer, settled, three};
     use crate::world::SecretContent;
 
+    type Change = fn(&mut World);
+
     fn bag(pairs: &[(&str, &str)]) -> Databag {
         pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
     }
@@ -199,7 +201,7 @@ mod tests {
 
     #[test]
     fn the_service_keeps_its_settings_while_others_cannot_be_known() {
-        let changes: [(fn(&mut World), &str); 3] = [
+        let changes: [(Change, &str); 3] = [
             (|w| w.juju.secrets.clear(), "s3: the secret cannot be read"),
             (|w| w.related.last_mut().unwrap().said_by_application = Reading::Known(bag(&[])), "no keys yet"),
             (|w| w.juju.options.as_mut().unwrap().backups.directory = Some("/srv".into()), "two stores"),

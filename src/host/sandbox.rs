@@ -126,13 +126,18 @@ mod tests {
 
     #[test]
     fn every_setting_of_the_sandbox_can_be_turned_off() {
-        let unit = include_str!("../../templates/etcd-release.service");
-        let sandbox =
-            &unit[unit.find("\nProtectSystem").unwrap()..unit.find("\nSystemCallErrorNumber").unwrap()];
+        let units = [
+            include_str!("../../templates/etcd-release.service"),
+            include_str!("../../templates/etcd-backup.service"),
+        ];
+        let sandbox = |unit: &str| {
+            unit[unit.find("\nProtectSystem").unwrap()..unit.find("\nSystemCallErrorNumber").unwrap()]
+                .replace("{writable}", "")
+        };
         let names = |text: &str| -> std::collections::BTreeSet<String> {
             text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned())).collect()
         };
-        assert_eq!(names(sandbox), names(&OFF.join("\n")));
+        assert_eq!(names(&units.map(sandbox).concat()), names(&OFF.join("\n")));
     }
 
     #[test]

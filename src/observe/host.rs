@@ -90,10 +90,15 @@ pub(super) async fn look() -> Result<Host> {
         snap,
         unready,
     };
-    Ok(match host.lost_setting() {
+    Ok(unless_misplaced(host))
+}
+
+/// Without the setting that says where the data is, what was found there may be an old copy.
+fn unless_misplaced(host: Host) -> Host {
+    match host.lost_setting() {
         Some(key) => Host { data: Data::Unreadable(format!("etcd.conf.yml has lost {key}")), ..host },
         None => host,
-    })
+    }
 }
 
 fn releases() -> Result<Releases> {

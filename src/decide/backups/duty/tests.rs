@@ -5,6 +5,8 @@ use crate::backups::catalog::tests::{point, timeline};
 use crate::decide::rig::worlds::{CLUSTER, member, status};
 use crate::world::backups::Location;
 
+type Change = fn(&mut Known);
+
 /// The only full backup is of revision 100, at 100 s.
 const NOW_S: u64 = 1000;
 
@@ -71,7 +73,7 @@ fn a_full_backup_is_taken_for_a_reason() {
     assert_eq!(known(0).why_full(&settings(), false, 6 * HOUR_S - 1), None);
     assert_eq!(known(0).why_full(&settings(), false, 6 * HOUR_S), Some("its time has come"));
     assert_eq!(known(1).why_full(&settings(), false, 6 * HOUR_S), None);
-    let changes: [(fn(&mut Known), &str); 7] = [
+    let changes: [(Change, &str); 7] = [
         (|it| view(it).timeline.fulls[0].bytes = None, "there is none"),
         (|it| view(it).timeline.fulls[0].id.at_ms = u64::MAX, "there is none"),
         (|it| view(it).timeline = timeline(1, &[100], &[(102, 200)]), "a hole"),
