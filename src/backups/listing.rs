@@ -1,4 +1,4 @@
-//! Reads the [`catalog`](super::catalog) from a store.
+//! Reads the [`catalog`] from a store.
 
 use anyhow::{Context as _, Result, ensure};
 
