@@ -9,8 +9,7 @@ use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3, given};
 use crate::snapshots::fill;
 
-/// The size of the database in MiB, and how often each side is timed.
-const SIZES: [(u64, usize); 2] = [(200, 3), (2048, 1)];
+const COLUMNS: [&str; 6] = ["what", "the charm", "beside", "ratio", "target", "met"];
 const UNIT: &str = "etcd/0";
 const MEMBER: &str = "https://127.0.0.1:2379";
 const REVISIONS: u32 = 100_000;
@@ -40,15 +39,25 @@ const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-
                          --election-timeout 10000; ./load fast https://127.0.0.1:3379";
 
 #[test]
-fn backups_are_timed_beside_the_same_work_by_hand() {
-    let mut rows: Vec<Vec<String>> = SIZES.into_iter().flat_map(full_backups).collect();
-    rows.extend(the_log());
-    tell("backups", &["what", "the charm", "beside", "ratio", "target", "met"], &rows);
+fn a_small_database_is_timed_beside_the_same_work_by_hand() {
+    tell("backups of 200 MiB", &COLUMNS, &full_backups(200, 3));
+}
+
+#[test]
+fn a_large_database_is_timed_beside_the_same_work_by_hand() {
+    tell("backups of 2 GiB", &COLUMNS, &full_backups(2048, 1));
+}
+
+#[test]
+fn the_log_is_timed_beside_a_bare_loop_and_beside_no_log() {
+    tell("the log", &COLUMNS, &the_log());
 }
 
 /// Once the service has done its first backup and drill, and is idle.
 fn with_store(mib: u64) -> Model {
-    let model = cluster(PRESENT, 1, &["quota_backend_bytes=4294967296", "backup_schedule=yearly"]);
+    // Otherwise etcd's log keeps all large values, and the machine has no room for a drill.
+    let count = if mib > 0 { "snapshot_count=100" } else { "snapshot_count=auto" };
+    let model = cluster(PRESENT, 1, &["quota_backend_bytes=4294967296", "backup_schedule=yearly", count]);
     model.settle(1);
     fill(&model, 0..mib, RECORDS);
     model.make_bucket(Bucket::MinioOnTrack2, None);
@@ -94,7 +103,8 @@ fn memory(model: &Model, what: &str) -> Vec<String> {
     ]
 }
 
-fn full_backups((mib, times): (u64, usize)) -> [Vec<String>; 3] {
+/// Each side is timed this many `times`.
+fn full_backups(mib: u64, times: usize) -> [Vec<String>; 3] {
     let model = with_store(mib);
     let memory = memory(&model, &format!("{mib} MiB"));
     let by_hand = |lines| seconds(|| model.shell(UNIT, &format!("{BY_HAND}{lines}")));
