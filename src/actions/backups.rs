@@ -38,7 +38,7 @@ impl Opened<'_> {
     pub fn of(host: &Host) -> Result<Opened<'_>> {
         let settings = host.backups.as_ref().and_then(|service| service.settings.as_ref());
         let settings = settings
-            .with_context(|| format!("this unit has no store for backups: {NO_STORE}, and see its status"))?;
+            .with_context(|| format!("this unit has no store for backups; {NO_STORE}, and see its status"))?;
         Ok(Opened { settings, store: Store::open(settings)? })
     }
 

@@ -27,7 +27,7 @@ fn everyone_is_served_whatever_happens_etcd_3_7_on_juju_4_0() {
 /// All are related before there is an authority, and so before there is a cluster.
 fn everyone_is_served_whatever_happens(kind: Kind) {
     let model = Model::new(kind);
-    model.deploy_etcd(1);
+    model.deploy_etcd_with(1, &["--config", "ca_change_delay=10s"]);
     for application in ["first", "second", "plain"] {
         model.deploy_charm("consumer", application);
     }

@@ -40,7 +40,7 @@ const NO_PACKAGE: End = Failed("there is no Debian package of etcd on this unit;
 const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: juju attach-resource etcd snapshot=FILE.gz, ");
 const NO_STORE: End =
-    Failed("this unit has no store for backups: relate s3-credentials or set backup_directory");
+    Failed("this unit has no store for backups; relate s3-credentials or set backup_directory");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");

@@ -108,7 +108,19 @@ const AT_ONCE: [&str; 8] = [
 ];
 
 /// Options that need more than a running unit; other tests change these.
-const ELSEWHERE: [&str; 4] = ["bin-source", "certificate_authority", "source-sum", "upgrade_window"];
+const ELSEWHERE: [&str; 11] = [
+    "backup_directory",
+    "backup_identity",
+    "backup_keep",
+    "backup_log_window",
+    "backup_recipients",
+    "backup_schedule",
+    "bin-source",
+    "ca_change_delay",
+    "certificate_authority",
+    "source-sum",
+    "upgrade_window",
+];
 
 fn name(option: &str) -> &str {
     option.split('=').next().unwrap()
