@@ -115,6 +115,13 @@ options:
     description: |
       What automatic compaction keeps. With periodic: a time such as 30m, 1h30m or 7d, or a plain number of hours.
       With revision: a number of revisions such as 10000.
+  defrag_window:
+    type: string
+    default: ""
+    description: |
+      When databases are defragmented automatically, in systemd's calendar notation and UTC, such as Sun 03:00. Within
+      an hour after each of these times, members whose file has 100 MiB or more and is 45% unused are defragmented one
+      at a time, the raft leader last. Only in a healthy cluster of several members. Empty: never.
   enable_v2:
     type: string
     default: auto

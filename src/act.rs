@@ -3,6 +3,7 @@
 
 mod authority;
 mod backups;
+mod defragment;
 mod download;
 mod error;
 mod fence;
@@ -20,6 +21,7 @@ mod snap;
 mod storage;
 mod upgrade;
 
+pub(crate) use defragment::{defragment, why_no_room_to_defragment};
 pub use error::StepError;
 pub use fence::set as set_fence;
 pub use files::check_room;
@@ -30,12 +32,13 @@ pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
 pub use upgrade::{reinstall, save_snapshot};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use crate::data::restoring::swap;
 use crate::host;
 use crate::issuing;
 use crate::juju::Tools;
+use crate::paths::LOGS;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::upgrade::{Change, PendingUpgrade};
@@ -50,6 +53,12 @@ fn claim_machine(owner: &Owner, world: &World) -> Result<()> {
         state::set_aside_earlier()?;
     }
     StateFile::Owner.write_text(&owner.to_string())
+}
+
+async fn start_monitor(unit: &str) -> Result<()> {
+    let prepare =
+        || host::files::make_dir(LOGS, 0o750).map(drop).with_context(|| format!("cannot create {LOGS}"));
+    host::MONITOR.start(unit, unit, prepare).await
 }
 
 /// Finishes a replacement of etcd that a killed run left half done.
@@ -104,6 +113,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
         Step::StartBackupService(settings) => Ok(backups::start(settings).await?),
         Step::RemoveBackupService => Ok(backups::remove().await?),
+        Step::StartMonitor(unit) => Ok(start_monitor(unit).await?),
+        Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS).await?),
+        Step::Defragment => defragment::own_member(world).await,
         Step::WriteConfig { settings, version, restart } => {
             Ok(files::write_config(settings, version, *restart, world)?)
         }

@@ -26,8 +26,8 @@ use self::certificates::{ca_rotation, client_certificates};
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{etcd_users, healing, leaving, membership, set_back};
-use self::reports::{housekeeping, nagios_checks, publication, status};
-use self::server::service;
+use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
+use self::server::{defragmentation, service};
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
 use crate::event::{Event, LeavingHook};
 use crate::paths::STORAGE;
@@ -58,6 +58,7 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     ca_rotation::continues_s,
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
+    defragmentation::opens_s,
     healing::note_ends_s,
     upgrade_window::opens_s,
     upgrade_window::daily_check_s,
@@ -88,12 +89,13 @@ pub fn next(w: &World) -> Next {
 }
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
-/// server on outdated data stops, the checks follow their agent, and the backups their store.
+/// server on outdated data stops, checks and metrics follow their agents, and the backups their store.
 fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| nagios_checks::next(w))
+        .or_else(|| monitor::next(w))
         .or_else(|| backups::next(w))
 }
 
@@ -162,4 +164,5 @@ fn tidy_up(w: &World) -> Option<Next> {
         .or_else(|| inherited::rest(w))
         .or_else(|| ownership::record(w))
         .or_else(|| kept::next(w))
+        .or_else(|| defragmentation::next(w))
 }

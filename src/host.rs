@@ -2,6 +2,7 @@
 //! trusted CAs. It knows nothing about Juju and decides nothing; what it cannot read is an error, never "does
 //! not exist".
 
+mod daemon;
 pub mod directory;
 pub mod disk;
 pub mod distrusted;
@@ -20,6 +21,7 @@ mod trust_store;
 mod v2_keys;
 pub mod volume;
 
+pub use daemon::{Daemon, DaemonState};
 pub use files::Written;
 pub use open_files::open_files;
 pub use refresh_timer::RefreshTimer;
@@ -66,6 +68,7 @@ pub fn release_service() -> Service {
 }
 
 /// The service that takes backups.
-pub fn backup_service() -> Service {
-    Service::new("etcd-backup")
-}
+pub const BACKUPS: Daemon = Daemon { name: "etcd-backup", home: "/var/lib/etcd-charm/backups" };
+
+/// The service that serves the charm's own metrics, and copies etcd's log.
+pub const MONITOR: Daemon = Daemon { name: "etcd-monitor", home: "/var/lib/etcd-charm/monitor" };

@@ -27,7 +27,8 @@
 //! and [`tls`] (certificates). [`relations`] has the data of each relation as types. Only [`process`] starts
 //! programs, only [`clock`] reads the clock, and [`paths`] says where things are on a unit.
 //!
-//! With a store, the same program also runs as a service that takes [`backups`].
+//! With a store, the same program also runs as a service that takes [`backups`]; for monitoring, as the
+//! [`monitor`].
 //!
 //! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
@@ -50,6 +51,7 @@ pub mod host;
 mod issuing;
 pub mod json;
 pub mod juju;
+pub mod monitor;
 pub mod observe;
 pub mod options;
 pub mod paths;

@@ -7,7 +7,10 @@ use anyhow::{Context as _, Result};
 use etcd_charm::backups::service;
 use etcd_charm::event::Event;
 use etcd_charm::juju::{self, Context, LogBuffer, StandardOutput, Tools};
-use etcd_charm::{actions, reconcile};
+use etcd_charm::{actions, monitor, reconcile};
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 fn main() -> ExitCode {
     // Each process does one short task, so no worker threads are needed.
@@ -28,8 +31,11 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> Result<()> {
-    if std::env::args_os().nth(1).is_some_and(|argument| argument == service::ARGUMENT) {
-        return service::run().await;
+    let mut arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
+    match arguments.next().as_deref() {
+        Some(service::ARGUMENT) => return as_service(service::run()).await,
+        Some(monitor::ARGUMENT) => return as_service(monitor::run(arguments)).await,
+        _ => {}
     }
     let context = Context::from_environment()?;
     let event = Event::of(&context);
@@ -48,6 +54,15 @@ async fn run() -> Result<()> {
     tracing::debug!(event = name, peak_memory = peak_memory(), "end");
     log.flush(&tools).await;
     outcome
+}
+
+/// A service logs to the journal.
+async fn as_service(work: impl Future<Output = Result<()>>) -> Result<()> {
+    let wanted = Targets::new().with_default(Level::WARN).with_target("etcd_charm", Level::INFO);
+    let lines =
+        tracing_subscriber::fmt::layer().with_writer(std::io::stderr).without_time().with_target(false);
+    tracing_subscriber::registry().with(lines).with(wanted).try_init()?;
+    work.await
 }
 
 /// The highest memory use of this process so far, in the kernel's format: `9120 kB`.

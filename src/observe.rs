@@ -2,9 +2,9 @@
 //! steps change them.
 
 mod attached_snap;
-mod backups;
 mod certificates;
 mod channel;
+mod daemons;
 mod etcd;
 mod heard;
 mod host;

@@ -38,6 +38,8 @@ pub struct Options {
     pub release: Option<WantedRelease>,
     /// When the leader may upgrade all units to a patch in the channel; `None`: only operators do that.
     pub upgrade_window: Option<Calendar>,
+    /// When members are defragmented if they need it; `None`: only operators do that.
+    pub defrag_window: Option<Calendar>,
     /// Client port.
     pub port: u16,
     /// Peer port.
@@ -142,6 +144,7 @@ impl Reader<'_> {
         Options {
             release: self.release(),
             upgrade_window: self.upgrade_window(&channel),
+            defrag_window: self.window("defrag_window"),
             channel,
             port,
             management_port,
@@ -274,21 +277,24 @@ impl Reader<'_> {
         self.checked("channel", read, WantedChannel::Auto)
     }
 
-    /// Without a channel there is nothing to install automatically.
-    fn upgrade_window(&mut self, channel: &WantedChannel) -> Option<Calendar> {
-        let text = self.text("upgrade_window");
-        if text.is_empty() {
-            return None;
-        }
+    fn window(&mut self, option: &'static str) -> Option<Calendar> {
+        let text = Some(self.text(option)).filter(|text| !text.is_empty())?;
         let calendar = Calendar::parse(&text);
         if calendar.is_none() {
             let accepted =
                 "accepted: empty, or times in systemd's calendar notation such as Sat 02:00, in UTC";
-            self.refuse("upgrade_window", format!("{text:?}{}; {accepted}", calendar::fault(&text)));
-        } else if *channel == WantedChannel::Auto {
-            self.refuse("upgrade_window", "it needs a channel, such as channel=3.5/stable");
+            self.refuse(option, format!("{text:?}{}; {accepted}", calendar::fault(&text)));
         }
         calendar
+    }
+
+    /// Without a channel there is nothing to install automatically.
+    fn upgrade_window(&mut self, channel: &WantedChannel) -> Option<Calendar> {
+        let calendar = self.window("upgrade_window")?;
+        if *channel == WantedChannel::Auto {
+            self.refuse("upgrade_window", "it needs a channel, such as channel=3.5/stable");
+        }
+        Some(calendar)
     }
 
     fn proxy(&mut self, option: &'static str, read: fn(&str) -> Result<String, String>) -> Option<String> {

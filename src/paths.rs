@@ -36,22 +36,17 @@ pub const NRPE_COMMANDS: &str = "/etc/nagios/nrpe.d";
 /// Where the agent's charm collects the services that it reports to Nagios.
 pub const NRPE_SERVICES: &str = "/var/lib/nagios/export";
 
+/// Where etcd's log is copied for a collector; `templates/etcd-monitor.service` names it too.
+pub const LOGS: &str = "/var/log/etcd-charm";
+
 /// The files of the backup service; `templates/etcd-backup.service` names them too.
 pub mod backups {
-    /// Its directory, among the charm's own files.
-    pub const HOME: &str = "/var/lib/etcd-charm/backups";
-    /// The program that runs now.
-    pub const OWN_PROGRAM: &str = "/proc/self/exe";
-    /// The copy of it that the service runs.
-    pub const PROGRAM: &str = "/var/lib/etcd-charm/backups/dispatch";
     /// What hooks tell the service, including the store's keys.
     pub const SETTINGS: &str = "/var/lib/etcd-charm/backups/settings.json";
     /// Where it may write: segments that wait for the store, and unfinished work.
     pub const WORK: &str = "/var/lib/etcd-charm/backups/work";
     /// The name of a file there by which an action says that it has added something to the store.
     pub const LOOK_AGAIN: &str = "look-again";
-    /// Its unit file.
-    pub const UNIT: &str = "/etc/systemd/system/etcd-backup.service";
     /// Where it reports.
     pub const REPORTS: &str = "/run/etcd-backup";
     /// The name of its report for hooks.

@@ -191,6 +191,15 @@ pub enum Step {
     /// Remove that service and its keys; the store stays as it is.
     #[display("Removing the backup service")]
     RemoveBackupService,
+    /// Start the service for the charm's metrics with this unit file, in place of one that runs.
+    #[display("Starting the service for the charm's metrics")]
+    StartMonitor(String),
+    /// Remove that service, and its copy of etcd's log.
+    #[display("Removing the service for the charm's metrics")]
+    RemoveMonitor,
+    /// Return the unused space in this member's database to the disk.
+    #[display("Defragmenting this member's database")]
+    Defragment,
     /// Ask the cluster to add this unit as a learner.
     #[display("Joining the cluster as a learner at {peer_url}")]
     AddLearner {

@@ -8,6 +8,7 @@ mod bundle;
 mod certificate;
 mod chain;
 mod request;
+mod server;
 mod unusual;
 mod usable;
 
@@ -29,4 +30,5 @@ pub use bundle::Bundle;
 pub use certificate::{Certificate, PemError, key_matches, seconds};
 pub use chain::in_order;
 pub use request::{Asked, COMMON_NAME_CHARACTERS, KeyKind, Request, asked};
+pub use server::server_settings;
 pub use usable::{issuers, why_not_usable};

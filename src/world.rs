@@ -12,6 +12,7 @@ mod clients;
 mod config_file;
 mod credentials;
 mod data;
+mod etcd;
 mod heard;
 pub mod history;
 mod host;
@@ -45,8 +46,9 @@ pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Place, SetAside, V2Store};
+pub use etcd::{Etcd, Health, Membership, OwnServer};
 pub use heard::Heard;
-pub use host::{Checks, Host, Releases};
+pub use host::{Checks, Host, MonitorService, Releases};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
 pub use reading::Reading;
@@ -62,7 +64,7 @@ pub use unread::Unread;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-use crate::etcd::{Alarm, Channel, ClusterId, Member, MemberId, MemberStatus, Minor, Permission, Version};
+use crate::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
 use crate::event::Event;
 use crate::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 use crate::options::{OptionError, Options};
@@ -225,93 +227,6 @@ pub struct Related {
     pub said: Vec<Databag>,
     /// What it publishes as a whole.
     pub said_by_application: Reading<Databag>,
-}
-
-/// etcd, as far as it answers.
-#[derive(Debug, Clone)]
-pub struct Etcd {
-    /// This unit's own server.
-    pub own_server: OwnServer,
-    /// The members, from a server that has just proved that it is part of a quorum.
-    pub membership: Membership,
-    /// What the servers allow this charm to do.
-    pub permission: Permission,
-    /// What each member answered when asked directly.
-    pub health: BTreeMap<MemberId, Health>,
-    /// The version of each member that answered.
-    pub versions: BTreeMap<MemberId, Version>,
-    /// The size of the largest database among them; `None` if none answered.
-    pub largest_database_bytes: Option<u64>,
-    /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
-    /// proves one without them.
-    pub rivals: BTreeSet<UnitName>,
-    /// Raised alarms. No answer does not mean "none".
-    pub alarms: Reading<Vec<Alarm>>,
-    /// The old store on this unit.
-    pub v2_store: V2Store,
-}
-
-impl Etcd {
-    /// The alarms were listed, and there are none.
-    pub fn has_no_alarms(&self) -> bool {
-        self.alarms.known().is_some_and(Vec::is_empty)
-    }
-}
-
-/// This unit's own server.
-#[derive(Debug, Clone)]
-pub enum OwnServer {
-    /// No server is running here.
-    Down,
-    /// It is running but does not answer; with the reason.
-    Silent(String),
-    /// It answers.
-    Answering(Box<MemberStatus>),
-}
-
-impl OwnServer {
-    /// Its status, if it answers.
-    pub fn status(&self) -> Option<&MemberStatus> {
-        match self {
-            OwnServer::Answering(status) => Some(status),
-            OwnServer::Down | OwnServer::Silent(_) => None,
-        }
-    }
-}
-
-/// The cluster's members.
-#[derive(Debug, Clone)]
-pub enum Membership {
-    /// Nobody can be asked: there is no server here, and no other unit publishes a member.
-    NobodyToAsk,
-    /// Confirmed by a quorum within this run.
-    Confirmed(Vec<Member>),
-    /// Servers answered but none could prove a quorum: why, and the members that one of them remembers.
-    Unconfirmed {
-        /// Each server's answer.
-        cause: String,
-        /// Possibly outdated: use it for messages, never for decisions.
-        last_known: Vec<Member>,
-    },
-}
-
-impl Membership {
-    /// The members, whether a quorum has confirmed them or not; none if nobody can be asked.
-    pub fn last_known(&self) -> &[Member] {
-        match self {
-            Membership::Confirmed(members) | Membership::Unconfirmed { last_known: members, .. } => members,
-            Membership::NobodyToAsk => &[],
-        }
-    }
-}
-
-/// What a member answered when asked directly.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Health {
-    /// It serves and knows a raft leader.
-    Healthy,
-    /// It does not; with the reason.
-    Unhealthy(String),
 }
 
 impl Peers {

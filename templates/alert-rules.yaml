@@ -152,3 +152,58 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ or $labels.juju_unit $labels.instance }} uses over 80% of the files that it may open."
+      - alert: EtcdBackupsStopped
+        expr: etcd_charm_backup_service_up{juju_application="etcd"} == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup service of {{ or $labels.juju_unit $labels.instance }} does not work."
+      - alert: EtcdBackupsFailing
+        expr: etcd_charm_backups_failing{juju_application="etcd"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup service of {{ or $labels.juju_unit $labels.instance }} reports trouble."
+      - alert: EtcdBackupOverdue
+        expr: max(etcd_charm_backup_overdue_seconds{juju_application="etcd"}) > 3600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A full backup is over an hour late."
+      - alert: EtcdBackupLogBehind
+        expr: max(etcd_charm_backup_log_lag_seconds{juju_application="etcd"}) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The log in the store is over five minutes behind."
+      - alert: EtcdDrillFailed
+        expr: min(etcd_charm_drill_passed{juju_application="etcd"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last drill could not rebuild the data from the store."
+      - alert: EtcdCertificateExpiring
+        expr: |-
+          etcd_charm_certificate_days_left{juju_application="etcd"} < 30
+          and etcd_charm_certificate_life_left_ratio{juju_application="etcd"} < 1 / 6
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ or $labels.juju_unit $labels.instance }} has not been renewed."
+      - alert: EtcdCertificateNearlyExpired
+        expr: |-
+          etcd_charm_certificate_days_left{juju_application="etcd"} < 7
+          and etcd_charm_certificate_life_left_ratio{juju_application="etcd"} < 0.1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ or $labels.juju_unit $labels.instance }} is about to expire."
+      # Without the charm's metrics the rules about backups and certificates are silent.
+      - alert: EtcdCharmMetricsMissing
+        expr: |-
+          (count(etcd_charm_certificate_days_left{juju_application="etcd",certificate="server"}) or vector(0))
+          < count(etcd_server_has_leader{juju_application="etcd"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Backups and certificates are not watched on every unit."

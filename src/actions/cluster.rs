@@ -6,21 +6,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 
-use crate::decide;
 use crate::etcd::{
     self, Client, ClusterId, Credentials, Holder, Lock, Member, MemberId, MemberStatus, Taken,
 };
-use crate::host::files;
 use crate::juju::{Tools, UnitName};
 use crate::observe::{self, Facts, Local};
 use crate::servers::{ClusterLock, Servers};
-use crate::world::{Attempts, Host, OwnServer, World, room};
+use crate::world::{Attempts, Host, OwnServer, World};
+use crate::{act, decide};
 
 /// After losing its raft leader a cluster elects a new one within this time, if it can.
 pub(super) const ELECTION: Duration = Duration::from_secs(2);
-
-/// Bytes that must stay free on the disk beside a second database.
-const RESERVE: u64 = 32 << 20;
 
 pub(super) const NO_CERTIFICATES: &str =
     "this unit has no certificates yet; relate etcd to a certificate authority and wait until it is active";
@@ -219,18 +215,11 @@ pub(super) fn why_silent(own_server: &OwnServer) -> Option<String> {
     }
 }
 
-/// To defragment, etcd writes a second database with the data in use, and it stops if the disk is full. The disks of
-/// other units cannot be seen from here.
+/// The disks of other units cannot be seen from here.
 pub(super) fn why_no_room(own: &Own, surveyed: &[Surveyed]) -> Option<String> {
     let (member, status) = surveyed.iter().find(|(member, _)| member.id == own.member)?;
-    let needed = u64::try_from(status.as_ref().ok()?.db_in_use_bytes).unwrap_or(0) + RESERVE;
-    let (name, data) = (name(member), own.data.display());
-    match files::free_bytes(&own.data) {
-        Ok(free) => room::shortage(data, needed, free).map(|lack| {
-            format!("cannot defragment {name}: {lack}; free some space on this unit and run the action again")
-        }),
-        Err(error) => Some(format!("cannot read the free space in {data}: {error}; check its disk")),
-    }
+    let why = act::why_no_room_to_defragment(&own.data, status.as_ref().ok()?)?;
+    Some(format!("cannot defragment {}: {why}", name(member)))
 }
 
 #[cfg(test)]

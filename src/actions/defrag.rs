@@ -9,13 +9,14 @@ use anyhow::{Context as _, Result, bail};
 use super::cluster::{Cluster, Exclusive, LOOK_FIRST, Surveyed, name, release, why_no_room, why_not_busy};
 use super::report::{Report, Results};
 use super::snapshot::target::human;
-use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus, patience};
+use crate::act;
+use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::retry::insist;
 use crate::servers::ClusterLock;
 
-/// Time for an election, and for a member to catch up with the writes that it missed.
+/// Time for an election.
 const SETTLE: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
@@ -96,7 +97,7 @@ async fn in_turn(
     }
     let size = human(u64::try_from(before).unwrap_or(0));
     tools.progress(&format!("defragmenting {name}, {size}")).await;
-    let after = one(&name, &client, before).await?;
+    let after = act::defragment(&name, &client, before).await?;
     Ok(Defragmented { name, endpoint: client.endpoint().to_owned(), before, after })
 }
 
@@ -153,25 +154,4 @@ async fn hand_over(leader: &Client, heir: MemberId) -> Result<()> {
         status.raft_leader.filter(|id| *id != status.member).context("no other member has taken over")
     };
     insist(SETTLE, has_followed).await.map(drop)
-}
-
-/// Returns the new size. Never retried automatically: after a timeout the server is still defragmenting, and a
-/// second request would queue behind the first.
-async fn one(name: &str, client: &Client, before: i64) -> Result<i64> {
-    let limit = patience(before);
-    match client.defragment(limit).await {
-        Ok(()) => {}
-        Err(Error::TimedOut { .. }) => bail!(
-            "{name} did not finish within {} s and is still defragmenting; wait until the health action shows it as healthy, then run this action again",
-            limit.as_secs()
-        ),
-        Err(error) => bail!("cannot defragment {name}: {error}; check its disk and its log"),
-    }
-    // A linearizable read is answered only once everything before it has been applied.
-    let caught_up = insist(SETTLE, async || client.confirm_quorum().await).await;
-    caught_up.with_context(|| {
-        format!("{name} is defragmented but did not catch up within {} s; {LOOK_FIRST}", SETTLE.as_secs())
-    })?;
-    let after = client.status().await.with_context(|| format!("cannot read the size of {name}"))?;
-    Ok(after.db_size_bytes)
 }

@@ -15,9 +15,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
-use tracing::Level;
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::prelude::*;
 
 use self::shared::{Places, Shared, Task};
 use super::recorder;
@@ -40,10 +37,6 @@ const LAST_UPLOAD: Duration = Duration::from_secs(3);
 
 /// Runs until systemd stops it.
 pub async fn run() -> Result<()> {
-    let wanted = Targets::new().with_default(Level::WARN).with_target(env!("CARGO_CRATE_NAME"), Level::INFO);
-    let lines =
-        tracing_subscriber::fmt::layer().with_writer(std::io::stderr).without_time().with_target(false);
-    tracing_subscriber::registry().with(lines).with(wanted).try_init()?;
     let settings = record::read(backups::SETTINGS)?.context("the backup service has no settings")?;
     let places = Places {
         common: paths::COMMON.into(),

@@ -33,7 +33,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         (have, Wanted::Unchanged(_)) => (have, Box::new(have?.settings.clone()?)),
         (have, Wanted::Service(settings)) => (have, settings),
     };
-    let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && is_set_up(have);
+    let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && have.state.is_set_up;
     // Once in a run: a service that does not stay up is reported.
     if have.is_some_and(is_so) || w.attempts.done(StepKind::StartBackupService) {
         return None;
@@ -41,13 +41,9 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     Next::unless_failed(w, Step::StartBackupService(settings))
 }
 
-fn is_set_up(service: &BackupService) -> bool {
-    service.is_current && service.is_started
-}
-
 /// Whether the service gives no rule anything to do or to report.
 pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
-    is_set_up(service) && service.trouble(now_s).is_none()
+    service.state.is_set_up && service.trouble(now_s).is_none()
 }
 
 /// Whether the operator has asked for backups.
@@ -63,7 +59,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         Wanted::Nothing | Wanted::Service(_) => None,
     };
     let reported = || w.host.backups.as_ref()?.trouble(w.now_s);
-    failed.or(waits).or_else(reported).map(|why| Warning::Backups { why })
+    failed.or(waits).or_else(reported).or_else(|| why_no_key(w)).map(|why| Warning::Backups { why })
 }
 
 /// What the application asks of the provider of a bucket.
@@ -91,8 +87,10 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
     let (relation, cluster) = w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(None)?;
     let model: String = w.model.chars().take(8).collect();
     let keys = match &options.identity {
-        // The service says that it has no key; that must not keep it from taking backups.
-        Some(KeyPlace::Secret(id)) => secret(w, id).ok().map(PrivateKeys::of_secret),
+        // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
+        Some(KeyPlace::Secret(id)) => {
+            secret(w, id).ok().map(PrivateKeys::of_secret).or_else(|| given_keys(w))
+        }
         Some(KeyPlace::File(path)) => Some(PrivateKeys::File(path.clone())),
         None => None,
     };
@@ -110,12 +108,17 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
     })))
 }
 
+fn given_keys(w: &World) -> Option<PrivateKeys> {
+    let keys = w.host.backups.as_ref()?.settings.as_ref()?.keys.clone();
+    keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
+}
+
 /// Why the secret that `backup_identity` names cannot be read.
-pub(crate) fn key_note(w: &World) -> Option<Warning> {
+fn why_no_key(w: &World) -> Option<String> {
     let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
     let why =
         format!("backup_identity: {}: juju grant-secret {id} {}", secret(w, id).err()?, w.unit.application());
-    w.host.backups.as_ref().map(|_| Warning::Backups { why })
+    w.host.backups.as_ref().map(|_| why)
 }
 
 /// The store, if there is one. An error without a reason: the status names it anyway.
@@ -182,9 +185,7 @@ mod tests {
         let settings = Some(*settings);
         w.host.backups = Some(BackupService {
             settings,
-            is_current: true,
-            is_started: true,
-            up_s: Some(1),
+            state: crate::host::DaemonState { is_set_up: true, up_s: Some(1) },
             standing: None,
         });
         w
@@ -215,13 +216,23 @@ mod tests {
     }
 
     #[test]
+    fn a_key_stays_while_its_secret_cannot_be_read() {
+        let mut w = running();
+        w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::Secret("secret:k".into()));
+        let settings = w.host.backups.as_mut().unwrap().settings.as_mut().unwrap();
+        settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
+        assert_eq!(next(&w), None);
+        assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
+    }
+
+    #[test]
     fn it_is_started_again_after_a_refresh_and_reported_if_it_is_silent() {
         let mut w = running();
-        w.host.backups.as_mut().unwrap().is_current = false;
+        w.host.backups.as_mut().unwrap().state.is_set_up = false;
         assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
         let mut w = running();
         let service = w.host.backups.as_mut().unwrap();
-        service.up_s = Some(500);
+        service.state.up_s = Some(500);
         assert!(!is_steady(service, 0));
         assert!(note(&w).unwrap().to_string().contains("does not work"));
     }

@@ -2,6 +2,7 @@
 
 mod collector;
 pub(crate) mod housekeeping;
+pub(crate) mod monitor;
 pub(crate) mod monitoring;
 pub(crate) mod nagios_checks;
 pub(crate) mod publication;

@@ -18,6 +18,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
     let has_work = host.restart_due.is_some()
         || host.half_done().is_some()
         || host.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
+        || host.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || status::certificates_need_a_look(host, now_s)
         || status::filling(host, etcd).is_some();

@@ -13,6 +13,9 @@ use super::version::Version;
 use crate::yaml::{self, Mapping, Value};
 
 const HEADER: &str = "# Written by the charm; changes are overwritten.\n";
+/// Five seconds, as kubeadm sets it.
+const PROGRESS_NS: u64 = 5_000_000_000;
+
 /// These matter only if the data directory is empty: otherwise etcd ignores them.
 const FOR_AN_EMPTY_DIRECTORY: [&str; 4] =
     ["initial-cluster", "initial-cluster-token", "initial-cluster-state", "initial-advertise-peer-urls"];
@@ -153,6 +156,10 @@ impl Settings {
             ("enable-v2", has_v2.then(|| self.enable_v2.into())),
             ("experimental-initial-corrupt-check", has_v2.then(|| true.into())),
             ("feature-gates", (!has_v2).then(|| "InitialCorruptCheck=true".into())),
+            // Tells idle watches the current revision. Otherwise they are behind every compaction to the newest one,
+            // and Kubernetes reloads all its caches at the next restart of a member.
+            ("experimental-watch-progress-notify-interval", has_v2.then(|| PROGRESS_NS.into())),
+            ("watch-progress-notify-interval", (!has_v2).then(|| PROGRESS_NS.into())),
             ("cipher-suites", has_suites.then(|| self.cipher_suites.as_slice().into())),
             ("tls-min-version", min_version.and_then(text)),
             ("client-transport-security", self.client_tls.keys()),

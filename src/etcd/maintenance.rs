@@ -47,6 +47,14 @@ pub fn patience(db_size_bytes: i64) -> Duration {
     Duration::from_secs(60 + u64::try_from(db_size_bytes).unwrap_or(0) / (4 << 20))
 }
 
+impl MemberStatus {
+    /// Whether a defragmentation is worth its pause: the file has 100 MiB or more, of which 45% are unused. These
+    /// are OpenShift's thresholds.
+    pub fn is_fragmented(&self) -> bool {
+        self.db_size_bytes >= 100 << 20 && self.db_in_use_bytes <= self.db_size_bytes / 100 * 55
+    }
+}
+
 impl Client {
     /// This server's own status. Purely local: it is answered without quorum, and by learners.
     pub async fn status(&self) -> Result<MemberStatus> {

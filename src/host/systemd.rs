@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
@@ -198,6 +198,15 @@ impl Service {
         let output = Run::new("journalctl").args(args).output().await;
         let text = output.with_context(|| self.cannot("read the log of"))?.text();
         Ok(text[text.ceil_char_boundary(text.len().saturating_sub(lines * LINE_BYTES))..].to_owned())
+    }
+
+    /// Up to 5000 lines of its log that follow the place in the file `cursor`, which is then updated. Without that
+    /// file they are the last ones.
+    pub async fn journal_since(&self, cursor: &Path) -> Result<Vec<u8>> {
+        let cursor = format!("--cursor-file={}", cursor.display());
+        let args = ["-u", &self.unit, "-n", "5000", "--no-pager", "-o", "cat", &cursor];
+        let output = Run::new("journalctl").args(args).output().await;
+        Ok(output.with_context(|| self.cannot("read the log of"))?.stdout)
     }
 
     /// Succeeds if the unit is already in the wanted state: systemd refuses some verbs for units that it has

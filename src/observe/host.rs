@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::de::DeserializeOwned;
 
-use super::{backups, certificates, inherited, kept, place, service, snapd, storage};
+use super::{certificates, daemons, inherited, kept, place, service, snapd, storage};
 use crate::host::record::text;
 use crate::host::{self, files};
 use crate::json;
@@ -76,7 +76,8 @@ pub(super) async fn look() -> Result<Host> {
         volume,
         inherited,
         checks: checks()?,
-        backups: backups::look().await?,
+        backups: daemons::backups().await?,
+        monitor: daemons::monitor().await?,
         tracked_channel: TrackedChannel::NotAsked,
         pending_upgrade: PendingUpgrade::read()?,
         restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),

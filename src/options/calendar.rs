@@ -37,6 +37,12 @@ pub struct Calendar {
 struct Field(Vec<(u32, u32, u32)>);
 
 impl Calendar {
+    /// Each time opens a window of an hour, since `update-status` runs only every few minutes. When the one that is
+    /// open at `now_s` has opened, or else the next one does (Unix time, in seconds).
+    pub fn window_s(&self, now_s: u64) -> Option<u64> {
+        self.next(now_s.saturating_sub(3600))
+    }
+
     /// `None` if it is not valid, or if no such time will ever come.
     pub fn parse(text: &str) -> Option<Calendar> {
         Calendar::read(text).filter(|calendar| calendar.next(FIRST_S).is_some())

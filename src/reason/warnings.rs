@@ -59,6 +59,14 @@ reasons! {
         Active: "backups: {why}",
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
         remedy: "[fix the cause](../how-to/back-up.md#when-backups-fail); they continue by themselves";
+    Monitor { why: String }
+        Active: "the service for the charm's metrics: {why}",
+        meaning: "etcd is healthy, but Prometheus or COS may get no metrics about backups and certificates",
+        remedy: "fix the cause; every check retries";
+    NotDefragmented { why: String }
+        Active: "not defragmented in defrag_window: {why}",
+        meaning: "healthy, but this member's database keeps its unused space, and so does the raft leader's",
+        remedy: "fix the cause; every check in the window retries, or run the action `defrag`";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from it",
         meaning: "another systemd unit starts etcd, even while a restore or an upgrade needs it stopped",

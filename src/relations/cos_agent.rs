@@ -41,16 +41,22 @@ pub struct Watched<'a> {
     pub voters: usize,
     /// Where each member serves metrics to its own machine, as `host:port`.
     pub target: &'a str,
+    /// The port on loopback with the charm's own metrics.
+    pub charm_port: u16,
 }
 
 /// To this unit's databag; `None` if a template cannot be filled in, which a test rules out.
 pub fn publish(watched: Watched<'_>) -> Option<Changes> {
-    let config = json!({
-        "metrics_scrape_jobs": [{
-            "job_name": format!("{}_members", watched.origin.application),
+    let job = |name: &str, target: &str| {
+        json!({
+            "job_name": format!("{}_{name}", watched.origin.application),
             "metrics_path": "/metrics",
-            "static_configs": [{ "targets": [watched.target] }],
-        }],
+            "static_configs": [{ "targets": [target] }],
+        })
+    };
+    let own = format!("127.0.0.1:{}", watched.charm_port);
+    let config = json!({
+        "metrics_scrape_jobs": [job("members", watched.target), job("charm", &own)],
         "metrics_alert_rules": { "groups": [rule_group(watched)?] },
         "log_alert_rules": {},
         "log_slots": [],
@@ -97,7 +103,8 @@ mod tests {
     #[test]
     fn every_rule_selects_and_names_this_cluster() {
         let origin = Origin { model: "6a5d2c1e-77aa", application: "main-db" };
-        let watched = Watched { origin, model_name: "prod", voters: 5, target: "127.0.0.1:2381" };
+        let watched =
+            Watched { origin, model_name: "prod", voters: 5, target: "127.0.0.1:2381", charm_port: 2382 };
         let group = rule_group(watched).unwrap();
         assert_eq!(group["name"], "prod_6a5d2c1e_main_db_members_rules");
         let selected = r#"{juju_model="prod",juju_model_uuid="6a5d2c1e-77aa",juju_application="main-db""#;

@@ -44,17 +44,17 @@ pub fn job(request: Map<String, Value>) -> Changes {
     Changes::from([(JOB.to_owned(), Some(Value::Object(request).to_string()))])
 }
 
-/// The request without its id.
-pub fn request(data: &ClientData, origin: Origin<'_>) -> Map<String, Value> {
+/// The request without its id. `charm_port`: where each unit serves the charm's own metrics.
+pub fn request(data: &ClientData, origin: Origin<'_>, charm_port: u16) -> Map<String, Value> {
     let address = |url: String| url.split_once("://").map_or(url.clone(), |(_, address)| address.to_owned());
     let targets: Vec<String> = sorted(&data.endpoints).into_iter().map(address).collect();
+    let beside = |target: &String| Some(format!("{}:{charm_port}", target.rsplit_once(':')?.0));
+    let of_charm: Vec<String> = targets.iter().filter_map(beside).collect();
+    let labels = json!({ "juju_model_uuid": origin.model, "juju_application": origin.application });
     let job = json!({
         "scheme": "https",
         "metrics_path": "/metrics",
-        "static_configs": [{
-            "targets": targets,
-            "labels": { "juju_model_uuid": origin.model, "juju_application": origin.application },
-        }],
+        "static_configs": [{ "targets": targets, "labels": labels }, { "targets": of_charm, "labels": labels }],
         "tls_config": { "ca_file": PLACEHOLDER, "cert_file": PLACEHOLDER, "key_file": PLACEHOLDER },
     });
     Map::from_iter([
@@ -88,7 +88,7 @@ mod tests {
             peers: BTreeMap::new(),
             version: "3.5.16".parse().unwrap(),
         };
-        let request = request(&data, Origin { model: "6a5d", application: "etcd" });
+        let request = request(&data, Origin { model: "6a5d", application: "etcd" }, 2383);
         let shared: Value =
             serde_json::from_str(job(request.clone())["job_etcd"].as_deref().unwrap()).unwrap();
         assert_eq!(shared, Value::Object(request.clone()));
@@ -99,6 +99,7 @@ mod tests {
             request["job_data"]["static_configs"][0]["targets"],
             json!(["10.0.0.1:2379", "[fd00::2]:2379"])
         );
+        assert_eq!(request["job_data"]["static_configs"][1]["targets"][1], "[fd00::2]:2383");
         assert_eq!(request["job_data"]["scheme"], "https");
         let replaced: Vec<&String> = request["job_data"]["tls_config"].as_object().unwrap().keys().collect();
         assert_eq!(replaced, ["ca_file", "cert_file", "key_file"]);

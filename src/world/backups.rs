@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::ClusterId;
+use crate::host::DaemonState;
 use crate::juju::Proxies;
 use crate::relations::s3::{Bucket, Secret};
 
@@ -14,12 +15,8 @@ const SILENT_S: u64 = 120;
 pub struct BackupService {
     /// `None` if they are missing, or another revision of the charm wrote them in another form.
     pub settings: Option<Settings>,
-    /// Its program is a copy of the one that runs now.
-    pub is_current: bool,
-    /// It runs, or systemd is about to start it again; and it starts at boot.
-    pub is_started: bool,
-    /// For how long it has been running, in seconds.
-    pub up_s: Option<u64>,
+    /// Whether it runs.
+    pub state: DaemonState,
     /// Its last report.
     pub standing: Option<Standing>,
 }
@@ -27,9 +24,9 @@ pub struct BackupService {
 impl BackupService {
     /// What is wrong with the backups, if anything.
     pub fn trouble(&self, now_s: u64) -> Option<String> {
-        match self.standing.as_ref().filter(|standing| now_s.abs_diff(standing.at_s) < SILENT_S) {
+        match self.standing.as_ref().filter(|standing| standing.is_fresh(now_s)) {
             Some(standing) => standing.trouble.as_ref().map(|_| standing.to_string()),
-            None if self.up_s.is_some_and(|up_s| up_s < SILENT_S) => None,
+            None if self.state.up_s.is_some_and(|up_s| up_s < SILENT_S) => None,
             None => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
         }
     }
@@ -110,4 +107,27 @@ pub struct Standing {
     pub trouble: Option<String>,
     /// Data would be lost if the cluster were lost now.
     pub is_critical: bool,
+    /// The same in numbers.
+    pub figures: Figures,
+}
+
+impl Standing {
+    /// Whether the service that has reported this still works.
+    pub fn is_fresh(&self, now_s: u64) -> bool {
+        now_s.abs_diff(self.at_s) < SILENT_S
+    }
+}
+
+/// What the metrics about backups are made of. Times are Unix times, in seconds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Figures {
+    /// When the last good full backup was taken.
+    pub backup_s: Option<u64>,
+    /// When the next one is due.
+    pub due_s: Option<u64>,
+    /// How far the log is behind, in seconds.
+    pub behind_s: u64,
+    /// When the last drill was done, and whether it has passed.
+    pub drill: Option<(u64, bool)>,
 }

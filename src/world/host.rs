@@ -6,7 +6,7 @@ use super::{
     Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
 };
 use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
-use crate::host::{Installed, Release};
+use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::state::healed::Healed;
 use crate::state::recovery::Recovery;
@@ -83,6 +83,8 @@ pub struct Host {
     pub checks: Checks,
     /// The backup service, if any of it is there.
     pub backups: Option<BackupService>,
+    /// The service for the charm's metrics and etcd's log, likewise.
+    pub monitor: Option<MonitorService>,
     /// The state of the member's data in `place`.
     pub data: Data,
     /// An unfinished restore.
@@ -221,4 +223,13 @@ pub struct Checks {
     pub takes_services: bool,
     /// Files have changed and the agent has not read them yet.
     pub restart_due: bool,
+}
+
+/// The service for the charm's metrics and etcd's log.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MonitorService {
+    /// Its unit file, which has all its settings.
+    pub unit: Option<String>,
+    /// Whether it runs.
+    pub state: DaemonState,
 }

@@ -57,6 +57,12 @@ const HISTORY: &[&str] =
     &["etcd_debugging_mvcc_current_revision{} 0+9000x60", "etcd_debugging_mvcc_compact_revision{} ?"];
 const ALARM: &[&str] = &["etcd_debugging_server_alarms{alarm_type='NOSPACE'} 1x9", "etcd_mvcc_put_total{} ?"];
 
+/// One that lives for a few days is always close to its end.
+const CERTIFICATE: &[&str] =
+    &["etcd_charm_certificate_days_left{} 2x20", "etcd_charm_certificate_life_left_ratio{} ?x20"];
+const WATCHED: &[&str] =
+    &["etcd_server_has_leader{} 1x20", "etcd_charm_certificate_days_left{certificate='server'} ?"];
+
 const CASES: &[Case] = &[
     ("EtcdMembersMissing", 20, VOTERS, "0 stale", "0 stale _x10 0x9"),
     ("EtcdNoQuorum", 5, LAST_VOTERS, "1 stale", "1x20"),
@@ -85,6 +91,14 @@ const CASES: &[Case] = &[
     ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
     ("EtcdAlarm", 9, ALARM, "7x9", "7+1x9"),
     ("EtcdManyOpenFiles", 20, &["process_open_fds{} ?x20", "process_max_fds{} 100x20"], "81", "79"),
+    ("EtcdBackupsStopped", 6, &["etcd_charm_backup_service_up{} ?"], "0x6", "1 1 0x4"),
+    ("EtcdBackupsFailing", 11, &["etcd_charm_backups_failing{} ?"], "1x11", "0 0 1x9"),
+    ("EtcdBackupOverdue", 9, &["etcd_charm_backup_overdue_seconds{} ?x9"], "3601", "3600"),
+    ("EtcdBackupLogBehind", 2, &["etcd_charm_backup_log_lag_seconds{} ?x2"], "301", "300"),
+    ("EtcdDrillFailed", 2, &["etcd_charm_drill_passed{} ?x2"], "0", "1"),
+    ("EtcdCertificateExpiring", 20, CERTIFICATE, "0.16", "0.17"),
+    ("EtcdCertificateNearlyExpired", 20, CERTIFICATE, "0.09", "0.11"),
+    ("EtcdCharmMetricsMissing", 20, WATCHED, "90 stale", "90x20"),
 ];
 
 /// Names and severities.
@@ -166,6 +180,34 @@ mod long {
         let query = format!("count_over_time(ALERTS{{alertstate='firing',severity='{severity}'}}[1h])");
         let series = cos.query(&[query]).remove(0);
         series.iter().map(|one| one["metric"]["alertname"].as_str().unwrap().to_owned()).collect()
+    }
+
+    #[test]
+    fn a_filling_database_and_backups_that_have_stopped_are_seen_while_hooks_fail() {
+        let model = Model::with_cluster(PRESENT, 1);
+        model.shell("etcd/0", "mkdir /srv/backups");
+        model.run(&["config", "etcd", "backup_directory=/srv/backups", "quota_backend_bytes=33554432"]);
+        model.deploy_charm("grafana", "grafana");
+        model.wait_active("grafana");
+        let cos = Cos::relate(&model);
+        cos.start(&in_quick_time(&cos.collected("etcd/0", "rules.json")));
+        wait_until("a drill to be seen", patience(), || {
+            !cos.query(&["etcd_charm_drill_passed == 1"])[0].is_empty()
+        });
+        assert_eq!((fired(&cos, "warning"), fired(&cos, "critical")), Default::default());
+
+        model.shell("etcd/0", "ln -sf /bin/false /var/lib/juju/agents/unit-etcd-0/charm/dispatch");
+        model.harm("etcd/0", "systemctl stop etcd-backup");
+        let mut mib = 0;
+        while cos.query(&["etcd_mvcc_db_total_size_in_bytes > 0.81 * 33554432"])[0].is_empty() {
+            let count = if mib == 0 { 22 } else { 1 };
+            crate::snapshots::fill(&model, mib..mib + count, "os.urandom(1 << 20)");
+            mib += count;
+            let seen = format!("etcd_mvcc_db_total_size_in_use_in_bytes > {}", mib << 20);
+            wait_until("the new size", patience(), || !cos.query(&[&seen])[0].is_empty());
+        }
+        wait_until("a warning", patience(), || fired(&cos, "warning").contains("EtcdDatabaseFilling"));
+        wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdBackupsStopped"));
     }
 
     #[test]

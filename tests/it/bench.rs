@@ -9,6 +9,8 @@ mod backups;
 mod deploying;
 mod footprint;
 mod hooks;
+#[cfg(target_arch = "x86_64")]
+mod neighbour;
 mod simulator;
 mod snapshots;
 

@@ -57,6 +57,7 @@ fn prometheus_and_grafana_follow_the_cluster(kind: Kind) {
     assert_eq!(scraped(&model, "second/0"), targets);
     a_refusal_is_seen(&model);
     every_query_finds_data(&model, &cos);
+    the_metrics_of_the_charm_and_the_log_are_there(&model);
 
     model.remove_units(&["etcd/1"], 1);
     model.wait_all_idle();
@@ -75,6 +76,10 @@ fn prometheus_and_grafana_follow_the_cluster(kind: Kind) {
     model.remove_relation("first", "etcd");
     model.settle(1);
     model.wait_all_idle();
+    assert_eq!(
+        model.shell("etcd/0", "ls -d /var/log/etcd* /var/lib/etcd-charm/monitor 2>/dev/null || true"),
+        ""
+    );
     assert!(scraped(&model, "first/0").is_empty() && scraped(&model, "second/0").is_empty());
     assert_eq!(
         model.shell("grafana/0", "ls /var/lib/grafana"),
@@ -127,6 +132,8 @@ fn metrics_of_rules(rules: &str) -> Vec<String> {
     assert!(
         names.remove("etcd_debugging_server_alarms") && names.remove("etcd_network_peer_sent_failures_total")
     );
+    // There is no store here.
+    names.retain(|name| !name.starts_with("etcd_charm_backup") && !name.starts_with("etcd_charm_drill"));
     names.iter().map(|name| format!("count({name})")).collect()
 }
 
@@ -150,6 +157,17 @@ fn every_query_finds_data(model: &Model, cos: &Cos<'_>) {
     // The rules select the same series: none of them misses a member.
     wait_until("no alert about members", patience(), || {
         cos.query(&["ALERTS{alertname=~'EtcdMembersMissing|EtcdNoQuorum'}"])[0].is_empty()
+    });
+}
+
+fn the_metrics_of_the_charm_and_the_log_are_there(model: &Model) {
+    let own = model.shell("first/0", "cat /var/lib/prometheus/scraped-*:2383");
+    assert_eq!(own.matches("\netcd_charm_backups_configured 0\n").count(), 2, "{own}");
+    let stranger = "curl -sk --noproxy '*' https://127.0.0.1:2383/metrics || echo refused";
+    assert_eq!(model.shell("etcd/0", stranger), "refused\n");
+    let journal = "journalctl -u snap.etcd.etcd -o cat | cmp - /var/log/etcd-charm/etcd.log || true";
+    wait_until("the copy to have each line of the log once", patience(), || {
+        model.shell("etcd/1", &format!("({journal}) 2>&1")).is_empty()
     });
 }
 

@@ -223,3 +223,46 @@ fn a_support_bundle_has_no_secrets(kind: Kind) {
     let mode = model.shell("etcd/0", &format!("stat -c %a {path}"));
     assert_eq!(mode.trim(), "600");
 }
+
+/// `make faults` runs this.
+mod long {
+    use super::*;
+    use crate::PRESENT;
+    use crate::sim::{patience, wait_until};
+
+    /// An election is called after at most twice `election_timeout`.
+    const ELECTION_MS: u64 = 2000;
+
+    #[test]
+    fn a_fragmented_cluster_of_500_mib_is_defragmented_by_itself_under_load() {
+        let model = Model::with_cluster(PRESENT, 3);
+        model.configure("snapshot_count=100").settle(3);
+        crate::snapshots::fill(&model, 0..500, "os.urandom(1 << 14) * 64");
+        // What stays: large4, large40 to large49 and large400 to large499.
+        for digit in [0, 1, 2, 3, 5, 6, 7, 8, 9] {
+            model.etcdctl("etcd/0", &format!("del large{digit} --prefix"));
+        }
+        model.run_action("etcd/0", &["compact", "physical=true"]);
+        let units = model.units("etcd");
+        let mib = |unit: &String| {
+            let size = model.shell(unit, "stat -c %s /var/snap/etcd/current/member/snap/db");
+            size.trim().parse::<u64>().unwrap() >> 20
+        };
+        let writer = Writer::deploy(&model);
+        model.check_all().settle(3);
+        assert!(units.iter().all(|unit| mib(unit) >= 500), "the option is off by default");
+        let leader = model.raft_leader(&units);
+
+        model.configure("defrag_window=hourly").settle(3);
+        wait_until("all files to shrink", patience(), || {
+            model.check_all();
+            units.iter().all(|unit| mib(unit) < 150)
+        });
+        writer.stop(ELECTION_MS);
+        let log = model.log();
+        let done: Vec<&str> = log.lines().filter(|line| line.contains("before_bytes")).collect();
+        assert!(done.len() == 3 && done[2].contains(&leader.replace('/', "-")), "{leader}: {done:?}");
+        assert_eq!(model.etcdctl("etcd/1", "get large --prefix --keys-only | grep -c large"), "111\n");
+        model.assert_no_hook_failed();
+    }
+}

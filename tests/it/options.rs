@@ -96,7 +96,8 @@ const AT_START: [(&str, &str); 13] = [
 
 /// Options that cause no restart: snapd's, certificates replaced under the running server, a key unknown to
 /// 3.4. The channel is another one with the same minor version.
-const AT_ONCE: [&str; 8] = [
+const AT_ONCE: [&str; 9] = [
+    "defrag_window=Sun 03:00",
     "snapd_refresh=4:00-7:00",
     "snap_proxy=http://10.0.0.9:3128",
     "snap_proxy_url=http://127.0.0.1:8000",

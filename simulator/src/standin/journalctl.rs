@@ -1,6 +1,7 @@
 //! The `journalctl` of a light machine, which reads the service manager's journal. Invariant: without a match
 //! it prints `-- No entries --` in the format for people, and nothing in the one for programs.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
@@ -20,6 +21,9 @@ struct Query {
     lines: Option<usize>,
     #[arg(short, long, default_value = "short")]
     output: Format,
+    /// Has the place of the last line that was shown.
+    #[arg(long)]
+    cursor_file: Option<PathBuf>,
     #[arg(short = 'x', long = "catalog")]
     _catalog: bool,
     #[arg(short = 'e', long = "pager-end", alias = "no-pager")]
@@ -44,6 +48,12 @@ pub fn main() -> ExitCode {
         }
     };
     let found = select(journal::read(journal::PATH.as_ref()), &query);
+    if let Some((file, last)) = query.cursor_file.as_ref().zip(found.last())
+        && let Err(error) = std::fs::write(file, last.time_us.to_string())
+    {
+        output::error_line(&format!("Failed to write new cursor to {}: {error}", file.display()));
+        return ExitCode::FAILURE;
+    }
     if found.is_empty() && query.output == Format::Short {
         output::line("-- No entries --");
     }
@@ -56,7 +66,13 @@ pub fn main() -> ExitCode {
 fn select(mut lines: Vec<Line>, query: &Query) -> Vec<Line> {
     let units: Vec<String> = query.units.iter().map(|name| full_name(name)).collect();
     lines.retain(|line| units.is_empty() || units.contains(&line.unit));
-    lines.drain(..lines.len().saturating_sub(query.lines.unwrap_or(usize::MAX)));
+    let count = query.lines.unwrap_or(usize::MAX);
+    let cursor = query.cursor_file.as_ref().and_then(|file| std::fs::read_to_string(file).ok()?.parse().ok());
+    if let Some(after_us) = cursor {
+        lines.retain(|line| line.time_us > after_us);
+        lines.truncate(count);
+    }
+    lines.drain(..lines.len().saturating_sub(count));
     lines
 }
 

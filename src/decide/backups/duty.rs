@@ -7,7 +7,7 @@ use crate::backups::catalog::{Drill, Full, Manifest, Timeline};
 use crate::backups::times::lasting;
 use crate::etcd::{MemberId, MemberStatus, Version};
 use crate::options::Calendar;
-use crate::world::backups::{Settings, Standing};
+use crate::world::backups::{Figures, Settings, Standing};
 
 const HOUR_S: u64 = 3600;
 const WEEK_S: u64 = 7 * 24 * HOUR_S;
@@ -149,6 +149,12 @@ impl Known {
             },
             trouble: failure.or(first(&grave)).or(first(&slight)).map(str::to_owned),
             is_critical: first(&grave).is_some(),
+            figures: Figures {
+                backup_s: full.map(|full| full.id.at_ms / 1000),
+                due_s,
+                behind_s,
+                drill: drill.map(|drill| (drill.at_ms / 1000, drill.has_passed)),
+            },
         }
     }
 }

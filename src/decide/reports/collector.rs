@@ -1,8 +1,10 @@
 //! What the collector of COS on this machine is told. It is told whatever state etcd is in: a cluster without
 //! a quorum needs its alerts most.
 
+use super::monitor;
 use super::monitoring::origin;
 use crate::decide::server::service;
+use crate::etcd::port_of;
 use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
 use crate::world::World;
@@ -11,7 +13,10 @@ use crate::world::World;
 pub(super) fn wanted(w: &World) -> Option<Changes> {
     let url = configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
     let target = url.strip_prefix("http://")?;
-    cos_agent::publish(Watched { origin: origin(w), model_name: &w.model_name, voters: voters(w), target })
+    // While the options are invalid the service stays where it is, but a new voter must count at once.
+    let charm_port = monitor::ports(w).map(|ports| ports.local).or_else(|| port_of(&url)?.checked_add(1))?;
+    let (origin, model_name) = (origin(w), &w.model_name);
+    cos_agent::publish(Watched { origin, model_name, voters: voters(w), target, charm_port })
 }
 
 /// An option that the server has not followed yet changes nothing.

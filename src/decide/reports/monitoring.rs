@@ -9,6 +9,7 @@
 //! application's databag. A rejection is not etcd's problem: the leader stays active and names it in its
 //! message while it lasts.
 
+use super::monitor;
 use crate::juju::one_line;
 use crate::reason::Warning;
 use crate::relations::certificates::Pair;
@@ -31,7 +32,8 @@ pub(crate) fn for_prometheus(
     if !w.leads() {
         return (Some(requests::withdraw(&one.published)), None);
     }
-    let request = data.map(|data| prometheus::request(data, origin(w)));
+    let request =
+        data.zip(monitor::ports(w)).map(|(data, ports)| prometheus::request(data, origin(w), ports.remote));
     (
         request.clone().map(|request| requests::ask(&one.published, id(w, one), request)),
         request.map(prometheus::job),

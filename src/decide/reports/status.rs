@@ -2,12 +2,12 @@
 //!
 //! An alarm is reported first, whatever a run has decided; then a lost quorum.
 
-use super::monitoring;
+use super::{monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{addresses, service};
+use crate::decide::server::{addresses, defragmentation, service};
 use crate::decide::versions::{attached_snap, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use crate::decide::{Next, Waiting, backups, certificates};
@@ -149,7 +149,9 @@ fn healthy(w: &World) -> Reason {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
     let notes = [
         plain_http.then_some(Warning::PlainHttp),
-        backups::key_note(w).or_else(|| backups::note(w)),
+        backups::note(w),
+        monitor::note(w),
+        defragmentation::note(w),
         healing::note(w),
         kept::note(w),
         storage::stays_note(w),

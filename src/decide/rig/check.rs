@@ -108,6 +108,12 @@ fn check_step(w: &World, step: &Step) -> Verdict {
                 || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
             demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
         }
+        Step::Defragment => {
+            let members = w.members().unwrap_or_default();
+            let are_well = members.iter().all(|one| !one.learner && w.is_healthy(one.id));
+            demand(members.len() > 1 && are_well, "the other members cannot stand in for this one")?;
+            demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
+        }
         Step::PutAway(paths) => data::check_put_away(w, paths),
         Step::DistrustAuthority => demand(w.event.is_leaving(), "this unit still needs its authority"),
         // None of these touches data or membership, nor starts, stops or restarts a server.
@@ -127,6 +133,8 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::WriteShellProfile(_)
         | Step::MountStorage { .. }
         | Step::SwitchChannel(_)
+        | Step::StartMonitor(_)
+        | Step::RemoveMonitor
         | Step::CutLog { .. }
         | Step::ForgetRefusedUpgrade => Ok(()),
     }

@@ -87,6 +87,7 @@ pub(crate) fn first_hook(number: u32) -> World {
             health: BTreeMap::new(),
             versions: BTreeMap::new(),
             largest_database_bytes: None,
+            fragmented: BTreeSet::new(),
             rivals: BTreeSet::new(),
             alarms: Reading::Known(vec![]),
             v2_store: V2Store::Off,
@@ -101,6 +102,7 @@ pub(crate) fn first_hook(number: u32) -> World {
 fn bare_machine(unit: &crate::juju::UnitName) -> Host {
     Host {
         backups: None,
+        monitor: None,
         snap: Reading::Known(None),
         unready: None,
         source: Some(Source::Channel("3.4/stable".parse().unwrap())),

@@ -239,14 +239,14 @@ fn listen(options: &Options, bind: &Option<String>, port: u16) -> Vec<String> {
 
 /// Metrics and health for this machine only, without credentials.
 pub(crate) fn metrics_url(w: &World, options: &Options) -> Option<String> {
-    let Ports { client, peer } = ports::ports(w, options)?;
-    let taken = [client, peer, vec![options.port, options.management_port]].concat();
-    Some(format!("http://127.0.0.1:{}", metrics_port(&taken)))
+    Some(format!("http://127.0.0.1:{}", free_ports(w, options)?.next()?))
 }
 
-/// 2381, or the next port that neither clients nor members use or are about to use.
-fn metrics_port(taken: &[u16]) -> u16 {
-    (METRICS_PORT..).find(|port| !taken.contains(port)).unwrap_or(METRICS_PORT)
+/// The ports from 2381 on that neither clients nor members use or are about to use.
+pub(crate) fn free_ports(w: &World, options: &Options) -> Option<impl Iterator<Item = u16> + use<>> {
+    let Ports { client, peer } = ports::ports(w, options)?;
+    let taken = [client, peer, vec![options.port, options.management_port]].concat();
+    Some((METRICS_PORT..).filter(move |port| !taken.contains(port)))
 }
 
 #[cfg(test)]
@@ -257,9 +257,13 @@ mod tests {
 
     #[test]
     fn the_metrics_port_avoids_the_chosen_ports() {
-        assert_eq!(metrics_port(&[2379, 2380]), 2381);
-        assert_eq!(metrics_port(&[2381, 2380]), 2382);
-        assert_eq!(metrics_port(&[2379, 2382, 2381, 2380]), 2383);
+        use crate::decide::rig::worlds::{settled, three};
+        let w = settled(0, &three());
+        for (port, management_port, expected) in [(2379, 2380, 2381), (2381, 2380, 2382), (2382, 2381, 2383)]
+        {
+            let options = Options { port, management_port, ..w.options.clone().unwrap() };
+            assert_eq!(free_ports(&w, &options).unwrap().next(), Some(expected));
+        }
     }
 
     #[test]

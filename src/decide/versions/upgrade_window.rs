@@ -10,14 +10,10 @@ use crate::options::WantedChannel;
 use crate::relations::rollout::Rollout;
 use crate::world::World;
 
-/// How long the window stays open after each time in the option, in seconds. `update-status` runs every few
-/// minutes.
-const OPEN_S: u64 = 3600;
-
 /// What all units should switch to now.
 pub(crate) fn rollout(w: &World) -> Option<Rollout> {
     let options = w.options.as_ref().ok().filter(|_| w.leads())?;
-    let opens_s = options.upgrade_window.as_ref()?.next(w.now_s.saturating_sub(OPEN_S))?;
+    let opens_s = options.upgrade_window.as_ref()?.window_s(w.now_s)?;
     let WantedChannel::Named(channel) = &options.channel else { return None };
     let snap = w.host.installed_snap()?;
     let (checked, newer) = w.host.store_check.as_ref()?.newer_than(snap)?;

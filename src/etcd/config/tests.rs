@@ -67,6 +67,7 @@ pre-vote: true
 enable-grpc-gateway: true
 enable-v2: false
 experimental-initial-corrupt-check: true
+experimental-watch-progress-notify-interval: 5000000000
 cipher-suites:
 - TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
 client-transport-security:
@@ -95,6 +96,7 @@ fn each_minor_version_gets_only_the_keys_it_knows() {
         ("enable-v2", [true, true, true, false]),
         ("experimental-initial-corrupt-check", [true, true, true, false]),
         ("feature-gates", [false, false, false, true]),
+        ("watch-progress-notify-interval", [false, false, false, true]),
         ("tls-min-version", [false, true, true, true]),
     ];
     for (key, expected) in cases {

@@ -95,6 +95,22 @@ const CALLS: &[Call] = &[
         reads: Reads::Lines,
         effect: "",
     },
+    // The second call shows nothing again.
+    Call {
+        words: &[
+            "journalctl",
+            "-u",
+            "$U.service",
+            "-n",
+            "5000",
+            "--no-pager",
+            "-o",
+            "cat",
+            "--cursor-file=/run/$U.at",
+        ],
+        reads: Reads::Lines,
+        effect: "journalctl -u $U.service -n 5000 -o cat --cursor-file=/run/$U.at | wc -l",
+    },
 ];
 
 const STATES: &[State] = &[

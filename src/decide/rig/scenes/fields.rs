@@ -41,11 +41,12 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             request, draft, trusted, shell_profile, place, runs_in, kept, owner, identity, log_end, old_records,
             damage, healed, is_removed, dispensable, usual_is_newer, inherited, checks, data, restore, recovery,
             root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
-            upgrade_refused, room, roster, backups,
+            upgrade_refused, room, roster, backups, monitor,
         }),
         texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
+            fragmented,
         }),
         texts!(&w.attempts => Attempts { done, failed, refused, run_age_s, silent }),
     ]

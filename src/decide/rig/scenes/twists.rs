@@ -55,7 +55,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 29] = [
+pub(super) const TOLD: [Twist; 31] = [
     twist("backups go to a directory, and their key is in a secret", |w| {
         if let Ok(options) = &mut w.juju.options {
             options.backups.directory = Some("/srv/backups".into());
@@ -66,6 +66,13 @@ pub(super) const TOLD: [Twist; 29] = [
         }
     }),
     twist("some of a backup service is there", |w| w.host.backups = Some(BackupService::default())),
+    twist("some of a monitor service is there", |w| w.host.monitor = Some(Default::default())),
+    twist("the window for defragmentation is open, and this member needs one", |w| {
+        w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
+        if let Ok(options) = &mut w.juju.options {
+            options.defrag_window = crate::options::Calendar::parse("hourly");
+        }
+    }),
     twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
     twist("the model has a proxy", |w| {
         w.proxies.http = Some("http://10.0.0.99:3128".into());

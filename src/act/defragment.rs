@@ -1,0 +1,96 @@
+//! Defragments one member, which serves nothing meanwhile.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+
+use super::StepError;
+use super::membership::{another, own};
+use super::restart::under_restart_lock;
+use crate::etcd::{Client, Error, MemberStatus, Taken, patience};
+use crate::host::files;
+use crate::retry::insist;
+use crate::servers::ClusterLock;
+use crate::world::restart_safety::may_hold_lock;
+use crate::world::{World, room};
+
+/// Time for a member to catch up with the writes that it missed.
+const CATCH_UP: Duration = Duration::from_secs(60);
+/// Bytes that must stay free on the disk beside a second database.
+const RESERVE: u64 = 32 << 20;
+const LOOK: &str = "run the health action, and try again once all members are healthy";
+
+/// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
+/// units. All are held through another member, which keeps serving.
+pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
+    let status = world.own_voter().context("this unit's member does not answer")?;
+    if let Some(why) = why_no_room_to_defragment(Path::new(&world.host.place.data), status) {
+        return Err(StepError::Failed(why));
+    }
+    let client = another(world).await?;
+    let may_hold = |name: &str| may_hold_lock(world, name);
+    let maintenance = match ClusterLock::Maintenance.try_take(&client, &world.unit, may_hold).await? {
+        Taken::Held(lock) => lock,
+        Taken::Elsewhere(holder) => return Err(StepError::Retry(holder.to_string())),
+    };
+    let outcome = async {
+        let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
+        let database = client.lock_database(status).await?.ok_or_else(saving)?;
+        let outcome = under_restart_lock(world, async || unless_joined(world, status).await).await;
+        if let Err(error) = database.unlock().await {
+            tracing::warn!(%error, "could not release the database's lock; it expires with its lease");
+        }
+        outcome
+    }
+    .await;
+    if let Err(error) = maintenance.unlock().await {
+        tracing::warn!(%error, "could not release the maintenance lock; it expires with its lease");
+    }
+    outcome
+}
+
+/// A member may have been added while this unit waited for the locks.
+async fn unless_joined(world: &World, status: &MemberStatus) -> Result<(), StepError> {
+    let client = own(world).await?;
+    client.confirm_quorum().await?;
+    if Some(client.members().await?.len()) != world.members().map(<[_]>::len) {
+        return Err(StepError::Retry("the members have changed".to_owned()));
+    }
+    let after = defragment(&world.member_name(), &client, status.db_size_bytes).await?;
+    tracing::info!(before_bytes = status.db_size_bytes, after_bytes = after, "defragmented");
+    Ok(())
+}
+
+/// etcd writes a second database with the data in use, and it stops if the disk is full.
+pub(crate) fn why_no_room_to_defragment(data: &Path, status: &MemberStatus) -> Option<String> {
+    let needed = u64::try_from(status.db_in_use_bytes).unwrap_or(0) + RESERVE;
+    match files::free_bytes(data) {
+        Ok(free) => room::shortage(data.display(), needed, free)
+            .map(|lack| format!("{lack}; free some space on this unit and run the action defrag")),
+        Err(error) => {
+            Some(format!("cannot read the free space in {}: {error}; check its disk", data.display()))
+        }
+    }
+}
+
+/// Returns the new size. Never retried automatically: after a timeout the server is still defragmenting, and a
+/// second request would queue behind the first.
+pub(crate) async fn defragment(name: &str, client: &Client, before: i64) -> Result<i64> {
+    let limit = patience(before);
+    match client.defragment(limit).await {
+        Ok(()) => {}
+        Err(Error::TimedOut { .. }) => bail!(
+            "{name} did not finish within {} s and is still defragmenting; wait until the health action shows it as healthy, then try again",
+            limit.as_secs()
+        ),
+        Err(error) => bail!("cannot defragment {name}: {error}; check its disk and its log"),
+    }
+    // A linearizable read is answered only once everything before it has been applied.
+    let caught_up = insist(CATCH_UP, async || client.confirm_quorum().await).await;
+    caught_up.with_context(|| {
+        format!("{name} is defragmented but did not catch up within {} s; {LOOK}", CATCH_UP.as_secs())
+    })?;
+    let after = client.status().await.with_context(|| format!("cannot read the size of {name}"))?;
+    Ok(after.db_size_bytes)
+}

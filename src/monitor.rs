@@ -1,0 +1,26 @@
+//! The service `etcd-monitor`: this same program, started by systemd with the argument [`ARGUMENT`]. It needs
+//! neither Juju nor etcd, so it goes on while hooks fail.
+//!
+//! Its other arguments: `local=ADDRESS` and `remote=ADDRESS` serve the metrics without and with TLS, and `log`
+//! copies etcd's log.
+
+mod log;
+mod metrics;
+mod server;
+
+use anyhow::{Result, bail};
+use futures_util::future::try_join_all;
+
+/// What makes `dispatch` the service.
+pub const ARGUMENT: &str = "monitor";
+
+/// Runs until systemd stops it.
+pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
+    let task = async |argument: String| match argument.split_once('=') {
+        Some(("local", address)) => server::serve(address.parse()?, false).await,
+        Some(("remote", address)) => server::serve(address.parse()?, true).await,
+        None if argument == "log" => log::copy().await,
+        _ => bail!("cannot use the argument {argument:?}"),
+    };
+    try_join_all(arguments.map(task)).await.map(drop)
+}

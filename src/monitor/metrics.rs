@@ -1,0 +1,116 @@
+//! The charm's own metrics, in Prometheus' text format. Ages are computed for each request, so they keep growing
+//! when the backup service has stopped reporting. What is unknown has no series.
+
+use crate::clock;
+use crate::host::record;
+use crate::paths::COMMON;
+use crate::paths::backups::{REPORTS, STANDING};
+use crate::tls::{self, Certificate};
+use crate::world::InstalledCertificates;
+use crate::world::backups::Standing;
+
+/// What the metrics are made of.
+struct Facts {
+    has_store: bool,
+    standing: Option<Standing>,
+    /// Each with the name of its file.
+    certificates: Vec<(&'static str, Certificate)>,
+}
+
+pub(super) fn now() -> String {
+    let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
+    let (server, client) = (text("server"), text("client"));
+    // Of the CAs only those in use count: an earlier one stays in the file for a while.
+    let issuers =
+        InstalledCertificates::read(&text("ca"), &[&server]).map(|own| own.issuers).unwrap_or_default();
+    let ca = issuers.certificates().iter().min_by_key(|ca| ca.not_after_s).cloned();
+    let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
+    let facts = Facts {
+        has_store: record::exists(crate::host::BACKUPS.unit_path()).unwrap_or(true),
+        standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
+        certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
+    };
+    backups(&facts, clock::now_s()) + &certificates(&facts, tls::seconds(clock::now_s()))
+}
+
+fn head(name: &str, help: &str) -> String {
+    format!("# HELP etcd_charm_{name} {help}\n# TYPE etcd_charm_{name} gauge\n")
+}
+
+fn backups(facts: &Facts, now_s: u64) -> String {
+    let standing = facts.standing.as_ref().filter(|_| facts.has_store);
+    let figures = standing.map(|standing| &standing.figures);
+    let (since, drill) = (|at_s: u64| now_s.saturating_sub(at_s), figures.and_then(|it| it.drill));
+    let is_up = facts.has_store.then(|| standing.is_some_and(|it| it.is_fresh(now_s)));
+    let all = [
+        ("backups_configured", "Whether there is a store for backups.", Some(facts.has_store.into())),
+        ("backup_service_up", "Whether the backup service reports.", is_up.map(u64::from)),
+        ("backups_failing", "Whether it reports trouble.", standing.map(|it| it.trouble.is_some().into())),
+        (
+            "backup_age_seconds",
+            "Age of the last good full backup.",
+            figures.and_then(|it| it.backup_s).map(since),
+        ),
+        ("backup_overdue_seconds", "How late the next one is.", figures.and_then(|it| it.due_s).map(since)),
+        ("backup_log_lag_seconds", "How far the log in the store is behind.", figures.map(|it| it.behind_s)),
+        ("drill_age_seconds", "Age of the last drill.", drill.map(|(at_s, _)| since(at_s))),
+        (
+            "drill_passed",
+            "Whether the last drill has passed.",
+            drill.map(|(_, has_passed)| has_passed.into()),
+        ),
+    ];
+    let gauge = |(name, help, value): (&str, &str, Option<u64>)| {
+        Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
+    };
+    all.into_iter().filter_map(gauge).collect()
+}
+
+fn certificates(facts: &Facts, now_s: i64) -> String {
+    let gauge = |name: &str, help: &str, unit_s: fn(&Certificate) -> i64| {
+        let series = facts.certificates.iter().map(|(file, one)| {
+            let left = one.not_after_s.saturating_sub(now_s) as f64 / unit_s(one).max(1) as f64;
+            format!("etcd_charm_{name}{{certificate=\"{file}\"}} {left:.4}\n")
+        });
+        head(name, help) + &series.collect::<String>()
+    };
+    let life_s = |one: &Certificate| one.not_after_s.saturating_sub(one.not_before_s);
+    gauge("certificate_days_left", "Days until a certificate in use expires.", |_| 86_400)
+        + &gauge("certificate_life_left_ratio", "The same as a part of its lifetime.", life_s)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world::backups::Figures;
+
+    fn series(text: &str) -> Vec<&str> {
+        text.lines().filter_map(|line| line.strip_prefix("etcd_charm_")).collect()
+    }
+
+    #[test]
+    fn ages_grow_while_the_backup_service_is_silent() {
+        let figures =
+            Figures { backup_s: Some(900), due_s: Some(1500), behind_s: 3, drill: Some((800, true)) };
+        let standing = Some(Standing { at_s: 1000, figures, ..Standing::default() });
+        let mut facts = Facts { has_store: true, standing, certificates: vec![] };
+        let expected = "backups_configured 1,backup_service_up 0,backups_failing 0,backup_age_seconds 1100,\
+                        backup_overdue_seconds 500,backup_log_lag_seconds 3,drill_age_seconds 1200,drill_passed 1";
+        assert_eq!(series(&backups(&facts, 2000)).join(","), expected);
+        assert!(series(&backups(&facts, 1001)).contains(&"backup_service_up 1"));
+        facts.has_store = false;
+        assert_eq!(series(&backups(&facts, 2000)), ["backups_configured 0"]);
+    }
+
+    #[test]
+    fn what_is_left_of_a_certificate_is_told_in_days_and_as_a_part() {
+        let mut one = Certificate::leaf(include_str!("../tls/fixtures/rsa.crt")).unwrap();
+        (one.not_before_s, one.not_after_s) = (0, 10 * 86_400);
+        let facts = Facts { has_store: false, standing: None, certificates: vec![("server", one)] };
+        let expected = [
+            "certificate_days_left{certificate=\"server\"} 2.0000",
+            "certificate_life_left_ratio{certificate=\"server\"} 0.2000",
+        ];
+        assert_eq!(series(&certificates(&facts, 8 * 86_400)), expected);
+    }
+}

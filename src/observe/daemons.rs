@@ -1,0 +1,22 @@
+//! The charm's own services on this machine. Whatever of them cannot be read counts as outdated, and is set up
+//! again: they never fail a hook.
+
+use anyhow::Result;
+
+use crate::host::{self, record};
+use crate::paths::backups::{REPORTS, SETTINGS, STANDING};
+use crate::world::MonitorService;
+use crate::world::backups::BackupService;
+
+pub(super) async fn backups() -> Result<Option<BackupService>> {
+    Ok(host::BACKUPS.state().await?.map(|state| BackupService {
+        settings: record::read(SETTINGS).ok().flatten(),
+        state,
+        standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
+    }))
+}
+
+pub(super) async fn monitor() -> Result<Option<MonitorService>> {
+    let unit = || record::text(host::MONITOR.unit_path()).ok().flatten();
+    Ok(host::MONITOR.state().await?.map(|state| MonitorService { unit: unit(), state }))
+}
