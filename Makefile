@@ -7,6 +7,7 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 # The tests and the demo find these through their environment.
 export ETCD_CHARM := $(CURDIR)/etcd_$(ARCHITECTURE).charm
 export TEST_CHARMS := $(CURDIR)/.cache/charms
+export RELEASED_CHARM := $(CURDIR)/.cache/released.charm
 export ETCD_BINARIES := $(CURDIR)/.cache/etcd
 export ETCD_PACKAGES := $(CURDIR)/.cache/debs
 export CHARMCRAFT := $(CURDIR)/.cache/venv/bin/charmcraft
@@ -111,6 +112,7 @@ test-full: setup lint sim image ## run the long scenarios on booted machines and
 
 faults: setup lint sim ## kill hooks at every call and break networks and machines while clients write; print a table (FAULTS=quorum: one part)
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+	@scripts/pack-released
 	@scripts/faults $(FAULTS)
 
 bench: setup sim image ## compare hooks, deployments, snapshots and sizes with the least that any charm needs (BENCH=hooks: one part)

@@ -103,15 +103,59 @@ package-client-credentials:
   description: |
     Pack what an external client needs (key, certificate, CA, and a README with commands to copy) into
     /home/ubuntu/etcd_credentials.tar.gz, readable only by its owner.
-  params: {}
+  params:
+    name:
+      type: string
+      default: ""
+      description: |
+        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
+        gives the shared pair.
+    days:
+      type: integer
+      default: 365
+      description: How long a named pair is valid, 1 to 1095.
   additionalProperties: false
 package-client-certificates:
   description: Alias of package-client-credentials, for compatibility with earlier charms.
-  params: {}
+  params:
+    name:
+      type: string
+      default: ""
+      description: |
+        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
+        gives the shared pair.
+    days:
+      type: integer
+      default: 365
+      description: How long a named pair is valid, 1 to 1095.
   additionalProperties: false
 generate-client-certificates:
   description: Alias of package-client-credentials, for compatibility with the earliest charms.
+  params:
+    name:
+      type: string
+      default: ""
+      description: |
+        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
+        gives the shared pair.
+    days:
+      type: integer
+      default: 365
+      description: How long a named pair is valid, 1 to 1095.
+  additionalProperties: false
+list-clients:
+  description: List the related applications and people that have credentials, with their rights and when they expire.
   params: {}
+  additionalProperties: false
+revoke-client:
+  description: |
+    End a client's credentials. New connections are refused at once, and the members restart one at a time to end the
+    open ones. The shared pair and that of a related application are replaced by new ones. Only on the leader.
+  params:
+    name:
+      type: string
+      default: ""
+      description: Its name, as list-clients shows it.
   additionalProperties: false
 install:
   description: |

@@ -92,9 +92,32 @@ options:
     default: 10m
     description: |
       How long related applications get to load new files when the CA changes: first the new CA, before the members
-      use it, then their new certificates, before the members drop the old CA. Allow enough time to restart all
+      use it, then their new certificates, if any, before the members drop the old CA. Allow enough time to restart all
       Kubernetes API servers. A time such as 90s, 10m or 2h, up to 30 days; 0 gives them none. It is cut short if the
       old CA, or during the first wait an old certificate, is about to expire.
+  client_authority:
+    type: string
+    default: auto
+    description: |
+      Whose client certificates are accepted. own: only those that this application has issued. relation: also any
+      that the authority of the server certificates has signed, for whomever. auto: own for a new cluster and with
+      client_access=by_role, otherwise as it is. On a change, related applications get new certificates and the time in
+      ca_change_delay to load them. With own, credentials that were packed under relation stop working.
+  client_access:
+    type: string
+    default: full
+    description: |
+      full: every client may do everything. by_role: the charm turns on etcd's users and roles, with a user for each
+      relation and person; client_prefixes confines them. It costs the JSON gateway and plain HTTP, which then refuse
+      requests for keys. Prefixes do not cover the v2 store, and before etcd 3.5.33, 3.6.14 and 3.7.1 (all of 3.4) a
+      confined client can still watch other keys. Needed for the endpoint etcd-client.
+  client_prefixes:
+    type: string
+    default: ""
+    description: |
+      With client_access=by_role, the only keys that related applications and people may read and write, as pairs of a
+      name and a prefix, separated by commas or blanks: calico=/calico/,alice=/shop/. A name may be repeated. Whoever is
+      not named has the role root, which Kubernetes needs.
   quota_backend_bytes:
     type: int
     default: 0

@@ -35,6 +35,9 @@ provides:
   proxy:
     interface: etcd-proxy
     optional: true
+  etcd-client:
+    interface: etcd_client
+    optional: true
   prometheus:
     interface: prometheus-manual
     optional: true

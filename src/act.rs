@@ -1,6 +1,7 @@
 //! Performs a [`Step`]. Apart from the charm's own notes, only this module and the actions change anything on
 //! this machine or in etcd.
 
+mod access;
 mod authority;
 mod backups;
 mod defragment;
@@ -92,8 +93,12 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MakeAuthority => Ok(StateFile::Draft.write_record(&issuing::make(world.unit.application())?)?),
         Step::SignOwn => Ok(authority::sign_own(world, tools).await?),
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),
-        Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials)?),
+        Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials, world)?),
         Step::WriteTrusted { authorities: pem, restart } => Ok(files::write_trusted(pem, *restart, world)?),
+        Step::MakeGateAuthorities(signers) => Ok(access::make_authorities(signers, world)?),
+        Step::WriteGates(change) => Ok(access::write_gates(change, world)?),
+        Step::WriteRevoked(serials) => Ok(access::write_revoked(serials)?),
+        Step::ChangeUsers(changes) => access::change_users(changes, world).await,
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),
         Step::DistrustAuthority => Ok(files::distrust_authority().await?),
         Step::WriteShellProfile(text) => Ok(files::write(host::SHELL_PROFILE, text, 0o644)?),

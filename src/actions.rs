@@ -6,6 +6,7 @@ mod against_etcd;
 mod alarms;
 mod backups;
 mod call;
+mod clients;
 mod cluster;
 mod compact;
 mod debug;
@@ -52,13 +53,15 @@ pub(crate) enum Action {
     Health,
     Install,
     ListBackups,
+    ListClients,
     Maintain,
     #[strum(serialize = "package-client-credentials", serialize = "package-client-certificates")]
     #[strum(serialize = "generate-client-certificates")]
-    PackageClientCredentials,
+    PackageClientCredentials(package_credentials::Parameters),
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
     Restore(restore::Parameters),
+    RevokeClient(clients::Revoke),
     SnapUpgrade(snap_upgrade::Parameters),
     Snapshot(snapshot::Parameters),
     Upgrade(upgrade::Parameters),
@@ -83,19 +86,10 @@ impl Action {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_) => {
                 Follows::Hook
             }
+            PackageClientCredentials(_) | RevokeClient(_) => Follows::Hook,
             Restore(_) => Follows::OwnHook,
-            AlarmList
-            | Compact(_)
-            | CreateBackup
-            | Debug
-            | ListBackups
-            | VerifyBackup(_)
-            | Defrag
-            | Downgrade(_)
-            | Health
-            | PackageClientCredentials
-            | Snapshot(_)
-            | Upgrade(_) => Follows::Nothing,
+            AlarmList | Compact(_) | CreateBackup | Debug | ListBackups | VerifyBackup(_) | Defrag
+            | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) => Follows::Nothing,
         }
     }
 
@@ -127,11 +121,18 @@ impl Action {
             Action::Health => health::run().await,
             Action::Install => install::run(&world?, tools).await,
             Action::ListBackups => backups::list::run(&machine().await?.host).await,
+            Action::ListClients => Ok(clients::list(&world?.world)),
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
-            Action::PackageClientCredentials => package_credentials::run(unit, &machine().await?),
+            Action::PackageClientCredentials(given) => {
+                let world = call.on_leader(world?, "sign for a name", given.name.is_empty())?;
+                package_credentials::run(&world, &given, tools).await
+            }
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
+            Action::RevokeClient(given) => {
+                clients::revoke(&call.on_leader(world?, "revoke a client", false)?, &given, tools).await
+            }
             Action::SnapUpgrade(given) => snap_upgrade::run(call, world?, &given).await,
             Action::Snapshot(given) => snapshot::run(unit, &machine().await?, &given, tools).await,
             Action::Upgrade(given) => {

@@ -4,6 +4,7 @@
 //! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
 //! step the world is observed again, so no rule needs to know what another has done.
 
+pub(crate) mod access;
 pub(crate) mod backups;
 pub(crate) mod certificates;
 pub(crate) mod data;
@@ -22,6 +23,7 @@ mod wording;
 
 pub use outcome::{Next, Waiting};
 
+use self::access::{gates, ledger, users};
 use self::certificates::{ca_rotation, client_certificates};
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
@@ -59,9 +61,11 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
     defragmentation::opens_s,
+    gates::due_s,
     healing::note_ends_s,
     upgrade_window::opens_s,
     upgrade_window::daily_check_s,
+    users::look_s,
 ];
 
 /// When this unit has to decide again although nothing has changed.
@@ -89,11 +93,12 @@ pub fn next(w: &World) -> Next {
 }
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
-/// server on outdated data stops, checks and metrics follow their agents, and the backups their store.
+/// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups their store.
 fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
+        .or_else(|| gates::mend(w))
         .or_else(|| nagios_checks::next(w))
         .or_else(|| monitor::next(w))
         .or_else(|| backups::next(w))
@@ -122,7 +127,9 @@ fn prepare(w: &World) -> Option<Next> {
         .or_else(|| if is_detaching { half_done(w) } else { None })
         .or_else(|| storage::next(w))
         .or_else(|| half_done(w))
+        .or_else(|| gates::make_authorities(w))
         .or_else(|| certificates::next(w))
+        .or_else(|| gates::next(w))
         .or_else(|| release::replace_failed_release(w))
         .or_else(|| storage::data(w))
         .or_else(|| housekeeping::trust(w))
@@ -138,13 +145,14 @@ fn half_done(w: &World) -> Option<Next> {
     recovering::next(w).or_else(|| restoring::next(w))
 }
 
-/// The unit becomes a voting member, or one again: every planned change needs that.
+/// The unit becomes a voting member, or one again: every planned change needs that. Then its clients get their users.
 fn serve(w: &World) -> Option<Next> {
     set_back::next(w)
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
         .or_else(|| membership::next(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
+        .or_else(|| users::next(w, &ledger::current(w)))
 }
 
 /// Planned changes, each of which may restart the member: other settings, another etcd, another place.

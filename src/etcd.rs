@@ -58,9 +58,9 @@ pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberS
 pub use reach::reach;
 pub use replay::{Hash, Replay};
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
-pub use support::concern;
+pub use support::{concern, leaks_prefixes};
 pub use url::{host_of, port_of, tls_listener, url};
-pub use users::{ROOT, is_root};
+pub use users::{ROOT, UserChange, Users, is_root};
 pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};
 #[cfg(test)]
 pub(crate) use wal::log_that_sets;

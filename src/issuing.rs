@@ -4,6 +4,8 @@
 //! secrets: there it is in the application's peer databag. Until Juju has stored it, it is in the leader's
 //! draft.
 
+pub(crate) mod access;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
@@ -97,7 +99,7 @@ pub(crate) async fn keep(authority: &Authority, world: &World, tools: &Tools) ->
     ]);
     match tools.secret_id(LABEL).await.context("cannot look up the authority's secret")? {
         Some(id) => tools.secret_set(&id, &content).await,
-        None => tools.secret_add(LABEL, &content).await,
+        None => tools.secret_add(LABEL, &content).await.map(drop),
     }
     .context("cannot write the authority's secret")?;
     Ok(None)

@@ -61,6 +61,7 @@ pub mod reason;
 pub mod reconcile;
 pub mod relations;
 mod retry;
+mod sealing;
 mod servers;
 pub mod state;
 pub mod step;

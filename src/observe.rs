@@ -1,6 +1,7 @@
 //! Fills a [`World`]. Juju's facts are read once per run; the host's and etcd's again after every step, since
 //! steps change them.
 
+mod access;
 mod attached_snap;
 mod certificates;
 mod channel;
@@ -107,6 +108,7 @@ pub async fn world(
         etcd,
         attempts: attempts.clone(),
     };
+    world.etcd.users = access::users(&world).await;
     let lowest = versions::lowest(&world);
     if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {
         world.host.source = juju::source(facts, lowest, tools).await;

@@ -2,6 +2,7 @@
 //!
 //! An invalid value is never passed on: [`Options::parse`] returns either all options or every problem found.
 
+mod access;
 mod backups;
 mod calendar;
 mod compaction;
@@ -12,6 +13,7 @@ mod sans;
 mod snapd;
 pub mod typed;
 
+pub use access::{Access, OWN_KEYS, overlap};
 pub use backups::{Backups, KeyPlace, recipient};
 pub use calendar::Calendar;
 pub use compaction::AutoCompaction;
@@ -70,6 +72,8 @@ pub struct Options {
     pub certificate_authority: CertificateAuthority,
     /// How long clients get to load new files when the CA changes, in seconds.
     pub ca_change_delay_s: u64,
+    /// Who gets in, and what each may do.
+    pub access: Access,
     /// The v2 store.
     pub enable_v2: EnableV2,
     /// When snapd refreshes snaps.
@@ -164,6 +168,7 @@ impl Reader<'_> {
                 &[("relation", CertificateAuthority::Relation), ("internal", CertificateAuthority::Internal)],
             ),
             ca_change_delay_s: self.ca_change_delay(),
+            access: self.access(),
             enable_v2: self.word(
                 "enable_v2",
                 &[("auto", EnableV2::Auto), ("true", EnableV2::On), ("false", EnableV2::Off)],
@@ -306,6 +311,26 @@ impl Reader<'_> {
     fn release(&mut self) -> Option<WantedRelease> {
         let read = release::read(&self.text("bin-source"), &self.text("source-sum"));
         read.map_err(|error| self.errors.push(error)).unwrap_or_default()
+    }
+
+    fn access(&mut self) -> Access {
+        let is_own =
+            self.word("client_authority", &[("auto", None), ("own", Some(true)), ("relation", Some(false))]);
+        let by_role = self.word("client_access", &[("full", false), ("by_role", true)]);
+        let prefixes =
+            self.checked("client_prefixes", access::prefixes(&self.text("client_prefixes")), [].into());
+        if by_role && is_own == Some(false) {
+            let problem =
+                "with client_authority=relation anybody who gets a certificate can be any user; reset that";
+            self.refuse("client_access", problem);
+        }
+        if !by_role && !prefixes.is_empty() {
+            self.refuse(
+                "client_prefixes",
+                "it would confine nobody; set client_access=by_role too, or reset it",
+            );
+        }
+        Access { is_own: is_own.or(by_role.then_some(true)), by_role, prefixes }
     }
 
     fn backups(&mut self) -> Backups {

@@ -2,6 +2,18 @@
 
 /// Where the charm keeps etcd's files, as the earlier charm did.
 pub const COMMON: &str = "/var/snap/etcd/common";
+/// The files there for etcd's two ports.
+pub mod gates {
+    /// What the peer port trusts.
+    pub const PEERS: &str = "/var/snap/etcd/common/peer-ca.crt";
+    /// What the client port trusts.
+    pub const CLIENTS: &str = "/var/snap/etcd/common/client-ca.crt";
+    /// This member's certificate for other members, with its key: one file is replaced in one step.
+    pub const MEMBER: &str = "/var/snap/etcd/common/peer.pem";
+    /// The revocation list.
+    pub const REVOKED: &str = "/var/snap/etcd/common/revoked.crl";
+}
+
 /// The snap's data of all revisions, and their common directory.
 pub const REVISIONS: &str = "/var/snap/etcd";
 /// Where members keep their data; during a refresh snapd copies it to the next revision's directory.

@@ -1,5 +1,6 @@
 //! Tells Juju the result of this run: databags, ports, version, status. Only differences are written.
 
+mod access;
 mod authority;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use crate::options::CertificateAuthority;
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::cluster::{INQUIRY, LOG, RECOVERY};
 use crate::relations::recovery_mark::RecoveryMark;
+use crate::sealing;
 use crate::world::{Reading, World};
 
 /// The outcome.
@@ -32,6 +34,7 @@ pub enum Published {
 /// A hook tool fails. Juju then retries the hook and drops what had not taken effect.
 pub async fn publish(mut world: World, reason: Reason, tools: &Tools) -> Result<Published> {
     let token = uuid::Uuid::new_v4().simple().to_string();
+    let recorded = unless_deposed(access::record(&mut world, tools).await, tools).await;
     let issued = unless_deposed(authority::issue(&world, tools).await, tools).await;
     let issued = issued.map(Option::flatten).map_err(|error| {
         let error = format!("{error:#}");
@@ -50,8 +53,9 @@ pub async fn publish(mut world: World, reason: Reason, tools: &Tools) -> Result<
             return Ok(Published::Doubtful(relation.clone()));
         }
     }
-    databags(&publication, tools).await?;
-    let reason = match issued.err() {
+    databags(&world, &publication, tools).await?;
+    let unrecorded = recorded.err().map(|error| CertificateReason::NotShared { error: format!("{error:#}") });
+    let reason = match issued.err().or(unrecorded) {
         Some(trouble) => with_trouble(reason, trouble.into()),
         None => reason,
     };
@@ -101,11 +105,15 @@ pub async fn log_end(world: &World, tools: &Tools) -> Result<()> {
     told.context("cannot tell the other units where this unit's log ends")
 }
 
-async fn databags(publication: &Publication, tools: &Tools) -> Result<()> {
+async fn databags(world: &World, publication: &Publication, tools: &Tools) -> Result<()> {
     for (relation, changes) in &publication.unit {
         tools.relation_set(relation, changes).await.with_context(|| format!("cannot write to {relation}"))?;
     }
-    for (relation, changes) in publication.application.iter().chain(&publication.shared) {
+    if let Some((relation, changes)) = &publication.application {
+        let written = unless_deposed(sealing::write(world, changes, tools).await, tools).await;
+        written.with_context(|| format!("cannot write the application's data to {relation}"))?;
+    }
+    for (relation, changes) in &publication.shared {
         let written = unless_deposed(tools.relation_set_app(relation, changes).await, tools).await;
         written.with_context(|| format!("cannot write the application's data to {relation}"))?;
     }
@@ -190,7 +198,7 @@ mod tests {
         for leads in [true, false] {
             let leader = format!("echo {leads}");
             let juju = FakeTools::new().tool("relation-set", refuse).tool("is-leader", &leader);
-            assert_eq!(databags(&publication, &juju.tools()).await.is_err(), leads);
+            assert_eq!(databags(&settled(0, &three()), &publication, &juju.tools()).await.is_err(), leads);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Converts between databags and types: one file for each endpoint, and for each topic that endpoints share.
 //! Pure.
 
+pub mod access;
 pub mod authority;
 pub mod ca_trust;
 pub mod certificates;
@@ -11,7 +12,9 @@ mod dashboard;
 mod databag;
 pub mod db;
 mod description;
+pub mod etcd_client;
 pub mod for_joiners;
+pub mod gates;
 pub mod grafana;
 pub mod nrpe;
 pub mod prometheus;
@@ -34,6 +37,7 @@ use strum::VariantArray;
 pub enum Endpoint {
     Db,
     Proxy,
+    EtcdClient,
     Nrpe,
     Prometheus,
     Grafana,
@@ -51,6 +55,7 @@ impl Endpoint {
         match self {
             Endpoint::Db => &db::ENDPOINT,
             Endpoint::Proxy => &proxy::ENDPOINT,
+            Endpoint::EtcdClient => &etcd_client::ENDPOINT,
             Endpoint::Nrpe => &nrpe::ENDPOINT,
             Endpoint::Prometheus => &prometheus::ENDPOINT,
             Endpoint::Grafana => &grafana::ENDPOINT,

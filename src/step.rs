@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::etcd::{Channel, ClusterId, MemberId, Minor, Settings, Version};
+use crate::etcd::{Channel, ClusterId, MemberId, Minor, Settings, UserChange, Version};
 use crate::host::Release;
 use crate::juju::Proxies;
 use crate::options::WantedRelease;
 use crate::relations::authority::Client;
+use crate::relations::gates::Trust;
 use crate::relations::rollout::AttachedRollout;
 use crate::state::installation::Installation;
 use crate::state::recovery::Recovery;
@@ -17,7 +18,7 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::backups;
-use crate::world::{Credentials, Leftover, Owner, Place, SetAside, Source};
+use crate::world::{Credentials, GateChange, Leftover, Owner, Place, SetAside, Source};
 
 /// A change to make.
 #[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants, derive_more::Display)]
@@ -97,6 +98,18 @@ pub enum Step {
         /// The running server needs a restart before it uses the file.
         restart: bool,
     },
+    /// Create the application's own authorities for members and clients; with the ports that trust the signer now.
+    #[display("Creating the application's own authorities for members and clients")]
+    MakeGateAuthorities(Trust),
+    /// Write what etcd's two ports trust and refuse, and the certificates with which this unit gets in.
+    #[display("Writing who gets in at etcd's ports{}", if _0.restart { "; a restart will follow" } else { "" })]
+    WriteGates(Box<GateChange>),
+    /// Write the revocation list again, with these serial numbers.
+    #[display("Repairing the revocation list")]
+    WriteRevoked(BTreeSet<String>),
+    /// Change etcd's users and roles, in this order.
+    #[display("Changing etcd's users and roles: {_0:?}")]
+    ChangeUsers(Vec<UserChange>),
     /// Make every program on the host trust this CA.
     #[display("Adding the certificate authority to the host's trust store")]
     TrustAuthority(String),

@@ -13,6 +13,7 @@ mod config_file;
 mod credentials;
 mod data;
 mod etcd;
+mod gates;
 mod heard;
 pub mod history;
 mod host;
@@ -47,6 +48,7 @@ pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Place, SetAside, V2Store};
 pub use etcd::{Etcd, Health, Membership, OwnServer};
+pub use gates::{GateChange, GateDraft, GateRecord, Gates, Identity};
 pub use heard::Heard;
 pub use host::{Checks, Host, MonitorService, Releases};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
@@ -69,9 +71,11 @@ use crate::event::Event;
 use crate::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
+use crate::relations::access::Ledger;
 use crate::relations::authority::AuthorityRecord;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
+use crate::relations::gates::UnitGates;
 use crate::relations::rollout::Rollout;
 
 /// Everything observed in this run.
@@ -167,14 +171,18 @@ pub struct Peers {
     pub relation: Option<RelationId>,
     /// This unit's own databag.
     pub own: Databag,
-    /// The application's databag.
+    /// The application's databag, with its sealed values opened.
     pub application: Databag,
+    /// The keys there whose values have a private key and are not sealed.
+    pub exposed: BTreeSet<String>,
     /// Leader settings (empty on Juju 4).
     pub settings: Databag,
     /// The application's record, read from the two above.
     pub cluster: ClusterRecord,
     /// The application's own certificate authority.
     pub authority: AuthorityRecord,
+    /// Who has access, as last recorded.
+    pub ledger: Ledger,
     /// The other units that have joined the relation.
     pub units: BTreeMap<UnitName, Peer>,
     /// Units that are being removed and that Juju no longer lists, although they may still be members.
@@ -197,6 +205,8 @@ pub struct Peer {
     pub request: Option<String>,
     /// Which certificate authorities it trusts and needs.
     pub trust: UnitTrust,
+    /// What its two ports trust and need.
+    pub gates: UnitGates,
     /// Why its databag cannot be read; nothing is known about it then.
     pub unread: Option<String>,
 }
@@ -284,11 +294,11 @@ impl World {
         self.leads() && self.peers.relation.is_some() && !self.event.is_leaving()
     }
 
-    /// Whether anybody connects with credentials from here. A relation that cannot be read may have them.
+    /// Whether any related application connects to etcd. A relation that cannot be read may have them.
     pub fn has_clients(&self) -> bool {
         let unread = self.unread.iter().filter_map(Unread::endpoint);
         let mut all = self.related.iter().map(|one| one.endpoint).chain(unread);
-        all.any(Endpoint::takes_credentials)
+        all.any(|endpoint| endpoint.takes_credentials() || endpoint == Endpoint::EtcdClient)
     }
 
     /// Why some relations of this endpoint cannot be read.

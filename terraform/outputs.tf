@@ -13,6 +13,7 @@ output "provides" {
   value = {
     cos_agent            = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "cos-agent" }
     db                   = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "db" }
+    etcd_client          = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "etcd-client" }
     grafana              = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "grafana" }
     nrpe_external_master = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "nrpe-external-master" }
     prometheus           = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "prometheus" }

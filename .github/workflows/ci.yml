@@ -37,6 +37,8 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
+          # One scenario refreshes from the last release.
+          fetch-depth: 0
       - run: make ${{ matrix.target }}
 
   dependencies:

@@ -16,13 +16,14 @@ use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
 use crate::state::healed::Healed;
 use crate::state::{self, StateFile};
-use crate::world::{Credentials, Leftover, LeftoverKind, Place, Service, SetAside, World, room};
+use crate::world::{Credentials, GateRecord, Leftover, LeftoverKind, Place, Service, SetAside, World, room};
 
 /// The service is recognized by its program and does nothing without it, so the program is removed last.
 const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";
 
-/// The key is written first and its certificate right after it: only a TLS handshake in between fails.
-pub(super) fn write_credentials(credentials: &Credentials) -> Result<()> {
+/// The key is written first and its certificate right after it: only a TLS handshake in between fails. Once
+/// the client files are for the charm's own pair, the shared one goes to their record.
+pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Result<()> {
     files::make_dir(COMMON, 0o755).with_context(|| format!("cannot create {COMMON}"))?;
     let all = [
         ("ca.crt", &credentials.ca, 0o644),
@@ -31,10 +32,14 @@ pub(super) fn write_credentials(credentials: &Credentials) -> Result<()> {
         ("client.key", &credentials.client_key, 0o600),
         ("client.crt", &credentials.client_certificate, 0o644),
     ];
-    for (name, text, mode) in all {
+    let record = &world.host.gates.record;
+    for (name, text, mode) in all.into_iter().take(if record.shared.is_some() { 3 } else { 5 }) {
         write(&format!("{COMMON}/{name}"), text, mode)?;
     }
-    Ok(())
+    if record.shared.is_none() {
+        return Ok(());
+    }
+    StateFile::Gates.write_record(&GateRecord { shared: Some(credentials.shared()), ..record.clone() })
 }
 
 /// The mark is written before the file, as in [`write_config`].

@@ -27,8 +27,7 @@ pub(super) async fn who_answers(world: &World) -> Vec<bool> {
 }
 
 fn credentials(world: &World) -> Result<Credentials, StepError> {
-    let pem = world.host.credentials.as_ref().context("cannot reach etcd without credentials")?;
-    Ok(Credentials::from(pem))
+    Ok(world.host.client_credentials().context("cannot reach etcd without credentials")?)
 }
 
 pub(super) async fn add_learner(world: &World, peer_url: &str) -> Result<(), StepError> {

@@ -59,7 +59,7 @@ impl<'a> Rebuild<'a> {
             host.config_text().context("cannot recover without etcd's configuration file on this unit")?;
         let config = replaced_by_start_alone(text).unwrap_or_else(|| text.to_owned());
         let alone = start_alone(&config)?;
-        let credentials = host.credentials.as_ref().map(Credentials::from);
+        let credentials = host.client_credentials();
         let credentials = credentials.context("cannot recover without certificates on this unit")?;
         let (usual, alone) = (Start::with(config, host)?, Start::with(alone, host)?);
         Ok(Rebuild { data: PathBuf::from(&host.place.data), usual, alone, credentials, tools })

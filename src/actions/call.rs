@@ -39,7 +39,7 @@ impl Call<'_> {
         Seen::of(self.facts().await?, self.tools).await
     }
 
-    /// The world, if this unit is the leader or the action only checks. `what`: what it does otherwise.
+    /// The world, if this unit is the leader or the action only looks. `what`: what it does otherwise.
     pub fn on_leader(self, Seen { world, .. }: Seen, what: &str, only_checks: bool) -> Result<World> {
         let application = world.unit.application();
         ensure!(

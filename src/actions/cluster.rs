@@ -45,7 +45,7 @@ pub(super) type Surveyed = (Member, Result<MemberStatus, String>);
 impl Cluster {
     /// Finds a voter that confirms a quorum, which also proves that it is up to date.
     pub async fn reach(look: &Local) -> Result<Cluster> {
-        let credentials = look.host.credentials.as_ref().map(Credentials::from).context(NO_CERTIFICATES)?;
+        let credentials = look.host.client_credentials().context(NO_CERTIFICATES)?;
         let status = look.etcd.own_server.status();
         let own =
             status.map(|status| Own { member: status.member, data: PathBuf::from(&look.host.place.data) });
@@ -177,8 +177,8 @@ pub(super) async fn current_world(facts: &Facts, tools: &Tools) -> Result<World>
 
 /// This unit's own server, if it is part of a quorum.
 pub(super) async fn own_client(host: &Host, cluster: Option<ClusterId>) -> Result<Client> {
-    let pem = host.credentials.as_ref().context("this unit has no certificates; see its status")?;
-    Ok(Servers::local(host, cluster).own_voter(&Credentials::from(pem)).await?)
+    let credentials = host.client_credentials().context("this unit has no certificates; see its status")?;
+    Ok(Servers::local(host, cluster).own_voter(&credentials).await?)
 }
 
 /// Why the cluster cannot do without one of its members for a while.

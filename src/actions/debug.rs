@@ -17,7 +17,7 @@ use crate::juju::Context;
 use crate::observe::{self, Local};
 use crate::paths::{COMMON, DATA};
 use crate::tls::{Certificate, key_matches};
-use crate::world::{Credentials, Membership};
+use crate::world::{Credentials, Gates, Host, Membership};
 use crate::{clock, etcd, state};
 
 /// Lines of the service's log.
@@ -50,7 +50,7 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
     let (etcd, certificates, config) = match look {
         Ok(look) => {
             let config = look.host.config_text().unwrap_or("there is none\n").to_owned();
-            (members(look).await, certificates(look.host.credentials.as_ref()), config)
+            (members(look).await, certificates(look.host.credentials.as_ref()) + &gates(&look.host), config)
         }
         Err(error) => {
             let why = format!("cannot inspect this machine: {error:#}\n");
@@ -137,7 +137,7 @@ fn certificates(credentials: Option<&Credentials>) -> String {
     for (name, chain) in [
         ("ca.crt", &pem.ca),
         ("server.crt", &pem.server_certificate),
-        ("client.crt", &pem.client_certificate),
+        ("the shared client certificate", &pem.client_certificate),
     ] {
         text += &match Certificate::parse_chain(chain) {
             Ok(chain) => chain.iter().map(|certificate| describe(name, certificate)).collect::<String>(),
@@ -146,13 +146,24 @@ fn certificates(credentials: Option<&Credentials>) -> String {
     }
     for (name, certificate, key) in [
         ("server.key", &pem.server_certificate, &pem.server_key),
-        ("client.key", &pem.client_certificate, &pem.client_key),
+        ("the shared client key", &pem.client_certificate, &pem.client_key),
     ] {
         let fits = key_matches(certificate, key);
         let fits = fits.map_or_else(|error| error.to_string(), |()| "belongs to its certificate".to_owned());
         text += &format!("{name}: {fits}\n");
     }
     text
+}
+
+fn gates(host: &Host) -> String {
+    let Gates { files: [peers, clients], member, client, revoked, .. } = &host.gates;
+    let client = client.as_ref().map_or("", |pair| &pair.certificate);
+    let all = [("peer-ca.crt", peers.as_str()), ("client-ca.crt", clients), ("client.crt", client)];
+    let chain = |(name, pem)| {
+        Certificate::parse_chain(pem).unwrap_or_default().into_iter().map(move |one| (name, one))
+    };
+    let all = all.into_iter().flat_map(chain).chain(member.clone().map(|member| ("peer.pem", member)));
+    format!("\n{}revoked: {revoked:?}\n", all.map(|(name, one)| describe(name, &one)).collect::<String>())
 }
 
 fn describe(name: &str, certificate: &Certificate) -> String {
@@ -251,7 +262,10 @@ mod tests {
         }));
         assert!(text.contains("addresses: 10.0.0.1 fd00::1"), "{text}");
         assert!(text.contains("server.key: belongs to its certificate"), "{text}");
-        assert!(text.contains("client.crt: cannot find a PEM certificate in it"), "{text}");
+        assert!(
+            text.contains("the shared client certificate: cannot find a PEM certificate in it"),
+            "{text}"
+        );
         assert!(!text.contains("-----"), "{text}");
     }
 

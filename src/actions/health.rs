@@ -8,6 +8,7 @@ use crate::clock;
 use crate::etcd::{self, Member};
 use crate::host;
 use crate::observe::{self, Local};
+use crate::relations::gates::Anchor;
 use crate::world::backups::Standing;
 use crate::world::{Health, Membership, OwnServer};
 
@@ -52,6 +53,7 @@ async fn report(look: &Local) -> Result<Report> {
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
     results.extend(backups(look).into_iter().map(|(key, value)| (format!("backups.{key}"), value)));
+    results.extend(access(look).map(|(key, value)| (format!("access.{key}"), value)));
     let alarms = alarms::told(&look.etcd.alarms);
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
     let failure = if let Some(cause) = without_quorum {
@@ -78,6 +80,27 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
         all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);
     }
     all
+}
+
+/// Whom this unit's ports trust, and what `by_role` would cost or does.
+fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
+    let gates = &look.host.gates;
+    let has_signer = |signer| !gates.are_used() || gates.record.trust.contains(&signer);
+    let trusts = |signer| {
+        if has_signer(signer) { "also the authority of the server certificates" } else { "own authority" }
+    };
+    let advice =
+        "anybody with a certificate from that authority gets in; set client_authority=own to end that";
+    let leaks = look.etcd.versions.values().any(etcd::leaks_prefixes);
+    let leak =
+        if leaks { "; on this version of etcd a confined client can still watch other keys" } else { "" };
+    let all = [
+        ("peer-port", Some(trusts(Anchor::SignerOfMembers).to_owned())),
+        ("client-port", Some(trusts(Anchor::SignerOfClients).to_owned())),
+        ("advice", has_signer(Anchor::SignerOfClients).then(|| advice.to_owned())),
+        ("by-role", Some(format!("with client_access=by_role the JSON gateway refuses all clients{leak}"))),
+    ];
+    all.into_iter().filter_map(|(key, value)| Some((key, value?)))
 }
 
 /// What was newer than the installed snap at the last daily check.

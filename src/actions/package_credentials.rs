@@ -1,25 +1,50 @@
 //! `package-client-credentials`: everything that a person needs to reach this cluster from elsewhere, in one
 //! private archive.
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Error, Result, bail};
+use serde::{Deserialize, Serialize};
 
+use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 use crate::data::archive;
-use crate::juju::UnitName;
-use crate::observe::Local;
-use crate::world::Membership;
+use crate::decide::access::people;
+use crate::issuing::access as issuing;
+use crate::juju::Tools;
+use crate::relations::access::{Grant, Holder};
+use crate::relations::certificates::Pair;
+use crate::world::{Membership, World};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
 const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";
 
-pub(super) fn run(unit: &UnitName, look: &Local) -> Result<Report> {
-    let credentials = look.host.credentials.as_ref().context(NO_CERTIFICATES)?;
-    let Membership::Confirmed(members) = &look.etcd.membership else {
-        if let Some(why) = why_silent(&look.etcd.own_server) {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    pub name: String,
+    /// Juju may pass a whole number as 5.0.
+    days: serde_json::Number,
+}
+
+impl Default for Parameters {
+    fn default() -> Parameters {
+        Parameters { name: String::new(), days: 365.into() }
+    }
+}
+
+pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
+    let credentials = world.host.credentials.as_ref().context(NO_CERTIFICATES)?;
+    let Membership::Confirmed(members) = &world.etcd.membership else {
+        if let Some(why) = why_silent(&world.etcd.own_server) {
             bail!("{why}");
         }
         bail!("the cluster does not answer, so its addresses are unknown; run the health action");
+    };
+    let pair = match given.name.as_str() {
+        "" if given.days.as_f64() != Parameters::default().days.as_f64() => {
+            bail!("days: the shared pair has no end of its own; add name= for one that has")
+        }
+        "" => people::shared(world).map_err(Error::msg)?,
+        _ => named(world, given, tools).await?,
     };
     let mut endpoints: Vec<String> = members
         .iter()
@@ -27,11 +52,11 @@ pub(super) fn run(unit: &UnitName, look: &Local) -> Result<Report> {
         .filter_map(|member| member.client_urls.first().cloned())
         .collect();
     endpoints.sort();
-    let serves_v2 = look.host.valid_config().is_some_and(|config| config.enable_v2);
+    let serves_v2 = world.host.valid_config().is_some_and(|config| config.enable_v2);
     let readme = readme(&endpoints.join(","), serves_v2);
     let packed = archive::pack([
-        ("client.key", credentials.client_key.as_str()),
-        ("client.crt", &credentials.client_certificate),
+        ("client.key", pair.key.as_str()),
+        ("client.crt", &pair.certificate),
         ("ca.crt", &credentials.ca),
         ("README.txt", &readme),
     ])
@@ -41,8 +66,20 @@ pub(super) fn run(unit: &UnitName, look: &Local) -> Result<Report> {
         ("path".to_owned(), ARCHIVE.to_owned()),
         ("sha256".to_owned(), archive::sha256(&packed)),
         ("endpoints".to_owned(), endpoints.join(",")),
-        ("copy.cmd".to_owned(), format!("juju scp {unit}:etcd_credentials.tar.gz .")),
+        ("copy.cmd".to_owned(), format!("juju scp {}:etcd_credentials.tar.gz .", world.unit)),
     ])))
+}
+
+/// It is recorded before anybody has it, so that it can always be revoked. A second pair leaves the first valid.
+async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &Tools) -> Result<Pair> {
+    let whole = days.as_f64().filter(|days| days.fract() == 0.0 && *days >= 0.0);
+    let days = whole.with_context(|| format!("days: {days} is not a whole number above 0"))? as u64;
+    let (key, ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
+    let (pair, mut ledger) = (issuing::client(&ca, name, Some(until_s))?, world.peers.ledger.clone());
+    let grant = ledger.grants.entry(key).or_insert_with(|| Grant::new(Holder::Person, name, name));
+    grant.renew(pair.certificate.clone(), None);
+    clients::record(world, &ledger, tools).await?;
+    Ok(pair)
 }
 
 /// The commands can be copied into a shell in the directory with the unpacked archive. An etcdctl that speaks

@@ -168,7 +168,7 @@ fn patience(bytes: u64) -> Duration {
 
 /// Builds the new data directory beside the attached file, and returns where.
 async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
-    let user = world.host.credentials.as_ref().and_then(|own| own.user());
+    let user = world.host.user();
     let member = v3::Member {
         programs: &host::etcd_programs(),
         name: &plan.name,

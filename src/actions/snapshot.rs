@@ -13,7 +13,7 @@ use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
 use crate::clock;
 use crate::data::backup::{self, Progress, Saved, V2Source};
-use crate::etcd::{Client, Credentials, OnDisk};
+use crate::etcd::{Client, OnDisk};
 use crate::host::{self, Releases};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
@@ -82,8 +82,10 @@ async fn source(look: &Local) -> Result<(Client, Option<String>)> {
     };
     // A learner may be far behind, and one of etcd 3.4 never answers.
     let votes = look.etcd.own_server.status().is_some_and(|status| !status.learner);
-    let Some(pem) = look.host.credentials.as_ref().filter(|_| votes) else { return Err(without_quorum) };
-    let own = Servers::local(&look.host, None).own_server(&Credentials::from(pem)).await?;
+    let Some(credentials) = look.host.client_credentials().filter(|_| votes) else {
+        return Err(without_quorum);
+    };
+    let own = Servers::local(&look.host, None).own_server(&credentials).await?;
     Ok((own.ok_or(without_quorum)?, Some(format!("the cluster has no quorum: {OWN_DATA}"))))
 }
 

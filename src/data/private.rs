@@ -94,6 +94,7 @@ impl Private<'_> {
         let tls = ClientTls {
             certificate: write("root.crt", &root.cert_pem)?,
             key: write("root.key", &root.key_pem)?,
+            gateway: None,
             ca: write("ca.crt", &root.ca_pem)?,
         };
         let ports = free_ports().context("cannot find free ports on loopback")?;

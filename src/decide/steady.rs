@@ -16,6 +16,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         && etcd.has_no_alarms()
         && members.iter().all(serves);
     let has_work = host.restart_due.is_some()
+        || !host.has_whole_gates()
         || host.half_done().is_some()
         || host.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
         || host.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)

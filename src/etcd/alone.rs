@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_private_server_is_closed_to_other_machines_and_authorities() {
-        let tls = ClientTls { certificate: "/c".into(), key: "/k".into(), ca: "/a".into() };
+        let tls = ClientTls { certificate: "/c".into(), key: "/k".into(), gateway: None, ca: "/a".into() };
         let private = start_private(Path::new("/d"), &tls, [7, 8], Purpose::Prepare).unwrap();
         let on_disk = read_config(&private).unwrap();
         assert_eq!(on_disk.listen_client_urls, ["https://127.0.0.1:7"]);

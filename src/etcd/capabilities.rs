@@ -39,6 +39,11 @@ impl Version {
         if self.has_v2_store() { 100_000 } else { 10_000 }
     }
 
+    /// Whether its JSON gateway can be given a certificate other than the server's.
+    pub fn has_gateway_certificate(&self) -> bool {
+        self.minor_version() >= Minor { major: 3, minor: 5 }
+    }
+
     /// Older versions ignore `tls-min-version`.
     pub fn knows_tls_min_version(&self) -> bool {
         *self >= Version { major: 3, minor: 4, patch: 25 }

@@ -68,6 +68,8 @@ pub struct Settings {
     pub client_tls: ClientTls,
     /// Files for other members, both as server and as client.
     pub peer_tls: ClientTls,
+    /// The revocation list for both ports, read at each handshake. While it is missing, etcd admits nobody.
+    pub revoked: Option<String>,
     /// Start as the only member of a new cluster, with the existing data. Remove it after one successful
     /// start: every restart with it removes the other members again.
     pub force_new_cluster: bool,
@@ -80,6 +82,9 @@ pub struct ClientTls {
     pub certificate: String,
     /// Its key.
     pub key: String,
+    /// Certificate and key with which the JSON gateway connects to its own server, from 3.5 on. Otherwise it uses
+    /// the two above.
+    pub gateway: Option<String>,
     /// Trusted CAs; read only at start.
     pub ca: String,
 }
@@ -105,13 +110,15 @@ pub struct Compaction {
 
 impl ClientTls {
     pub(super) fn keys(&self) -> Option<Value> {
-        let keys: [(&str, Value); 4] = [
-            ("cert-file", self.certificate.as_str().into()),
-            ("key-file", self.key.as_str().into()),
-            ("client-cert-auth", true.into()),
-            ("trusted-ca-file", self.ca.as_str().into()),
+        let keys: [(&str, Option<Value>); 6] = [
+            ("cert-file", Some(self.certificate.as_str().into())),
+            ("key-file", Some(self.key.as_str().into())),
+            ("client-cert-auth", Some(true.into())),
+            ("trusted-ca-file", Some(self.ca.as_str().into())),
+            ("client-cert-file", self.gateway.as_deref().map(Value::from)),
+            ("client-key-file", self.gateway.as_deref().map(Value::from)),
         ];
-        Some(Value::Mapping(keys.into_iter().map(|(key, value)| (key.into(), value)).collect()))
+        Some(Value::Mapping(keys.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect()))
     }
 }
 
@@ -129,6 +136,8 @@ impl Settings {
         let rule = self.auto_compaction.as_ref();
         let text = |text: &str| Some(Value::from(text));
         let list = |items: &[String]| Some(Value::from(items.join(",")));
+        let revoked =
+            self.revoked.as_deref().map(|path| Mapping::from_iter([("CRLFile".into(), path.into())]).into());
         let keys = [
             ("name", text(&self.name)),
             ("data-dir", text(&self.data_dir)),
@@ -164,6 +173,9 @@ impl Settings {
             ("tls-min-version", min_version.and_then(text)),
             ("client-transport-security", self.client_tls.keys()),
             ("peer-transport-security", self.peer_tls.keys()),
+            // Go's own names for these fields: the sections above have no key for the list.
+            ("ClientTLSInfo", revoked.clone()),
+            ("PeerTLSInfo", revoked),
             // 3.4 has a different default logger, which later versions reject.
             ("logger", text("zap")),
             ("log-outputs", Some(vec!["stderr"].into())),

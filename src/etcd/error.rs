@@ -9,6 +9,9 @@ use tonic::Code;
 
 use super::member::ClusterId;
 
+/// Each change of a user or role fails the requests that are under way, without any effect.
+const USERS_CHANGED: &str = "revision of auth store is old";
+
 /// A call that failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -195,7 +198,7 @@ fn classify(code: Code, message: &str, causes: &[String], asked: Asked<'_>) -> E
             passing: matches!(
                 code,
                 Code::Unavailable | Code::ResourceExhausted | Code::Aborted | Code::Cancelled
-            ),
+            ) || says(USERS_CHANGED),
         },
     }
 }

@@ -13,6 +13,13 @@ const MENDED: [Version; 3] = [
 /// announcement of 3.7.0-beta.0.
 const END_OF_3_5_S: u64 = 1_815_091_200;
 
+/// Whether a confined user can read beyond its prefixes with an open-ended watch (CVE-2026-73499); on still older
+/// patches also with nested transactions.
+pub fn leaks_prefixes(version: &Version) -> bool {
+    let is_before = |mended: &Version| mended.minor_version() == version.minor_version() && version < mended;
+    *version < MENDED[0] || MENDED.iter().any(is_before)
+}
+
 /// The problem and what to upgrade to; `None` if there is none. `now_s`: Unix time, in seconds.
 pub fn concern(version: &Version, now_s: u64) -> Option<String> {
     if (version.major, version.minor) < (3, 4) {

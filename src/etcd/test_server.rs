@@ -93,7 +93,7 @@ impl Pki {
 
     fn tls(&self) -> ClientTls {
         let file = |name: &str| self.dir.path().join(name).display().to_string();
-        ClientTls { certificate: file("crt"), key: file("key"), ca: file("ca.crt") }
+        ClientTls { certificate: file("crt"), key: file("key"), gateway: None, ca: file("ca.crt") }
     }
 }
 
@@ -149,6 +149,7 @@ pub(crate) fn settings(name: &str, pki: &Pki) -> Settings {
         debug: false,
         client_tls: pki.tls(),
         peer_tls: pki.tls(),
+        revoked: None,
         force_new_cluster: false,
     }
 }
@@ -244,7 +245,7 @@ impl Server {
 
     /// Runs a command of etcdctl for the v2 store, and returns its output.
     pub async fn v2(&self, binaries: &Binaries, words: &[&str]) -> String {
-        let ClientTls { certificate, key, ca } = &self.settings.client_tls;
+        let ClientTls { certificate, key, ca, .. } = &self.settings.client_tls;
         let mut etcdctl = Command::new(binaries.etcd.with_file_name("etcdctl"));
         etcdctl.env("ETCDCTL_API", "2").args(["--no-sync", "--timeout", "30s", "--total-timeout", "30s"]);
         etcdctl.args(["--endpoints", &self.client_url, "--ca-file", ca]);

@@ -1,15 +1,17 @@
-//! etcd's own users and roles, as far as the charm's access depends on them.
+//! etcd's own users and roles.
 //!
 //! Source: etcd's `server/auth/store.go`, and `User` in `api/authpb/auth.proto` (bucket `authUsers`).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use etcd_client::UserAddOptions;
+use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
 
 use super::Result;
 use super::client::Client;
 use super::database::value;
+use super::error::Error;
 use super::records::{User, decode};
 
 /// The role that may do everything, and the user that has it as long as users and roles are on.
@@ -21,16 +23,112 @@ pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
     Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT.as_bytes()))
 }
 
+/// Who may do what.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Users {
+    /// Whether etcd enforces it.
+    pub is_on: bool,
+    /// Each user's roles.
+    pub users: BTreeMap<String, BTreeSet<String>>,
+    /// The roles that were asked for, each with the first keys of its ranges.
+    pub roles: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// One change of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UserChange {
+    /// Without a password, so only a certificate with its name gets in.
+    AddUser(String),
+    /// With its grants.
+    DeleteUser(String),
+    /// Without permissions.
+    AddRole(String),
+    /// Its users lose it.
+    DeleteRole(String),
+    /// A user gets a role.
+    Grant(String, String),
+    /// A user loses a role.
+    Revoke(String, String),
+    /// A role may read and write below a prefix.
+    Permit(String, String),
+    /// It no longer may.
+    Forbid(String, String),
+    /// Turns users and roles on.
+    Enable,
+    /// Turns them off.
+    Disable,
+}
+
 impl Client {
-    /// Gives a user the role `root`. A missing user is added without a password, so only a certificate with
-    /// its name gets in; an existing one keeps its password and its other roles.
+    /// Gives a user the role `root`. A missing user is added; an existing one keeps its password and its other
+    /// roles.
     pub async fn make_root(&self, user: &str) -> Result<()> {
-        let listed = self.call("user list", async |mut client| client.user_list().await).await?;
-        if !listed.users().iter().any(|name| name == user) {
-            let options = Some(UserAddOptions::new().with_no_pwd());
-            self.call("user add", async |mut client| client.user_add(user, "", options).await).await?;
+        if !self.user_names().await?.iter().any(|name| name == user) {
+            self.change_users(&UserChange::AddUser(user.to_owned())).await?;
         }
-        self.call("user grant-role", async |mut client| client.user_grant_role(user, ROOT).await).await?;
-        Ok(())
+        self.change_users(&UserChange::Grant(user.to_owned(), ROOT.to_owned())).await
+    }
+
+    async fn user_names(&self) -> Result<Vec<String>> {
+        Ok(self.call("user list", async |mut client| client.user_list().await).await?.users().to_vec())
+    }
+
+    /// The names of all roles.
+    pub async fn role_names(&self) -> Result<Vec<String>> {
+        Ok(self.call("role list", async |mut client| client.role_list().await).await?.roles().to_vec())
+    }
+
+    /// All users, and these roles. Each costs an entry in the log.
+    pub async fn users(&self, roles: &[String]) -> Result<Users> {
+        let mut all = Users { is_on: self.enforces_users().await?, ..Users::default() };
+        for name in self.user_names().await? {
+            let user = self.call("user get", async |mut client| client.user_get(&name).await).await?;
+            all.users.insert(name, user.roles().iter().cloned().collect());
+        }
+        for name in roles {
+            let role = self.call("role get", async |mut client| client.role_get(name).await).await?;
+            let first = |range: &Permission| String::from_utf8_lossy(range.key()).into_owned();
+            all.roles.insert(name.clone(), role.permissions().iter().map(first).collect());
+        }
+        Ok(all)
+    }
+
+    /// 3.4 has no call for this, but every version says why it refuses a login.
+    async fn enforces_users(&self) -> Result<bool> {
+        let log_in = async |client: etcd_client::Client| {
+            client.auth_client().authenticate("etcd-charm/probe".to_owned(), String::new()).await
+        };
+        match self.call("authenticate", log_in).await {
+            Err(Error::Other { message, .. }) if message.contains("authentication is not enabled") => {
+                Ok(false)
+            }
+            Err(Error::Other { message, .. }) if message.contains("authentication failed") => Ok(true),
+            other => other.map(|_| true),
+        }
+    }
+
+    /// Makes one change.
+    pub async fn change_users(&self, change: &UserChange) -> Result<()> {
+        let make = async |mut client: etcd_client::Client| match change.clone() {
+            UserChange::AddUser(user) => {
+                client.user_add(user, "", Some(UserAddOptions::new().with_no_pwd())).await.map(drop)
+            }
+            UserChange::DeleteUser(user) => client.user_delete(user).await.map(drop),
+            UserChange::AddRole(role) => client.role_add(role).await.map(drop),
+            UserChange::DeleteRole(role) => client.role_delete(role).await.map(drop),
+            UserChange::Grant(user, role) => client.user_grant_role(user, role).await.map(drop),
+            UserChange::Revoke(user, role) => client.user_revoke_role(user, role).await.map(drop),
+            UserChange::Permit(role, prefix) => client
+                .role_grant_permission(role, Permission::read_write(prefix).with_prefix())
+                .await
+                .map(drop),
+            UserChange::Forbid(role, prefix) => {
+                let options = Some(RoleRevokePermissionOptions::new().with_prefix());
+                client.role_revoke_permission(role, prefix, options).await.map(drop)
+            }
+            UserChange::Enable => client.auth_enable().await.map(drop),
+            UserChange::Disable => client.auth_disable().await.map(drop),
+        };
+        self.call("a change of users and roles", make).await
     }
 }

@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::metrics;
 use crate::host::record;
-use crate::paths::COMMON;
+use crate::paths::{COMMON, gates};
 use crate::tls;
 
 const CONNECTIONS_MAX: usize = 32;
@@ -54,7 +54,8 @@ async fn converse(stream: TcpStream, has_tls: bool) -> Result<()> {
         return answer(stream).await;
     }
     let file = |name| record::text(format!("{COMMON}/{name}"))?.context("this unit has no certificates yet");
-    let settings = tls::server_settings(&file("server.crt")?, &file("server.key")?, &file("ca.crt")?)?;
+    let trusted = record::text(gates::CLIENTS)?.map_or_else(|| file("ca.crt"), Ok)?;
+    let settings = tls::server_settings(&file("server.crt")?, &file("server.key")?, &trusted)?;
     answer(TlsAcceptor::from(Arc::new(settings)).accept(stream).await?).await
 }
 

@@ -36,6 +36,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
             fragmented: BTreeSet::new(),
             rivals: BTreeSet::new(),
             alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
+            users: Reading::Unknown("it was not asked".to_owned()),
             v2_store: V2Store::not_asked(),
         };
     };
@@ -59,6 +60,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         membership,
         permission,
         rivals: BTreeSet::new(),
+        users: Reading::Unknown("it was not asked".to_owned()),
         v2_store: V2Store::not_asked(),
     }
 }

@@ -6,11 +6,12 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::de::DeserializeOwned;
 
-use super::{certificates, daemons, inherited, kept, place, service, snapd, storage};
+use super::{access, certificates, daemons, inherited, kept, place, service, snapd, storage};
 use crate::host::record::text;
 use crate::host::{self, files};
 use crate::json;
 use crate::paths::{self, COMMON, DATA, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES, RESTART_RULES};
+use crate::relations::certificates::Pair;
 use crate::relations::nrpe;
 use crate::state::StateFile;
 use crate::state::healed::Healed;
@@ -32,13 +33,12 @@ pub(super) async fn look() -> Result<Host> {
     let service::Found { service, lifetime, runs_in, damage, is_removed } =
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
-    let credentials = credentials()?;
+    let gates = access::gates(private(StateFile::Gates)?.unwrap_or_default());
+    let credentials = credentials(gates.record.shared.clone())?;
     let certificates = credentials.as_ref().and_then(certificates::installed);
     let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
-    let inherited = inherited::look(
-        owner.as_ref().map(|owner| owner.unit.as_str()),
-        certificates.as_ref().map(|own| &own.trusted),
-    );
+    let trusted = certificates.as_ref().map(|own| &own.trusted);
+    let inherited = inherited::look(owner.as_ref().map(|owner| owner.unit.as_str()), trusted);
     let host = Host {
         source: None,
         package: host::package::is_installed().context("cannot tell whether Debian's etcd is installed")?,
@@ -48,6 +48,7 @@ pub(super) async fn look() -> Result<Host> {
         config,
         certificates,
         credentials,
+        gates,
         request: private(StateFile::OwnRequest)?,
         draft: private(StateFile::Draft)?,
         trusted: host::TrustStore::of_host()
@@ -120,11 +121,14 @@ fn private<T: DeserializeOwned>(file: StateFile) -> Result<Option<T>> {
     Ok(parsed.inspect_err(|error| tracing::warn!(?file, error, "cannot parse a file")).ok())
 }
 
-/// All five files or none: etcd cannot use an incomplete set.
-fn credentials() -> Result<Option<Credentials>> {
+/// All five parts or none: etcd cannot use an incomplete set. `shared`: the client pair, if it is kept apart.
+fn credentials(shared: Option<Pair>) -> Result<Option<Credentials>> {
     let file = |name: &str| text(format!("{COMMON}/{name}"));
     let (ca, server_certificate, server_key) = (file("ca.crt")?, file("server.crt")?, file("server.key")?);
-    let (client_certificate, client_key) = (file("client.crt")?, file("client.key")?);
+    let (client_certificate, client_key) = match shared {
+        Some(pair) => (Some(pair.certificate), Some(pair.key)),
+        None => (file("client.crt")?, file("client.key")?),
+    };
     Ok((|| {
         Some(Credentials {
             ca: ca?,

@@ -17,11 +17,14 @@ use crate::host::Offer;
 use crate::juju::{Context, Databag, GoalState, RelationId, ToolError, Tools, UnitName};
 use crate::options::{Options, WantedChannel};
 use crate::relations::Endpoint;
+use crate::relations::access::Ledger;
 use crate::relations::authority::{AuthorityRecord, REQUEST};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{LegacyReply, Request};
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
+use crate::relations::gates::UnitGates;
+use crate::sealing;
 use crate::world::{JujuFacts, Leadership, Peer, Peers, Reading, Related, SnapdSays, Source, Unread, World};
 
 /// Everything read from Juju in this run.
@@ -86,6 +89,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     let request = addresses::request(unit, &addresses, unknown.as_deref(), options.as_ref().ok());
     peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
     let event = if peers.leaving.contains(unit) { event.while_leaving() } else { event };
+    open(&mut peers, &event, tools).await?;
     peers.expected = goal.map(|goal| goal.units.into_keys().collect());
     let needs_settings = leadership == Leadership::Leader || peers.application.is_empty();
     if needs_settings && context.juju.has_leader_settings() {
@@ -95,7 +99,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     // Storage that is being detached must not be used any more.
     let storage = storage?.filter(|_| !matches!(event, Event::Detaching(_)));
     let juju = JujuFacts {
-        secrets: secrets::read(options.as_ref().ok(), &related, tools).await,
+        secrets: secrets::read(options.as_ref().ok(), &related, leadership, tools).await,
         event,
         unit: unit.clone(),
         version: context.juju,
@@ -119,6 +123,16 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         snapd_says: OnceCell::new(),
         log_end: OnceCell::new(),
     })
+}
+
+/// Reads what is sealed in the application's databag. A departing unit needs none of it, and may no longer be
+/// allowed to read the application's secrets.
+async fn open(peers: &mut Peers, event: &Event, tools: &Tools) -> Result<()> {
+    peers.exposed = sealing::exposed(&peers.application);
+    let opened = sealing::open(&mut peers.application, tools).await;
+    peers.authority = AuthorityRecord::read(&peers.application);
+    peers.ledger = Ledger::read(&peers.application);
+    if event.is_leaving() { Ok(()) } else { opened }
 }
 
 /// Attached files take precedence over the store: whoever attaches them has no store.
@@ -207,7 +221,6 @@ async fn peers(relation: Option<RelationId>, context: &Context, tools: &Tools) -
     let application = application.context("cannot read the application's peer databag")?;
     Ok(Peers {
         own: own.context("cannot read this unit's peer databag")?,
-        authority: AuthorityRecord::read(&application),
         application,
         units: each_peer(tools, &relation, units).await,
         relation: Some(relation),
@@ -234,6 +247,7 @@ fn peer(bag: &Databag) -> Peer {
         record: UnitRecord::read(bag),
         ingress: ingress.filter(|address| !address.is_empty()).cloned(),
         trust: UnitTrust::read(bag),
+        gates: UnitGates::read(bag),
         request: bag.get(REQUEST).filter(|request| !request.is_empty()).cloned(),
         unread: None,
     }

@@ -9,6 +9,7 @@ use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::authority::{AuthorityRecord, KEY, SHARED_NAME};
 use crate::relations::changes;
+use crate::sealing;
 use crate::world::World;
 
 /// Everything either takes effect when the hook succeeds or is repeated. Returns what the databag will
@@ -47,8 +48,8 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
     };
     let wanted = record.write(&world.peers.application).into_iter().chain(key).collect();
     let changes = changes(&world.peers.application, &wanted);
-    if let Some(relation) = world.peers.relation.as_ref().filter(|_| !changes.is_empty()) {
-        let written = tools.relation_set_app(relation, &changes).await;
+    if !changes.is_empty() {
+        let written = sealing::write(world, &changes, tools).await;
         written.context("cannot write certificates to the application's databag")?;
         tracing::info!(units = record.issued.len(), clients = record.consumers.len(), "{done}");
     }

@@ -59,6 +59,11 @@ reasons! {
         Active: "backups: {why}",
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
         remedy: "[fix the cause](../how-to/back-up.md#when-backups-fail); they continue by themselves";
+    Access { why: String = "related applications have until 2026-03-14 09:30:00 UTC to load their new certificates" }
+        Active: "access: {why}",
+        meaning: "etcd serves, but a change of [who gets in](../how-to/control-access.md) is not complete, or a \
+            request on `etcd-client` is not granted; the reason follows",
+        remedy: "restart clients that read their files only once before that time; otherwise follow the status";
     Monitor { why: String }
         Active: "the service for the charm's metrics: {why}",
         meaning: "etcd is healthy, but Prometheus or COS may get no metrics about backups and certificates",

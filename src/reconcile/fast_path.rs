@@ -48,6 +48,7 @@ impl LastCheck {
                     | Warning::RelationUnread { .. }
                     | Warning::DataStays { .. }
                     | Warning::Backups { .. }
+                    | Warning::Access { .. }
             )
         };
         // Juju runs no further hook if an option is changed back before this one ends.

@@ -87,6 +87,11 @@ pub enum StateFile {
     /// An authority that this unit has created and Juju has not stored yet.
     #[strum(serialize = "authority.json")]
     Draft,
+    /// What the files for etcd's two ports were made from.
+    #[strum(serialize = "gates.json")]
+    Gates,
+    /// A copy of the key that opens the sealed values of the application's databag.
+    SealingKey,
     /// The storage that was found empty and is being formatted.
     #[strum(serialize = "storage-formatting")]
     Formatting,

@@ -5,13 +5,13 @@
 use anyhow::{Context as _, Result};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData as _, SerialNumber,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData as _,
 };
-use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
 use super::certificate::key_matches;
 use super::request::params;
+use super::revocation::{number, serial_for};
 use super::shows_only;
 
 const CANNOT_SIGN: &str = "cannot sign";
@@ -61,26 +61,28 @@ impl Authority {
         sans: &[String],
         validity: Validity,
     ) -> Result<String> {
-        let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.sign(csr_pem, common_name, sans, usages, validity)
+        self.sign(csr_pem, (common_name, sans), validity, None)
     }
 
     /// A certificate for a client.
     pub fn sign_client(&self, csr_pem: &str, common_name: &str, validity: Validity) -> Result<String> {
-        self.sign(csr_pem, common_name, &[], vec![ExtendedKeyUsagePurpose::ClientAuth], validity)
+        self.sign(csr_pem, (common_name, &[]), validity, None)
     }
 
-    fn sign(
+    /// The same for a member if there are `sans`, otherwise for a client; with this serial number, if one is given.
+    pub fn sign(
         &self,
         csr_pem: &str,
-        common_name: &str,
-        sans: &[String],
-        usages: Vec<ExtendedKeyUsagePurpose>,
+        (common_name, sans): (&str, &[String]),
         validity: Validity,
+        serial: Option<&str>,
     ) -> Result<String> {
+        let serves = (!sans.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
+        let usages = serves.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
         let request =
             CertificateSigningRequestParams::from_pem(csr_pem).context("cannot read the signing request")?;
         let mut params = draft(common_name, sans, usages, validity, request.public_key.der_bytes())?;
+        params.serial_number = serial.map(number).transpose()?.or(params.serial_number);
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
@@ -111,16 +113,7 @@ fn draft(
         "{:?}{:?}{:?}",
         params.distinguished_name, params.subject_alt_names, params.extended_key_usages
     );
-    let hash = Sha256::new()
-        .chain_update(public_key)
-        .chain_update(content)
-        .chain_update(validity.not_before_s.to_be_bytes())
-        .chain_update(validity.not_after_s.to_be_bytes())
-        .finalize();
-    // At most 20 bytes, positive.
-    let mut serial = hash[..20].to_vec();
-    serial[0] = serial[0] & 0x7f | 0x40;
-    params.serial_number = Some(SerialNumber::from(serial));
+    params.serial_number = Some(number(&serial_for(format!("{public_key:?}{content}{validity:?}")))?);
     Ok(params)
 }
 

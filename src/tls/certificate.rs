@@ -54,6 +54,10 @@ pub struct Certificate {
     pub for_clients: bool,
     /// It may sign other certificates.
     pub is_ca: bool,
+    /// It says that it may not. One that says nothing counts as a CA to some libraries.
+    pub is_no_ca: bool,
+    /// Its serial number, lower-case hexadecimal.
+    pub serial: String,
     /// SHA-256 over the DER, lower-case hexadecimal.
     pub fingerprint: String,
     /// The subject's public key information, DER.
@@ -98,7 +102,9 @@ impl Certificate {
             for_servers: usage.as_ref().is_none_or(|usage| usage.value.server_auth),
             for_clients: usage.as_ref().is_none_or(|usage| usage.value.client_auth),
             is_ca: x509.is_ca(),
-            fingerprint: Sha256::digest(der).iter().map(|byte| format!("{byte:02x}")).collect(),
+            is_no_ca: matches!(x509.basic_constraints(), Ok(Some(constraints)) if !constraints.value.ca),
+            serial: hex(&x509.serial.to_bytes_be()),
+            fingerprint: hex(&Sha256::digest(der)),
             public_key: x509.public_key().raw.to_vec(),
             has_rsa_key: x509.public_key().algorithm.algorithm.to_id_string() == RSA,
             der: der.to_vec(),
@@ -139,6 +145,10 @@ impl Certificate {
             Err(_) => self.dns_names.iter().any(|pattern| matches(pattern, name)),
         }
     }
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn bad(cause: impl ToString) -> PemError {

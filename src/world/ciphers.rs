@@ -15,7 +15,11 @@ pub fn wanted(w: &World, option: &[String]) -> Vec<String> {
     }
     let present = w.host.whole_config().and_then(|file| check_cipher_suites(&file.cipher_suites).ok());
     let mut lists = [option.to_vec()].into_iter().chain(present);
-    lists.find(|list| missing(w, list).is_none()).unwrap_or_else(default)
+    let mut list = lists.find(|list| missing(w, list).is_none()).unwrap_or_else(default);
+    // Members have ECDSA keys for each other. A list without a suite for those means that the server's key is RSA, so
+    // no client can agree on the one that is added.
+    list.extend(missing_for(&list, false).filter(|_| w.host.gates.are_used()).map(str::to_owned));
+    list
 }
 
 /// A suite that this list needs for the server's key, or for the one that the authority offers.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::tls::Certificate;
+use crate::relations::certificates::Pair;
 
-/// The five credential files of etcd and its clients, PEM, each ending with a newline.
+/// What the signer issues for a unit: PEM, each ending with a newline.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     /// Trusted authorities.
@@ -20,20 +20,9 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// The name by which etcd's users and roles know this charm, if its certificate has one.
-    pub fn user(&self) -> Option<String> {
-        Certificate::leaf(&self.client_certificate)?.common_name
-    }
-}
-
-impl From<&Credentials> for crate::etcd::Credentials {
-    /// The part that this charm's own client needs.
-    fn from(pem: &Credentials) -> crate::etcd::Credentials {
-        crate::etcd::Credentials {
-            ca_pem: pem.ca.clone().into_bytes(),
-            cert_pem: pem.client_certificate.clone().into_bytes(),
-            key_pem: pem.client_key.clone().into_bytes(),
-        }
+    /// The signer's shared client pair.
+    pub fn shared(&self) -> Pair {
+        Pair { certificate: self.client_certificate.clone(), key: self.client_key.clone() }
     }
 }
 

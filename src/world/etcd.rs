@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Reading, V2Store};
-use crate::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Version};
+use crate::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
 use crate::juju::UnitName;
 
 /// etcd, as far as it answers.
@@ -28,6 +28,8 @@ pub struct Etcd {
     pub rivals: BTreeSet<UnitName>,
     /// Raised alarms. No answer does not mean "none".
     pub alarms: Reading<Vec<Alarm>>,
+    /// Its users and the charm's roles. Only the leader asks, and only if they may be the charm's.
+    pub users: Reading<Users>,
     /// The old store on this unit.
     pub v2_store: V2Store,
 }

@@ -2,18 +2,20 @@
 
 use super::backups::BackupService;
 use super::{
-    ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
-    Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
+    ConfigFile, Credentials, Data, DataPlace, Gates, Inherited, InstalledCertificates, Kept, Lifetime, Owner,
+    Place, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
 };
 use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
 use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
+use crate::relations::certificates::Pair;
 use crate::state::healed::Healed;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::store_check::StoreCheck;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
+use crate::tls::Certificate;
 use std::collections::BTreeMap;
 
 /// This machine.
@@ -37,10 +39,12 @@ pub struct Host {
     pub drop_in: Option<String>,
     /// etcd's configuration file.
     pub config: Option<ConfigFile>,
-    /// The five credential files, if all exist.
+    /// What the signer has issued for this unit, if all five parts exist.
     pub credentials: Option<Credentials>,
     /// Facts about these certificates.
     pub certificates: Option<InstalledCertificates>,
+    /// Who gets in at etcd's ports, and with what this unit gets in.
+    pub gates: Gates,
     /// This unit's own key and request, for an authority that signs those.
     pub request: Option<OwnRequest>,
     /// An authority created here that Juju has not stored yet.
@@ -165,7 +169,18 @@ impl Host {
 
     /// What this charm's own client needs to reach etcd.
     pub fn client_credentials(&self) -> Option<crate::etcd::Credentials> {
-        self.credentials.as_ref().map(Into::into)
+        let Pair { certificate, key } = self.client_pair()?;
+        let ca_pem = self.credentials.as_ref()?.ca.clone().into();
+        Some(crate::etcd::Credentials { ca_pem, cert_pem: certificate.into(), key_pem: key.into() })
+    }
+
+    fn client_pair(&self) -> Option<Pair> {
+        self.gates.client.clone().or_else(|| self.credentials.as_ref().map(Credentials::shared))
+    }
+
+    /// The name by which etcd's users and roles know this charm, if its certificate has one.
+    pub fn user(&self) -> Option<String> {
+        Certificate::leaf(&self.client_pair()?.certificate)?.common_name
     }
 
     /// This machine once its server has started with this configuration.

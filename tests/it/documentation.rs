@@ -56,6 +56,7 @@ const SHARED: [&[&str]; 5] = [
         "docs/how-to/change-options.md",
         "docs/how-to/users-and-roles.md",
         "docs/how-to/client-credentials.md",
+        "docs/how-to/control-access.md",
         "docs/how-to/debug-bundle.md",
         "docs/how-to/monitor.md",
         "docs/how-to/full-database.md",

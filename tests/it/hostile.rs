@@ -41,6 +41,7 @@ const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: juju attach-resource etcd snapshot=FILE.gz, ");
 const NO_STORE: End =
     Failed("this unit has no store for backups; relate s3-credentials or set backup_directory");
+const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");
@@ -55,6 +56,8 @@ const NOTHING_INSTALLED: Rows = &[
     (&["restore"], NO_SNAPSHOT),
     (&["create-backup"], NO_STORE),
     (&["list-backups"], NO_STORE),
+    (&["list-clients"], Well),
+    (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], NO_CERTIFICATES),
     (&["package-client-certificates"], NO_CERTIFICATES),
@@ -93,6 +96,8 @@ const STOPPED: Rows = &[
     (&["restore"], NO_SNAPSHOT),
     (&["create-backup"], NO_STORE),
     (&["list-backups"], NO_STORE),
+    (&["list-clients"], Well),
+    (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], NOT_RUNNING),
     (&["package-client-certificates"], NOT_RUNNING),
@@ -131,6 +136,8 @@ const DISK_FULL: Rows = &[
     (&["restore"], NO_SNAPSHOT),
     (&["create-backup"], NO_STORE),
     (&["list-backups"], NO_STORE),
+    (&["list-clients"], Well),
+    (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["verify-backup"], NO_STORE),
     (&["package-client-credentials"], UNWRITABLE),
     (&["package-client-certificates"], UNWRITABLE),

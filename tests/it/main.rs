@@ -12,6 +12,7 @@
     reason = "a helper that panics has failed its test"
 )]
 
+mod access;
 mod actions;
 mod alerts;
 #[cfg(target_arch = "x86_64")]

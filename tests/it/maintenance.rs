@@ -260,7 +260,7 @@ mod long {
         });
         writer.stop(ELECTION_MS);
         let log = model.log();
-        let done: Vec<&str> = log.lines().filter(|line| line.contains("before_bytes")).collect();
+        let done: Vec<&str> = log.lines().filter(|line| line.contains("juju-log defragmented ")).collect();
         assert!(done.len() == 3 && done[2].contains(&leader.replace('/', "-")), "{leader}: {done:?}");
         assert_eq!(model.etcdctl("etcd/1", "get large --prefix --keys-only | grep -c large"), "111\n");
         model.assert_no_hook_failed();

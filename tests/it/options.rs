@@ -109,7 +109,7 @@ const AT_ONCE: [&str; 9] = [
 ];
 
 /// Options that need more than a running unit; other tests change these.
-const ELSEWHERE: [&str; 11] = [
+const ELSEWHERE: [&str; 14] = [
     "backup_directory",
     "backup_identity",
     "backup_keep",
@@ -119,6 +119,9 @@ const ELSEWHERE: [&str; 11] = [
     "bin-source",
     "ca_change_delay",
     "certificate_authority",
+    "client_access",
+    "client_authority",
+    "client_prefixes",
     "source-sum",
     "upgrade_window",
 ];

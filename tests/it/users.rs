@@ -1,64 +1,57 @@
-//! etcd's own users and roles are enabled, and nobody has given the charm access.
+//! etcd's own users and roles, turned on by an operator who has given the charm no user.
 
-use crate::sim::{Kind, Model, Writer};
-use crate::{OLD, on_both_etcds};
+use crate::sim::{Kind, Model, RESTART_MS, Writer};
+use crate::taking_over::{take_over, with_earlier_charm};
+use crate::{OLD, PRESENT, on_both_etcds};
 
-on_both_etcds!(a_locked_out_charm_says_how_to_let_it_in_and_stops_nothing);
+on_both_etcds!(the_users_of_an_operator_do_not_lock_the_charm_out);
 
 const TOLD: &str = "blocked etcd's users and roles are on, and the charm's user client lacks the role root: on a unit run \
      etcdctl --user root user add client --no-password, then etcdctl --user root user grant-role client root";
+const TURN_ON: [&str; 3] = ["user add root:secret", "user grant-role root root", "auth enable"];
 
-fn a_locked_out_charm_says_how_to_let_it_in_and_stops_nothing(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+fn the_users_of_an_operator_do_not_lock_the_charm_out(kind: Kind) {
+    let model = Model::with_cluster(kind, 2);
     model.make_consumer("consumer");
-    model.assert_known_by_their_own(&["consumer"]);
     let (user, writer) = (model.identity("consumer/0"), Writer::start(&model, "consumer/0"));
-    let units = ["etcd/0", "etcd/1", "etcd/2"];
     model.etcdctl("etcd/0", "put before 1");
     let (add, grant) = (format!("user add {user} --no-password"), format!("user grant-role {user} root"));
-    for words in ["user add root:secret", "user grant-role root root", &add, &grant, "auth enable"] {
+    for words in [&*add, &grant].into_iter().chain(TURN_ON) {
         model.etcdctl("etcd/0", words);
     }
-    let started = || units.map(|unit| model.server_pid(unit));
-    let before = started();
-
-    model.check_all();
-    for unit in units {
-        assert_eq!(model.shown(unit), TOLD);
+    model.add_units(1).settle(3);
+    if kind.channel == OLD.channel {
+        model.configure("channel=3.5/stable").settle(3);
+        assert!(model.log().contains("create no users and change no passwords until all units run 3.5"));
     }
-    for words in [&["recover-quorum"][..], &["recover-quorum", "confirm=true"]] {
-        let (_, failure) = model.action("etcd/0", words);
-        assert_eq!(failure.unwrap(), TOLD.replace("blocked", "nothing was changed:"));
-    }
-    // Changes that would restart the members wait.
-    model.configure("debug=true");
-    model.wait_all_blocked("users and roles are on");
-    assert_eq!(started(), before, "a server was stopped");
-    assert_eq!(model.etcdctl("etcd/1", "--user root:secret get before --print-value-only"), "1\n");
-    // A member that was down is started.
-    model.reboot("etcd/2");
-    model.wait_all_blocked("users and roles are on");
     assert_eq!(model.etcdctl("etcd/2", "--user root:secret get before --print-value-only"), "1\n");
+    assert_eq!(model.etcdctl("etcd/1", "user list"), format!("{user}\nroot\n"));
+    writer.stop(2 * RESTART_MS);
+    model.assert_no_hook_failed();
+}
+
+/// Until it has a pair of its own, the charm uses the shared one.
+#[test]
+fn a_charm_that_arrives_locked_out_says_how_to_let_it_in_and_stops_nothing() {
+    let model = with_earlier_charm(PRESENT, 1);
+    let by_hand =
+        "cd /var/snap/etcd/common && etcd.etcdctl --cacert ca.crt --cert client.crt --key client.key";
+    let etcdctl =
+        |words: &str| model.shell("etcd/0", &format!("{by_hand} --endpoints https://127.0.0.1:2379 {words}"));
+    TURN_ON.into_iter().for_each(|words| drop(etcdctl(words)));
+    let before = model.server_pid("etcd/0");
+    take_over(&model);
+    model.wait_all_blocked("users and roles are on");
+    assert_eq!((model.shown("etcd/0").as_str(), model.server_pid("etcd/0")), (TOLD, before));
+    let refusal = model.failing_action("etcd/0", &["recover-quorum", "confirm=true"]);
+    assert_eq!(refusal, TOLD.replace("blocked", "nothing was changed:"));
 
     for words in ["user add client --no-password", "user grant-role client root"] {
-        model.etcdctl("etcd/0", &format!("--user root:secret {words}"));
+        etcdctl(&format!("--user root:secret {words}"));
     }
-    for unit in units {
-        model.check(unit);
-    }
-    model.settle(3);
-    let written = writer.pause();
-    for unit in units {
-        let file = model.etcd_config(unit);
-        assert!(file.contains("debug"), "{file}");
-    }
-    model.add_units(1).settle(4);
-    if kind.channel == OLD.channel {
-        model.configure("channel=3.5/stable").settle(4);
-        assert!(model.log().contains("create no users and change no passwords until all units run 3.5"));
-        assert_eq!(model.etcdctl("etcd/1", "--user root:secret get before --print-value-only"), "1\n");
-    }
-    model.etcdctl("etcd/0", "auth disable");
-    written.verify();
+    model.check_all().settle(1);
+    etcdctl("user delete client");
+    model.configure("debug=true").settle(1);
+    assert!(model.etcd_config("etcd/0").contains("debug"));
     model.assert_no_hook_failed();
 }

@@ -182,8 +182,10 @@ pub(crate) fn clients_told(w: &World, tells: bool) -> Option<(String, Option<Str
 
 /// When the clients' time ends (Unix time, in seconds).
 pub(crate) fn continues_s(w: &World) -> Option<u64> {
-    let offer = offered(w).filter(|_| w.has_clients())?;
-    round(w, &offer).filter(|(_, is_ripe)| *is_ripe).map(|(round, _)| round.until_s(w))
+    let offer = offered(w)?;
+    round(w, &offer)
+        .filter(|(round, is_ripe)| *is_ripe && round.concerns_clients(w))
+        .map(|(round, _)| round.until_s(w))
 }
 
 fn trusts(peer: &Peer, authorities: &Bundle) -> bool {
@@ -200,7 +202,7 @@ fn may_have_certificates(peer: &Peer) -> bool {
 }
 
 /// The first member that is not known to do this. Unless a quorum confirms the members, none is known to.
-fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
+pub(crate) fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
     let Some(members) = w.members() else { return Some("a quorum".to_owned()) };
     let is_known = |member: &Member| {
         member.name == w.member_name()

@@ -45,7 +45,8 @@ pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
     Some(for_all)
 }
 
-fn published(w: &World, one: &Related) -> Option<Pair> {
+/// The pair that this unit has given it.
+pub(crate) fn published(w: &World, one: &Related) -> Option<Pair> {
     let key = |name| one.published.get(name).cloned();
     match one.endpoint.description().credentials? {
         PairIn::Keys => Some(Pair { certificate: key("client_cert")?, key: key("client_key")? }),

@@ -5,10 +5,11 @@
 //! A client reads any one unit, so its time begins when the last one has told it. Each unit records when it saw
 //! that, and compares it only with its own clock.
 
-use crate::decide::{Next, Waiting};
+use crate::decide::{Next, Waiting, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
-use crate::tls::{self, Bundle};
+use crate::relations::gates::{Anchor, generation};
+use crate::tls::{self, Bundle, Certificate};
 use crate::world::{InstalledCertificates, Related, World};
 
 /// A hook waits for this many seconds itself; anything longer is left to a later one.
@@ -37,7 +38,7 @@ pub(super) struct Round<'a> {
 impl Round<'_> {
     /// `None` once the clients' time is over. `may_wait`: nothing else holds this unit up.
     pub fn holds(&self, w: &World, may_wait: bool) -> Option<Next> {
-        if !w.has_clients() {
+        if !self.concerns_clients(w) {
             return None;
         }
         let (until_s, is_told) = (self.until_s(w), self.is_told(w));
@@ -60,7 +61,15 @@ impl Round<'_> {
     /// a client. A record stays while a member is briefly missing, so that the time does not begin again.
     pub fn record(&self, w: &World, is_ripe: bool, tells: bool) -> Option<ClientsTold> {
         let has_begun = (is_ripe || self.recorded_s(w).is_some()) && (tells || self.is_told(w));
-        (w.has_clients() && has_begun).then(|| ClientsTold { what: self.name(), at_s: self.since_s(w) })
+        (self.concerns_clients(w) && has_begun)
+            .then(|| ClientsTold { what: self.name(), at_s: self.since_s(w) })
+    }
+
+    /// If only the own authority signs for clients, their certificates stay.
+    pub fn concerns_clients(&self, w: &World) -> bool {
+        let gates = &w.host.gates;
+        let has_signed = !gates.are_used() || gates.record.trust.contains(&Anchor::SignerOfClients);
+        w.has_clients() && (self.load == Load::Authority || has_signed)
     }
 
     /// Juju passes nothing on before a hook ends.
@@ -84,7 +93,9 @@ impl Round<'_> {
                 Some(Bundle::parse(one.published.get("client_ca")?).ok()?.contains_all(self.authorities))
             }
             Load::Certificate => {
-                Some(tls::issuers(one.published.get("client_cert")?, self.authorities) != Bundle::default())
+                let pem = one.published.get("client_cert")?;
+                let is_own = Certificate::leaf(pem).is_some_and(|leaf| generation(&leaf).is_some());
+                Some(is_own || tls::issuers(pem, self.authorities) != Bundle::default())
             }
         };
         w.related.iter().filter_map(knows).all(|knows| knows)
@@ -114,11 +125,7 @@ impl Round<'_> {
     }
 
     fn reason(&self, until_s: u64) -> Reason {
-        let time = time::OffsetDateTime::from_unix_timestamp(tls::seconds(until_s));
-        let until = time.map_or_else(
-            |_| "further notice".to_owned(),
-            |at| format!("{} {:02}:{:02}:{:02} UTC", at.date(), at.hour(), at.minute(), at.second()),
-        );
+        let until = wording::moment(until_s);
         CertificateReason::ClientsLoading { until, what: self.load.to_string() }.into()
     }
 }

@@ -6,12 +6,14 @@
 //! forgotten, together with that key, once no unit trusts or needs it; certificates from another one stay.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use super::own_request;
+use crate::juju::UnitName;
 use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
-use crate::tls::KeyKind;
+use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::renewal::PairState;
 
@@ -94,9 +96,10 @@ pub fn to_issue(w: &World) -> Option<Issue> {
     let is_signed = |tag: &str, request: &str| {
         record.certificate_for(tag, request).is_some_and(|pem| PairState::of(pem, w.now_s).is_valid())
     };
-    let asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit.tag(), peer.request.clone()?)));
+    let asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit, peer.request.clone()?)));
     let units: BTreeMap<String, String> = asked
-        .filter(|(tag, request)| !is_signed(tag, request) && crate::tls::asked(request).is_some())
+        .filter(|(unit, request)| !is_signed(&unit.tag(), request) && names_only_itself(w, unit, request))
+        .map(|(unit, request)| (unit.tag(), request))
         .collect();
     if let Some(all) = &w.peers.expected {
         record.issued.retain(|tag, _| all.iter().any(|unit| unit.tag() == *tag));
@@ -113,6 +116,30 @@ pub fn to_issue(w: &World) -> Option<Issue> {
     consumers.retain(|tag, _| is_wanting(record.consumers.get(tag)));
     let is_kept_in_the_open = w.juju.version.has_secrets() && w.peers.application.contains_key(KEY);
     Some(Issue { units, client, consumers, keep: is_new || is_kept_in_the_open, record })
+}
+
+/// Whether a request has the unit's own common name, no address of another unit, and one host name at most beside
+/// those that every unit has. The leader cannot know all addresses of a unit, or its host name.
+fn names_only_itself(w: &World, unit: &UnitName, request: &str) -> bool {
+    let Some(asked) = tls::asked(request) else { return false };
+    let extra = w.options.as_ref().map(|options| &options.extra_sans[..]).unwrap_or_default();
+    let own = w.peers.units.get(unit).and_then(|peer| peer.ingress.as_ref());
+    let is_common =
+        |name: &String| name == "localhost" || extra.iter().any(|one| one.eq_ignore_ascii_case(name));
+    let (addresses, hosts): (Vec<_>, Vec<_>) = asked
+        .sans
+        .iter()
+        .filter(|name| !is_common(name) && Some(*name) != own)
+        .partition(|name| name.parse::<IpAddr>().is_ok());
+    let mut others =
+        w.peers.existing().filter_map(|(_, peer)| peer.ingress.as_ref()).chain(&w.addresses.peer);
+    let is_own = asked.common_name == unit.to_string().replace('/', "-")
+        && !others.any(|address| addresses.contains(&address))
+        && (w.options.is_err() || (hosts.len() <= 1 && !hosts.iter().any(|name| name.contains('*'))));
+    if !is_own {
+        tracing::warn!(%unit, names = ?asked.sans, "not signing a request with names that are not the unit's");
+    }
+    is_own
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ fn is_replaced(w: &World, leftover: &Leftover) -> bool {
         LeftoverKind::RestartRules => w.host.drop_in.is_some(),
         LeftoverKind::Mount => w.host.volume.unit.is_some(),
         LeftoverKind::Aliases => w.host.shell_profile.is_some(),
-        LeftoverKind::Authority => w.host.trusted.is_some(),
+        LeftoverKind::Authority => w.host.trusted.is_some() || w.authority.is_internal(),
     }
 }
 

@@ -7,7 +7,7 @@
 use crate::decide::{Next, wording};
 use crate::etcd::Permission;
 use crate::reason::{HealthReason, Reason};
-use crate::world::{Credentials, Data, OwnServer, World};
+use crate::world::{Data, OwnServer, World};
 
 /// Every later rule needs permissions in etcd, except starting a member that has its data.
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -21,7 +21,7 @@ pub fn why_refused(w: &World) -> Option<Reason> {
         return None;
     }
     // If the name cannot be read, the operator has to fill it in.
-    let user = w.host.credentials.as_ref().and_then(Credentials::user);
+    let user = w.host.user();
     let user = user.unwrap_or_else(|| "COMMON_NAME".to_owned());
     let locked_out = Reason::from(HealthReason::LockedOut { user });
     Some(locked_out.after(wording::sick_members(w)))

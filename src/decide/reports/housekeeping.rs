@@ -8,17 +8,27 @@ use crate::decide::versions::snapd;
 use crate::etcd::{MemberId, url};
 use crate::paths;
 use crate::step::{Step, StepKind};
+use crate::tls::Bundle;
 use crate::world::World;
 
-/// Updating the host's trust store takes seconds, so it waits until nobody is waiting for this unit.
+/// Only a related authority goes into the host's trust store: every unit has the key of the application's own, and
+/// could pose as any server to this machine. Updating the store takes seconds, so it waits until nobody is waiting for
+/// this unit.
 pub(crate) fn trust(w: &World) -> Option<Next> {
-    let files = w.host.credentials.as_ref().filter(|files| w.host.trusted.as_ref() != Some(&files.ca))?;
+    let ca = &w.host.credentials.as_ref()?.ca;
+    if w.authority.is_internal() {
+        return w.host.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
+    }
+    let own = w.peers.authority.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
+    let related = own.and_then(|own| Some(Bundle::parse(ca).ok()?.without(&own).to_pem()));
+    let ca = Some(related.unwrap_or_else(|| ca.clone()))
+        .filter(|ca| !ca.is_empty() && w.host.trusted.as_ref() != Some(ca))?;
     let has_time = match w.own_voter() {
         Some(own) => !others_wait_for(w, own.member),
         // The cluster accepts the next learner only some seconds after the previous one.
         None => w.attempts.refused(StepKind::AddLearner),
     };
-    if has_time { Next::unless_failed(w, Step::TrustAuthority(files.ca.clone())) } else { None }
+    if has_time { Next::unless_failed(w, Step::TrustAuthority(ca)) } else { None }
 }
 
 /// This member is new to the other units, and some of them have not joined yet. Their joining triggers more

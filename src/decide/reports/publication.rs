@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{collector, monitoring, nagios_checks};
+use crate::decide::access::{gates, handed, requests};
 use crate::decide::backups;
-use crate::decide::certificates::{ca_rotation, client_certificates, created_pairs, related_authority};
+use crate::decide::certificates::{ca_rotation, created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
 use crate::decide::members::leaving;
@@ -23,7 +24,7 @@ use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
-use crate::relations::{Changes, Endpoint, PairIn, changes, for_joiners, nrpe, proxy};
+use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
@@ -94,7 +95,12 @@ fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
     let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
     let member = own_record(w).write(&w.own_record()).into_iter();
     let trust = ca_rotation::own(w).write().into_iter().chain(ca_rotation::clients_told(w, tells_clients));
-    let own = member.chain([request]).chain(slow_restart(w)).chain(trust).collect();
+    let own = member
+        .chain([request])
+        .chain(slow_restart(w))
+        .chain(trust)
+        .chain(gates::own(w).map(|own| own.write()))
+        .collect();
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))
 }
 
@@ -161,6 +167,7 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
     match one.endpoint {
         Endpoint::Db => (client_data(w, one).as_ref().map(db::publish), None),
         Endpoint::Proxy => (client_data(w, one).as_ref().map(proxy::publish), None),
+        Endpoint::EtcdClient => (None, answers(w, one)),
         Endpoint::Nrpe => (Some(nrpe::publish(&one.published, nagios_checks::offered(w))), None),
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
         Endpoint::Grafana => (monitoring::for_grafana(w, one), None),
@@ -351,20 +358,25 @@ fn peer_urls<'a>(members: impl Iterator<Item = &'a Member>) -> BTreeMap<String, 
 
 /// What this consumer needs, with a client certificate of its own, if a quorum has confirmed the members.
 fn client_data(w: &World, one: &Related) -> Option<ClientData> {
+    let endpoints = client_urls(w, one)?;
+    let (Pair { certificate, key }, ca) = handed::credentials(w, one)?;
+    let peers = peer_urls(w.members()?.iter().filter(|member| serves(w, member)));
+    Some(ClientData { ca, certificate, key, endpoints, peers, version: oldest_version(w)? })
+}
+
+/// For the application's databag on `etcd-client`.
+fn answers(w: &World, one: &Related) -> Option<Changes> {
+    let ledger = &w.peers.ledger;
+    let secrets = |(wish, key)| Some((wish, ledger.grants.get::<String>(&key)?.answer.clone()?.secrets));
+    let granted: Vec<_> = requests::answerable(w, ledger, one)?.into_iter().filter_map(secrets).collect();
+    let theirs = one.said_by_application.known()?;
+    Some(etcd_client::publish(theirs, &granted, &client_urls(w, one)?, &oldest_version(w)?))
+}
+
+/// Where this consumer reaches the members that serve, if a quorum has confirmed them.
+pub fn client_urls(w: &World, one: &Related) -> Option<Vec<String>> {
     let serving: Vec<&Member> = w.members()?.iter().filter(|member| serves(w, member)).collect();
-    let endpoints = endpoints(w, one, &serving);
-    if endpoints.is_empty() {
-        return None;
-    }
-    let Pair { certificate, key } = client_certificates::pair(w, one)?;
-    Some(ClientData {
-        ca: w.host.credentials.as_ref()?.ca.clone(),
-        certificate,
-        key,
-        endpoints,
-        peers: peer_urls(serving.into_iter()),
-        version: oldest_version(w)?,
-    })
+    Some(endpoints(w, one, &serving)).filter(|urls| !urls.is_empty())
 }
 
 /// Where this consumer reaches each member: as published by the member's unit for this relation, otherwise as

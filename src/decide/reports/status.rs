@@ -10,7 +10,7 @@ use crate::decide::members::{healing, leaving};
 use crate::decide::server::{addresses, defragmentation, service};
 use crate::decide::versions::{attached_snap, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
-use crate::decide::{Next, Waiting, backups, certificates};
+use crate::decide::{Next, Waiting, access, backups, certificates};
 use crate::etcd::{AlarmKind, Member, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
@@ -149,6 +149,7 @@ fn healthy(w: &World) -> Reason {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
     let notes = [
         plain_http.then_some(Warning::PlainHttp),
+        access::note(w),
         backups::note(w),
         monitor::note(w),
         defragmentation::note(w),

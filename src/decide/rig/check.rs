@@ -2,6 +2,7 @@
 //! second time, simply, without calling the rules it checks. Every decision of [`next`](crate::decide::next) in any
 //! test passes through it, and one that breaks an invariant fails that test.
 
+mod access;
 pub(crate) mod actions;
 mod data;
 mod members;
@@ -92,7 +93,9 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.host.recovery.as_ref().is_some_and(|one| !one.is_half_done()), "a recovery is half done")
         }
         Step::ResumeUpgrade(_) => demand(w.host.pending_upgrade.is_some(), "no upgrade is under way"),
-        Step::MakeAuthority => demand(w.leadership == Leadership::Leader, "only the leader creates the CA"),
+        Step::MakeAuthority | Step::MakeGateAuthorities(_) => {
+            demand(w.leadership == Leadership::Leader, "only the leader creates the CA")
+        }
         Step::RemoveLeftovers(leftovers) => {
             let is_left = |one| w.host.inherited.leftovers.contains(one);
             demand(leftovers.iter().all(is_left), "this is not the earlier charm's")
@@ -115,7 +118,11 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
         Step::PutAway(paths) => data::check_put_away(w, paths),
-        Step::DistrustAuthority => demand(w.event.is_leaving(), "this unit still needs its authority"),
+        Step::DistrustAuthority => {
+            demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
+        }
+        Step::WriteGates(change) => access::check_gates(w, change),
+        Step::ChangeUsers(changes) => access::check_users(w, changes),
         // None of these touches data or membership, nor starts, stops or restarts a server.
         Step::InstallSnap(_)
         | Step::PrepareRelease { .. }
@@ -135,6 +142,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::SwitchChannel(_)
         | Step::StartMonitor(_)
         | Step::RemoveMonitor
+        | Step::WriteRevoked(_)
         | Step::CutLog { .. }
         | Step::ForgetRefusedUpgrade => Ok(()),
     }

@@ -90,6 +90,7 @@ pub(crate) fn first_hook(number: u32) -> World {
             fragmented: BTreeSet::new(),
             rivals: BTreeSet::new(),
             alarms: Reading::Known(vec![]),
+            users: Reading::Unknown("it was not asked".into()),
             v2_store: V2Store::Off,
         },
         attempts: Attempts::default(),
@@ -103,6 +104,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
     Host {
         backups: None,
         monitor: None,
+        gates: Gates::default(),
         snap: Reading::Known(None),
         unready: None,
         source: Some(Source::Channel("3.4/stable".parse().unwrap())),
@@ -278,6 +280,7 @@ pub(crate) fn peer_of(unit: &crate::juju::UnitName) -> Peer {
         ingress: Some(address),
         request: None,
         unread: None,
+        gates: Default::default(),
         trust: UnitTrust { trusted: Some(authority()), needed: Some(authority()) },
     }
 }
@@ -315,6 +318,7 @@ pub(crate) fn written(host: &mut Host, step: &Step) -> bool {
             host.snapd.hold = Some(Hold::Held);
             host.snapd_says = SnapdSays::nothing("it was changed since");
         }
+        Step::WriteRevoked(serials) => host.gates.revoked = Some(serials.clone()),
         Step::ForgetDraft => host.draft = None,
         Step::ForgetRefusedUpgrade => host.upgrade_refused = None,
         _ => return false,

@@ -13,6 +13,7 @@ use crate::decide::{Next, wording};
 use crate::etcd::{ClientTls, ClusterState, Compaction, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
+use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
@@ -144,8 +145,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
     if options.bind_with_insecure_http && !client.iter().chain(&peer).any(|port| *port == INSECURE_PORT) {
         listen_client_urls.push(format!("http://127.0.0.1:{INSECURE_PORT}"));
     }
-    let file = |name: &str| format!("{COMMON}/{name}");
-    let tls = ClientTls { certificate: file("server.crt"), key: file("server.key"), ca: file("ca.crt") };
+    let (client_tls, peer_tls) = tls(w, &version);
     Some(Settings {
         name: w.member_name(),
         data_dir: w.host.place.data.clone(),
@@ -176,10 +176,28 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         tls_min_version: options.tls_min_version.clone(),
         enable_v2: serves_v2(w, options),
         debug: options.debug,
-        client_tls: tls.clone(),
-        peer_tls: tls,
+        client_tls,
+        peer_tls,
+        revoked: w.host.gates.are_used().then(|| REVOKED.to_owned()),
         force_new_cluster: false,
     })
+}
+
+/// The files for the client port and for the peer port.
+fn tls(w: &World, version: &Version) -> (ClientTls, ClientTls) {
+    let file = |name: &str| format!("{COMMON}/{name}");
+    let signed = ClientTls {
+        certificate: file("server.crt"),
+        key: file("server.key"),
+        gateway: None,
+        ca: file("ca.crt"),
+    };
+    if !w.host.gates.are_used() {
+        return (signed.clone(), signed);
+    }
+    let gateway = version.has_gateway_certificate().then(|| MEMBER.to_owned());
+    let peers = ClientTls { certificate: MEMBER.into(), key: MEMBER.into(), gateway: None, ca: PEERS.into() };
+    (ClientTls { gateway, ca: CLIENTS.to_owned(), ..signed }, peers)
 }
 
 /// With `auto`, the old store is served if it was served before and holds keys; a new member does as the

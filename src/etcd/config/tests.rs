@@ -6,6 +6,7 @@ fn settings() -> Settings {
     let tls = |name: &str| ClientTls {
         certificate: format!("/etc/{name}.crt"),
         key: format!("/etc/{name}.key"),
+        gateway: None,
         ca: "/etc/ca.crt".to_owned(),
     };
     Settings {
@@ -34,6 +35,7 @@ fn settings() -> Settings {
         debug: false,
         client_tls: tls("server"),
         peer_tls: tls("peer"),
+        revoked: None,
         force_new_cluster: false,
     }
 }

@@ -5,20 +5,22 @@
 use std::io::Write;
 
 use super::{Databag, ToolError, ToolErrorKind, Tools, finish, parse};
+use crate::juju::names::RelationId;
 
 impl Tools {
     /// Adds a secret that the application owns: only the leader can add and change it, every unit can read
     /// it. Keys have at least three characters: a lower-case letter, then lower-case letters, digits and
     /// single hyphens. The content has at most 1 000 000 bytes in total. Takes effect when the hook succeeds.
+    /// Returns its id.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-add/>
-    pub async fn secret_add(&self, label: &str, content: &Databag) -> Result<(), ToolError> {
+    pub async fn secret_add(&self, label: &str, content: &Databag) -> Result<String, ToolError> {
         self.write_secret("secret-add", &["--owner", "application", "--label", label], content).await
     }
 
     /// Creates a new revision with this content.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-set/>
     pub async fn secret_set(&self, id: &str, content: &Databag) -> Result<(), ToolError> {
-        self.write_secret("secret-set", &[id], content).await
+        self.write_secret("secret-set", &[id], content).await.map(drop)
     }
 
     /// The newest content, by label or by id (`secret:…`); `None` if there is no such secret. A label names
@@ -41,13 +43,19 @@ impl Tools {
         Ok(secrets.unwrap_or_default().keys().next().map(|id| format!("secret:{id}")))
     }
 
+    /// Lets the other side of a relation read a secret.
+    /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-grant/>
+    pub async fn secret_grant(&self, id: &str, relation: &RelationId) -> Result<(), ToolError> {
+        self.tell("secret-grant", [id, "-r", &relation.to_string()]).await
+    }
+
     /// Removes a secret with all its revisions.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-remove/>
     pub async fn secret_remove(&self, id: &str) -> Result<(), ToolError> {
         self.tell("secret-remove", [id]).await
     }
 
-    async fn write_secret(&self, tool: &str, args: &[&str], content: &Databag) -> Result<(), ToolError> {
+    async fn write_secret(&self, tool: &str, args: &[&str], content: &Databag) -> Result<String, ToolError> {
         let write = || {
             // Mode 0600 from the start; deleted when dropped.
             let mut file = tempfile::Builder::new().prefix("secret-").tempfile_in(&self.private_directory)?;
@@ -58,7 +66,11 @@ impl Tools {
         };
         let failed = |error| ToolError { tool: tool.to_owned(), kind: ToolErrorKind::PrivateFile(error) };
         let file = write().map_err(failed)?;
-        finish(tool, self.run(tool).args(args).arg("--file").arg(file.path())).await.map(drop)
+        Ok(finish(tool, self.run(tool).args(args).arg("--file").arg(file.path()))
+            .await?
+            .text()
+            .trim()
+            .to_owned())
     }
 }
 

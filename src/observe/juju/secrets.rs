@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::juju::Tools;
 use crate::options::{KeyPlace, Options};
-use crate::relations::{Endpoint, s3};
-use crate::world::{Reading, Related, SecretContent};
+use crate::relations::{Endpoint, etcd_client, s3};
+use crate::world::{Leadership, Reading, Related, SecretContent};
 
 pub(super) async fn read(
     options: Option<&Options>,
     related: &[Related],
+    leadership: Leadership,
     tools: &Tools,
 ) -> BTreeMap<String, SecretContent> {
     let providers = related.iter().filter(|one| one.endpoint == Endpoint::S3);
@@ -18,8 +19,15 @@ pub(super) async fn read(
         Some(KeyPlace::Secret(id)) => Some(id.as_str()),
         Some(KeyPlace::File(_)) | None => None,
     };
+    let askers =
+        related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient && leadership == Leadership::Leader);
+    let wishes =
+        askers.filter_map(|one| etcd_client::wishes(one.said_by_application.known()?).ok()).flatten();
+    // Any other text would be taken for the label of one of this application's own secrets.
+    let theirs: Vec<String> =
+        wishes.filter_map(|wish| wish.secret_mtls).filter(|id| id.starts_with("secret:")).collect();
     let mut all = BTreeMap::new();
-    for id in for_buckets.chain(identity) {
+    for id in for_buckets.chain(identity).chain(theirs.iter().map(String::as_str)) {
         let content = match tools.secret_get(id).await {
             Ok(Some(content)) => Reading::Known(content),
             Ok(None) => Reading::Unknown("there is none".to_owned()),

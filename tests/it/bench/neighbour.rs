@@ -7,13 +7,15 @@ use crate::backups::cluster;
 use crate::sim::{Kind, given};
 
 const UNIT: &str = "etcd/0";
-const NEIGHBOUR: &str =
-    "systemd-run --unit neighbour sh -c 'for i in $(seq $(($(nproc) * 4))); do sha256sum /dev/zero & done
-    while :; do dd if=/dev/zero of=/var/tmp/neighbour bs=1M count=32 conv=fdatasync status=none; done'";
+const COMPUTES: &str =
+    "systemd-run sh -c 'for i in $(seq $(($(nproc) * 4))); do sha256sum /dev/zero & done; wait'";
+const WRITES: &str = "systemd-run sh -c 'while :; do dd if=/dev/zero of=/var/tmp/neighbour bs=1M count=32 conv=fdatasync status=none; done'";
 /// The client stands for one on another machine, which the neighbour does not hold up.
-const CLIENT: &str = "systemd-run --quiet --pipe --wait -p CPUWeight=10000 -p Nice=-20 \
+const CLIENT: &str = "systemd-run --quiet --pipe --wait -p CPUWeight=10000 -p Nice=-20 -p CPUSchedulingPolicy=other \
                       /root/load steady https://127.0.0.1:2379 5000";
-const WITHOUT: &str = "[Service]\nCPUWeight=\nIOWeight=\nNice=0\nIOSchedulingPriority=4\n";
+/// The tests run as batch jobs, which never interrupt another process.
+const BOTH: &str = "[Service]\nCPUSchedulingPolicy=other\n";
+const WITHOUT: &str = "CPUWeight=\nIOWeight=\nNice=0\nIOSchedulingPriority=4\n";
 
 #[test]
 fn a_client_is_timed_beside_a_busy_neighbour() {
@@ -22,7 +24,7 @@ fn a_client_is_timed_beside_a_busy_neighbour() {
     model.run(&["scp", &given("BENCH_LOAD").display().to_string(), &format!("{UNIT}:/root/load")]);
     let percentile = |drop_in: &str| {
         let apply = "> /etc/systemd/system/snap.etcd.etcd.service.d/other.conf; systemctl daemon-reload";
-        model.shell(UNIT, &format!("printf '{drop_in}' {apply}; systemctl restart snap.etcd.etcd"));
+        model.shell(UNIT, &format!("printf '{BOTH}{drop_in}' {apply}; systemctl restart snap.etcd.etcd"));
         model.etcdctl(UNIT, "put ready yes");
         model.shell(UNIT, CLIENT).trim().parse::<f64>().unwrap()
     };
@@ -35,8 +37,13 @@ fn a_client_is_timed_beside_a_busy_neighbour() {
             format!("{:.2}", median(pairs.iter().map(|(with, without)| with / without))),
         ]
     };
-    let alone = row("alone");
-    model.shell(UNIT, NEIGHBOUR);
+    let has = "cd /proc/$(pgrep -x etcd) && echo $(cut -d' ' -f19 stat) $(cat oom_score_adj) $(ionice -p $(pgrep -x etcd))";
+    assert_eq!(model.shell(UNIT, has), "-10 -999 best-effort: prio 0\n");
+    let mut rows = vec![row("alone")];
+    for (neighbour, what) in [(COMPUTES, "the neighbour computes"), (WRITES, "it also writes")] {
+        model.shell(UNIT, neighbour);
+        rows.push(row(what));
+    }
     let columns = ["99th percentile at 1,000 writes a second", "with priority", "without", "ratio"];
-    tell("a busy neighbour", &columns, &[alone, row("beside the neighbour")]);
+    tell("a busy neighbour", &columns, &rows);
 }

@@ -30,7 +30,7 @@ exec kubernetes/kube-apiserver --etcd-servers="$(cat endpoints)" \
     --bind-address=127.0.0.1 --advertise-address="$address" --cert-dir=kubernetes \
     --token-auth-file=kubernetes/tokens.csv --authorization-mode=RBAC --service-cluster-ip-range=192.0.2.0/24 \
     --service-account-issuer=https://kube.invalid --service-account-key-file=kubernetes/accounts.key \
-    --service-account-signing-key-file=kubernetes/accounts.key > kubernetes/log 2>&1"#;
+    --service-account-signing-key-file=kubernetes/accounts.key $(cat kubernetes/flags) > kubernetes/log 2>&1"#;
 /// How long the cached list may lag. The API server needs 40 s to notice that a member's machine is gone.
 const CACHE_LAG_MAX: Duration = Duration::from_secs(90);
 /// This many new acknowledgements show that a writer's writes go on.
@@ -53,11 +53,16 @@ fn start_api_server(model: &Model) -> Child {
 impl<'a> Kubernetes<'a> {
     /// Deploys it beside a cluster that has settled; returns once all writers write.
     pub fn deploy(model: &'a Model) -> Kubernetes<'a> {
+        Kubernetes::deploy_with(model, "")
+    }
+
+    /// With more flags for the API server.
+    pub fn deploy_with(model: &'a Model, flags: &str) -> Kubernetes<'a> {
         model.make_consumer("consumer");
         let members = model.units("etcd").len();
         model.assert_known_by_their_own(&["consumer"]);
         model.wait_for("consumer", super::Active, &format!("at {members} endpoints"));
-        model.shell(UNIT, &format!("cd {DATA} && {PREPARE}"));
+        model.shell(UNIT, &format!("cd {DATA} && {PREPARE} && echo {flags} > kubernetes/flags"));
         for file in [&given("KUBE_APISERVER").display().to_string(), CLIENTS] {
             model.run(&["scp", file, &format!("{UNIT}:{DATA}/kubernetes/")]);
         }

@@ -55,7 +55,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 31] = [
+pub(super) const TOLD: [Twist; 33] = [
     twist("backups go to a directory, and their key is in a secret", |w| {
         if let Ok(options) = &mut w.juju.options {
             options.backups.directory = Some("/srv/backups".into());
@@ -72,6 +72,14 @@ pub(super) const TOLD: [Twist; 31] = [
         if let Ok(options) = &mut w.juju.options {
             options.defrag_window = crate::options::Calendar::parse("hourly");
         }
+    }),
+    twist("the revocation list is missing", |w| {
+        w.host.gates.record.trust = crate::relations::gates::Anchor::SIGNERS.into()
+    }),
+    twist("the ledger has no authorities, a key is in the open, and etcd has no users", |w| {
+        w.peers.ledger.epoch = 1;
+        w.peers.exposed.insert("client-key".to_owned());
+        w.etcd.users = Reading::Known(Default::default());
     }),
     twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
     twist("the model has a proxy", |w| {

@@ -1,0 +1,57 @@
+//! Writes the files for etcd's two ports, and changes etcd's users and roles.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+
+use super::StepError;
+use super::files::{mark_restart, write};
+use super::membership::cluster;
+use crate::etcd::UserChange;
+use crate::host::files;
+use crate::issuing::access as issuing;
+use crate::paths::COMMON;
+use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
+use crate::relations::gates::Trust;
+use crate::state::StateFile;
+use crate::tls;
+use crate::world::{GateChange, GateDraft, GateRecord, World};
+
+pub(super) fn make_authorities(signers: &Trust, world: &World) -> Result<()> {
+    let draft = Some(GateDraft { authorities: issuing::make(world.now_s)?, signers: signers.clone() });
+    StateFile::Gates.write_record(&GateRecord { draft, ..world.host.gates.record.clone() })
+}
+
+/// The mark for the restart comes first, and the record last: etcd's configuration names the files only once the
+/// record says that they are there.
+pub(super) fn write_gates(change: &GateChange, world: &World) -> Result<()> {
+    if change.restart {
+        mark_restart(world)?;
+    }
+    if world.host.gates.revoked.as_ref() != Some(&change.record.revoked) {
+        write_revoked(&change.record.revoked)?;
+    }
+    for (path, text) in [PEERS, CLIENTS].into_iter().zip(&change.files) {
+        write(path, text, 0o644)?;
+    }
+    if let Some(identity) = &change.identity {
+        let [member, client] = issuing::identity(identity, world)?;
+        write(MEMBER, &format!("{}\n{}", member.certificate.trim_end(), member.key), 0o600)?;
+        write(&format!("{COMMON}/client.key"), &client.key, 0o600)?;
+        write(&format!("{COMMON}/client.crt"), &client.certificate, 0o644)?;
+    }
+    StateFile::Gates.write_record(&change.record)
+}
+
+pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
+    let written = files::write_atomic(REVOKED, &tls::revocation_list(serials)?, 0o644);
+    written.map(drop).with_context(|| format!("cannot write {REVOKED}"))
+}
+
+pub(super) async fn change_users(changes: &[UserChange], world: &World) -> Result<(), StepError> {
+    let client = cluster(world).await?;
+    for change in changes {
+        client.change_users(change).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! `list-clients` and `revoke-client`: who has credentials, and their end.
+
+use anyhow::{Context as _, Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::report::{Report, Results};
+use crate::decide::access::people;
+use crate::juju::Tools;
+use crate::relations::access::{Grant, Holder, Ledger};
+use crate::relations::gates::Anchor;
+use crate::world::World;
+use crate::{sealing, tls};
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Revoke {
+    name: String,
+}
+
+pub(super) fn list(world: &World) -> Report {
+    let grants = world.peers.ledger.grants.values().filter(|grant| grant.holder != Holder::Unit);
+    let mut lines: Vec<String> = grants.map(|grant| line(world, grant)).collect();
+    lines.sort();
+    let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
+    let gates = &world.host.gates;
+    if !gates.are_used() || gates.record.trust.contains(&Anchor::SignerOfClients) {
+        lines.push("and anybody with a certificate from the authority of the server certificates".to_owned());
+    }
+    results.insert("output".to_owned(), lines.join("\n"));
+    Report::of(results)
+}
+
+fn line(world: &World, grant: &Grant) -> String {
+    let rights = match &grant.confined {
+        None => "not confined".to_owned(),
+        Some((_, prefixes)) if prefixes.is_empty() => "no keys".to_owned(),
+        Some((_, prefixes)) => format!("only {}", Vec::from_iter(prefixes.iter().cloned()).join(" ")),
+    };
+    let end = grant.leaf().and_then(|leaf| {
+        let day = time::OffsetDateTime::from_unix_timestamp(leaf.not_after_s).ok()?.date();
+        Some(format!(
+            ", {} {day}",
+            if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" }
+        ))
+    });
+    format!("{}: {}, {rights}{}", grant.name, grant.holder, end.unwrap_or_default())
+}
+
+pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Result<Report> {
+    record(world, &people::revoke(world, &given.name).map_err(Error::msg)?, tools).await?;
+    let next = "the members now refuse it, and restart one at a time to end its open connections";
+    Ok(Report::of(Results::from([
+        ("revoked".to_owned(), given.name.clone()),
+        ("output".to_owned(), next.to_owned()),
+    ])))
+}
+
+/// Takes effect when the action ends.
+pub(super) async fn record(world: &World, ledger: &Ledger, tools: &Tools) -> Result<()> {
+    let written = sealing::write(world, &[ledger.write()].into(), tools).await;
+    written.context("cannot record it in Juju; run the action again on the leader")
+}

@@ -1,0 +1,30 @@
+//! Who gets in, and what each may do. The peer port, and with `client_authority=own` the client port, trust only
+//! authorities of the application's own; [`certificates`](super::certificates) covers the certificates by which
+//! clients know the servers, and whoever signs those is called the signer here.
+
+pub(crate) mod gates;
+pub(crate) mod handed;
+pub(crate) mod ledger;
+pub(crate) mod people;
+pub(crate) mod requests;
+#[cfg(test)]
+mod tests;
+pub(crate) mod trust;
+pub(crate) mod users;
+
+use crate::reason::Warning;
+use crate::step::StepKind;
+use crate::world::World;
+
+/// What the operator has to know.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let steps =
+        [StepKind::MakeGateAuthorities, StepKind::WriteGates, StepKind::WriteRevoked, StepKind::ChangeUsers];
+    let failed = steps.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
+    let ledger = ledger::current(w);
+    let why = failed
+        .or_else(|| handed::note(w, &ledger))
+        .or_else(|| users::note(w, &ledger))
+        .or_else(|| requests::note(w, &ledger))?;
+    Some(Warning::Access { why })
+}

@@ -1,0 +1,196 @@
+//! What etcd's two ports trust, and with which certificates this unit gets in. The three rules of
+//! [`ca_rotation`](crate::decide::certificates::ca_rotation) hold here too, for the move from the signer to the own
+//! authorities, for the way back at the client port, and for each new generation: trust whatever any unit needs;
+//! switch once every member trusts the new; drop what no unit needs.
+//!
+//! Each unit signs its own certificates, so none waits for the leader. A missing or damaged file is written again
+//! from this unit's own record.
+
+use std::collections::BTreeSet;
+
+use super::{handed, ledger, trust};
+use crate::decide::Next;
+use crate::decide::certificates::ca_rotation::who_does_not;
+use crate::etcd::Permission;
+use crate::relations::access::{Authorities, Holder, Ledger};
+use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
+use crate::step::Step;
+use crate::tls::{self, Certificate};
+use crate::world::{Data, GateChange, GateRecord, Identity, World};
+
+/// Without its revocation list etcd admits nobody, not even this charm, so this comes before anything that needs it.
+pub(crate) fn mend(w: &World) -> Option<Next> {
+    let gates = &w.host.gates;
+    let is_due = !gates.has_its_list() && w.host.credentials.is_some() && w.host.pending_upgrade.is_none();
+    if is_due { Next::unless_failed(w, Step::WriteRevoked(gates.record.revoked.clone())) } else { None }
+}
+
+/// The leader creates the authorities before a new cluster starts, while an existing one is well, and when they are
+/// due. A server certificate that is valid shows that this unit's clock is right.
+pub(crate) fn make_authorities(w: &World) -> Option<Next> {
+    w.authority.request.as_ref().filter(|_| w.writes_for_application())?;
+    let ledger = ledger::current(w);
+    if !ledger::wants_authorities(w, &ledger) {
+        return None;
+    }
+    let is_new =
+        !w.was_started() && (w.host.data == Data::Empty || w.storage.is_some()) && w.host.restore.is_none();
+    let needs = w.peers.existing().flat_map(|(_, peer)| &peer.gates.needed);
+    let known: Trust = needs.chain(w.host.gates.record.trust.iter().filter(|_| !is_new)).cloned().collect();
+    let is_timely = server(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
+    let is_well =
+        w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
+    let signers = match (&ledger.authorities, known.is_empty()) {
+        (None, true) if is_new => Trust::new(),
+        (None, true) if is_well => Anchor::SIGNERS.into(),
+        // They are due, or were lost with the hook that created them.
+        (_, false) if is_timely => &known & &Anchor::SIGNERS.into(),
+        _ => return None,
+    };
+    Next::unless_failed(w, Step::MakeGateAuthorities(signers))
+}
+
+fn server(w: &World) -> Option<Certificate> {
+    Certificate::leaf(&w.host.credentials.as_ref()?.server_certificate)
+}
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let (gates, signed, server) = (&w.host.gates, w.host.credentials.as_ref()?, server(w)?);
+    let ledger = ledger::current(w);
+    if trust::goal(w, &ledger).is_none() && !gates.are_used() {
+        return None;
+    }
+    let identity = identity(w, &ledger, &server);
+    let trust = wanted(w, &ledger, identity.as_ref());
+    let files = w.host.trust_files(&trust, signed);
+    let record = GateRecord {
+        trust,
+        revoked: revoked(w, &ledger),
+        epoch: if ledger.authorities.is_some() { ledger.epoch } else { gates.record.epoch },
+        shared: Some(signed.shared()),
+        draft: gates.record.draft.clone().filter(|_| ledger::takes_draft(w)),
+    };
+    if identity.is_none() && files == gates.files && record == gates.record {
+        return None;
+    }
+    let restart =
+        (files != gates.files || record.epoch != gates.record.epoch) && !w.host.service.is_stopped();
+    Next::unless_failed(w, Step::WriteGates(Box::new(GateChange { record, files, identity, restart })))
+}
+
+/// This unit's member certificate, if an own authority has issued it to this very unit.
+fn own_member(w: &World) -> Option<&Certificate> {
+    let is_own =
+        |leaf: &&Certificate| generation(leaf).is_some() && leaf.serial == w.unit_serial(w.unit.number());
+    w.host.gates.member.as_ref().filter(is_own)
+}
+
+/// Nothing depends on the files yet: there are none, they are an earlier unit's, or no server has used them.
+fn is_fresh(w: &World) -> bool {
+    let is_others = w.host.gates.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
+    let is_unused = w.host.data == Data::Empty && w.host.service.is_stopped();
+    own_member(w).is_none() && (!w.host.gates.are_used() || is_others || is_unused)
+}
+
+/// Other certificates for this unit, if they are due.
+fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity> {
+    let (gates, goal) = (&w.host.gates, trust::goal(w, ledger));
+    let may_switch = |goal: &&Authorities| {
+        trust::is_everywhere(w, &goal.anchor()) && !handed::holds_members(w, ledger, &goal.anchor())
+    };
+    let Some(own) = own_member(w) else {
+        let is_lost = gates.member.is_none() && !gates.record.trust.contains(&Anchor::SignerOfMembers);
+        let is_free = is_fresh(w) || gates.member.is_none();
+        let starts = |_: &&Authorities| is_free && (ledger.is_in_use || (is_lost && gates.are_used()));
+        let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
+        let is_copy = gates.member.as_ref() == Some(server)
+            && gates.client == w.host.credentials.as_ref().map(|it| it.shared());
+        // Without the keys nothing can replace a lost certificate but the signer's, which nobody may trust.
+        let copies = !is_copy && (goal.is_some() || !is_lost);
+        return own.cloned().map(Identity::Own).or(copies.then_some(Identity::Signers));
+    };
+    let client = gates.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
+    let is_whole = client.is_some_and(|client| generation(&client) == generation(own));
+    let has_names = own.addresses == server.addresses && own.dns_names == server.dns_names;
+    let is_due = |goal: &&Authorities| match goal.anchor().has_issued(own) {
+        true => !is_whole || !has_names,
+        false => !is_whole || !own.is_valid(tls::seconds(w.now_s)) || may_switch(goal),
+    };
+    goal.filter(is_due).cloned().map(Identity::Own)
+}
+
+/// What this unit needs all members to trust, once it has this other identity.
+fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
+    let mut all = handed::lately(w, ledger).0;
+    all.extend(trust::goal(w, ledger).map(Authorities::anchor));
+    let is_signers = identity
+        .map_or(own_member(w).is_none() && w.host.gates.member.is_some(), |it| *it == Identity::Signers);
+    if is_signers {
+        all.extend(Anchor::SIGNERS);
+    }
+    if ledger.authorities.is_some() && !ledger.has_own_clients {
+        all.insert(Anchor::SignerOfClients);
+    }
+    let of = |holder| ledger.grants.values().filter(move |grant| grant.holder == holder);
+    all.extend(of(Holder::EtcdClient).filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
+    let people =
+        of(Holder::Person).filter_map(|grant| grant.leaf()).filter(|it| it.is_valid(tls::seconds(w.now_s)));
+    let leaves: Vec<Certificate> = people.chain(own_member(w).cloned()).collect();
+    let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
+    all.extend(w.host.gates.record.trust.iter().filter(has_issued).cloned());
+    all
+}
+
+/// Something is dropped only when every member has said what it needs, and the ledger is known. A new unit may not
+/// see all the others yet, so it starts with what those that it sees trust.
+fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
+    let mut all = needs(w, ledger, identity);
+    for (_, peer) in w.peers.existing() {
+        all.extend(
+            peer.gates.needed.iter().chain(peer.gates.trusted.iter().filter(|_| is_fresh(w))).cloned(),
+        );
+    }
+    let is_certain = w.own_voter().is_some() && who_does_not(w, |peer| peer.gates.are_known()).is_none();
+    let may_drop = is_certain && identity.is_none() && trust::goal(w, ledger).is_some();
+    let begins = is_fresh(w) && w.host.service.is_stopped();
+    if !may_drop && !begins {
+        all.extend(w.host.gates.record.trust.iter().cloned());
+    }
+    all
+}
+
+/// What this unit has once refused stays refused, even if the ledger is lost. etcd compares serial numbers whoever
+/// has issued them, so those in use are never listed.
+fn revoked(w: &World, ledger: &Ledger) -> BTreeSet<String> {
+    let mut all = &ledger.revoked | &w.host.gates.record.revoked;
+    if all.is_empty() {
+        return all;
+    }
+    let signed = w.host.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
+    let own =
+        signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
+    for serial in own.chain(ledger.grants.values().flat_map(|grant| grant.serials.clone())) {
+        all.remove(&serial);
+    }
+    all
+}
+
+/// What this unit publishes.
+pub(crate) fn own(w: &World) -> Option<UnitGates> {
+    if !w.host.gates.are_used() {
+        return None;
+    }
+    let ledger = ledger::current(w);
+    let (handed, told_s) = handed::lately(w, &ledger);
+    Some(UnitGates { trusted: trust::here(w), needed: needs(w, &ledger, None), handed, told_s })
+}
+
+/// When this unit has to look again (Unix time, in seconds).
+pub(crate) fn due_s(w: &World) -> Option<u64> {
+    let ledger = ledger::current(w);
+    let ca = ledger.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));
+    let renewal_s = ca.filter(|_| w.leads()).and_then(|ca| u64::try_from(ca.due_s()).ok());
+    // No hook says that a departing unit is gone.
+    let departure_s = ledger::awaits_departure(w, &ledger).then_some(w.now_s);
+    [renewal_s, departure_s, handed::until_s(w, &ledger)].into_iter().flatten().min()
+}

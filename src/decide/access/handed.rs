@@ -1,0 +1,149 @@
+//! Which pair each related application is handed, and the time that it gets to load another one. It gets a pair only
+//! once every member trusts it, and what it had stays trusted for `ca_change_delay`.
+
+use super::trust;
+use crate::decide::certificates::client_certificates;
+use crate::decide::wording;
+use crate::relations::Endpoint;
+use crate::relations::access::{Holder, Ledger};
+use crate::relations::certificates::Pair;
+use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
+use crate::tls::{self, Certificate};
+use crate::world::{Related, World};
+
+enum Source {
+    /// The ledger's pair.
+    Own(Pair),
+    /// Whichever the signer has for it.
+    Signer,
+    /// What it has, if anything: its next one comes soon.
+    Unchanged,
+}
+
+/// Whom a relation's grant is for, if it takes credentials.
+pub(super) fn holder(endpoint: Endpoint) -> Option<Holder> {
+    let all = [
+        (Endpoint::Db, Holder::Db),
+        (Endpoint::Proxy, Holder::Proxy),
+        (Endpoint::Prometheus, Holder::Prometheus),
+    ];
+    all.into_iter().find_map(|(one, holder)| (one == endpoint).then_some(holder))
+}
+
+fn published(w: &World, one: &Related) -> Option<Certificate> {
+    Certificate::leaf(&client_certificates::published(w, one)?.certificate)
+}
+
+fn source(w: &World, ledger: &Ledger, one: &Related) -> Source {
+    let gates = &w.host.gates;
+    if !gates.are_used() {
+        return if ledger.is_in_use { Source::Unchanged } else { Source::Signer };
+    }
+    let has_signers = published(w, one).map(|leaf| generation(&leaf).is_none());
+    if ledger.authorities.is_some() && !holder(one.endpoint).is_some_and(|holder| ledger.issues_for(holder)) {
+        let signer = Anchor::SignerOfClients;
+        let mut others = w.peers.existing().map(|(_, peer)| &peer.gates).filter(|gates| gates.are_known());
+        let is_trusted =
+            trust::here(w).contains(&signer) && others.all(|gates| gates.trusted.contains(&signer));
+        return if is_trusted || has_signers == Some(true) { Source::Signer } else { Source::Unchanged };
+    }
+    let grant = ledger.grants.get(&one.relation.tag());
+    let is_usable = |leaf: Certificate| {
+        let is_trusted = |anchor: &Anchor| anchor.has_issued(&leaf) && trust::is_everywhere(w, anchor);
+        leaf.is_valid(tls::seconds(w.now_s)) && gates.record.trust.iter().any(is_trusted)
+    };
+    if let Some(pair) =
+        grant.filter(|grant| grant.leaf().is_some_and(is_usable)).and_then(|grant| grant.pair())
+    {
+        return Source::Own(pair);
+    }
+    let has_moved = gates.member.as_ref().is_some_and(|own| generation(own).is_some());
+    if has_signers.unwrap_or(!has_moved) { Source::Signer } else { Source::Unchanged }
+}
+
+/// The pair for this relation, and the CAs by which it knows the servers. A proxy also asks the peer port.
+pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
+    let pair = match source(w, &w.peers.ledger, one) {
+        Source::Own(pair) => pair,
+        Source::Signer => client_certificates::pair(w, one)?,
+        Source::Unchanged => client_certificates::published(w, one)?,
+    };
+    let mut ca = w.host.credentials.as_ref()?.ca.clone();
+    if one.endpoint == Endpoint::Proxy
+        && Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_some())
+    {
+        for anchor in &w.host.gates.record.trust {
+            if let Anchor::Own { members, .. } = anchor {
+                ca = format!("{}\n{members}", ca.trim_end());
+            }
+        }
+    }
+    Some((pair, ca))
+}
+
+/// What the pairs come from that clients have once this hook has ended. Without a quorum nothing is published.
+fn now(w: &World, ledger: &Ledger) -> Trust {
+    let mut all = Trust::new();
+    for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
+        let leaf = match w.members().map_or(Source::Unchanged, |_| source(w, ledger, one)) {
+            Source::Own(pair) => Certificate::leaf(&pair.certificate),
+            Source::Signer => None,
+            Source::Unchanged if published(w, one).is_none() => continue,
+            Source::Unchanged => published(w, one),
+        };
+        match leaf.filter(|leaf| generation(leaf).is_some()) {
+            Some(leaf) => {
+                all.extend(w.host.gates.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned())
+            }
+            None if one.endpoint == Endpoint::Proxy => all.extend(Anchor::SIGNERS),
+            None => all.extend([Anchor::SignerOfClients]),
+        }
+    }
+    all
+}
+
+/// The same with what they may still be using, and since when they have had something else.
+pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<u64>) {
+    let (before, now) = (UnitGates::read(&w.peers.own), now(w, ledger));
+    let all = &now | &before.handed;
+    if w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::takes_credentials)) {
+        // The earlier charm has published nothing about it.
+        let unknown = w.host.gates.record.trust.iter().filter(|_| !before.are_known());
+        return (all.into_iter().chain(unknown.cloned()).collect(), None);
+    }
+    // Those that the ledger keeps trusted anyway need no time.
+    let goal = trust::goal(w, ledger).map(|goal| goal.anchor());
+    let stays = |it: &Anchor| {
+        Some(it) == goal.as_ref() || (*it == Anchor::SignerOfClients && !ledger.has_own_clients)
+    };
+    if now.is_empty() || all.difference(&now).all(stays) {
+        return (now, None);
+    }
+    // A time in the future was recorded by a clock that has been corrected since.
+    let told_s = before.told_s.filter(|told_s| *told_s <= w.now_s).unwrap_or(w.now_s);
+    if w.now_s >= told_s.saturating_add(delay_s(w)) { (now, None) } else { (all, Some(told_s)) }
+}
+
+/// While the options are invalid, it is unknown how much time clients get.
+fn delay_s(w: &World) -> u64 {
+    w.options.as_ref().map_or(u64::MAX, |options| options.ca_change_delay_s)
+}
+
+/// Whether a proxy may not know this generation's CA yet, and so would refuse members that use it.
+pub(super) fn holds_members(w: &World, ledger: &Ledger, goal: &Anchor) -> bool {
+    let endpoints =
+        w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
+    let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::SignerOfClients;
+    endpoints.into_iter().any(|endpoint| endpoint == Endpoint::Proxy)
+        && lately(w, ledger).0.iter().any(is_earlier)
+}
+
+/// When the clients' time ends (Unix time, in seconds).
+pub(super) fn until_s(w: &World, ledger: &Ledger) -> Option<u64> {
+    lately(w, ledger).1.filter(|_| w.host.gates.are_used()).map(|told_s| told_s.saturating_add(delay_s(w)))
+}
+
+pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
+    let until = wording::moment(until_s(w, ledger)?);
+    Some(format!("related applications have until {until} to load their new certificates"))
+}

@@ -1,0 +1,174 @@
+//! Requests on `etcd-client`. The consumer chooses its own name and prefix, so both are checked; its certificate is
+//! trusted only while users and roles are on, and it is answered only once it can get in.
+
+use std::collections::BTreeSet;
+
+use super::{trust, users};
+use crate::etcd::ROOT;
+use crate::options::{OWN_KEYS, overlap};
+use crate::relations::Endpoint;
+use crate::relations::access::{Grant, Holder, Ledger};
+use crate::relations::authority::SHARED_NAME;
+use crate::relations::etcd_client::{self, Wish};
+use crate::relations::gates::Anchor;
+use crate::tls::Certificate;
+use crate::world::{Related, World};
+
+/// Where Kubernetes has its keys.
+const REGISTRY: &str = "/registry/";
+
+enum Verdict {
+    Granted(Box<Certificate>),
+    Refused(String),
+    /// It keeps what it has; with the reason, if the operator has to know.
+    Unknown(Option<String>),
+}
+
+/// The key of its grant.
+fn key(one: &Related, wish: &Wish) -> String {
+    format!("{}/{}", one.relation.tag(), wish.request_id.as_deref().unwrap_or_default())
+}
+
+fn askers(w: &World) -> impl Iterator<Item = &Related> {
+    w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient)
+}
+
+fn wishes(one: &Related) -> Result<Vec<Wish>, String> {
+    etcd_client::wishes(one.said_by_application.known().ok_or("its databag cannot be read")?)
+}
+
+/// Why nobody may choose this name: it is, or may one day be, somebody else's user. `key`: that of the own grant.
+pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &str) -> Option<String> {
+    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    let is_of_relation = ["db-", "proxy-", "prometheus-"].iter().any(|end| stem.ends_with(end));
+    let is_of_unit = stem == "member " || stem == format!("{}-", w.unit.application());
+    let is_reserved =
+        ["", ROOT, SHARED_NAME].contains(&name) || (stem != name && (is_of_relation || is_of_unit));
+    let is_granted = ledger.grants.iter().any(|(other, grant)| other != key && grant.name == name);
+    (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
+}
+
+/// Without a word of the operator's, only what touches nobody else's keys, or is exactly another request's prefix:
+/// some libraries share one.
+fn why_prefix_is_refused(w: &World, ledger: &Ledger, one: &Related, prefix: &str) -> Option<String> {
+    let confined = &w.options.as_ref().ok()?.access.prefixes;
+    if let Some(allowed) = confined.get(&one.application) {
+        let is_within = allowed.iter().any(|allowed| prefix.starts_with(allowed));
+        return (!is_within).then(|| format!("the prefix {prefix:?} is outside its client_prefixes"));
+    }
+    let others = ledger.grants.values().filter(|grant| grant.owner != one.application);
+    let asked = others.filter_map(|grant| grant.prefix.as_deref()).filter(|other| *other != prefix);
+    let mut taken =
+        [OWN_KEYS, REGISTRY].into_iter().chain(confined.values().flatten().map(String::as_str)).chain(asked);
+    let other = taken.find(|other| overlap(prefix, other))?;
+    Some(format!("the prefix {prefix:?} overlaps {other}; allow it in client_prefixes if that is meant"))
+}
+
+fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
+    let Ok(options) = &w.options else { return Verdict::Unknown(None) };
+    if !options.access.by_role {
+        return Verdict::Refused("the endpoint etcd-client needs client_access=by_role".to_owned());
+    }
+    let Some(secret) = wish.secret_mtls.as_ref().and_then(|id| w.secrets.get(id)) else {
+        return Verdict::Refused("it has sent no certificate in a Juju secret of this model".to_owned());
+    };
+    let Some(content) = secret.0.known() else {
+        return Verdict::Unknown(
+            secret.0.why_unknown().map(|why| format!("its secret cannot be read: {why}")),
+        );
+    };
+    let Some(leaf) = content.get(etcd_client::CERTIFICATE).and_then(|pem| Certificate::leaf(pem)) else {
+        return Verdict::Refused("its secret has no certificate".to_owned());
+    };
+    if !leaf.is_no_ca || !leaf.for_clients {
+        return Verdict::Refused("its certificate must be for clients, and say CA:FALSE".to_owned());
+    }
+    let (key, name) = (key(one, wish), leaf.common_name.clone().unwrap_or_default());
+    let is_same = ledger
+        .grants
+        .get(&key)
+        .is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
+    // Of two requests that overlap, the earlier one stays.
+    let is_settled = is_same && !options.access.prefixes.contains_key(&one.application);
+    let why = why_name_is_taken(w, ledger, &key, &name);
+    if let Some(why) =
+        why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource).filter(|_| !is_settled))
+    {
+        return Verdict::Refused(why);
+    }
+    match w.etcd.users.known().filter(|users| users.is_on) {
+        Some(known) if users::is_operators(known, &name) => {
+            Verdict::Refused(format!("the name {name:?} is taken"))
+        }
+        Some(_) => Verdict::Granted(Box::new(leaf)),
+        None => Verdict::Unknown(None),
+    }
+}
+
+/// Brings the grants for requests up to date.
+pub(super) fn record(w: &World, ledger: &mut Ledger) {
+    let mut unknown: Vec<String> = w.unread.iter().map(|one| format!("{}/", one.relation.tag())).collect();
+    let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
+    for one in askers(w) {
+        let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
+        for wish in wishes.unwrap_or_default() {
+            let key = key(one, &wish);
+            match verdict(w, ledger, one, &wish) {
+                Verdict::Granted(leaf) => grant(ledger, &key, (one, &wish), &leaf),
+                Verdict::Refused(_) => refused.extend([key.clone()]),
+                Verdict::Unknown(_) => {}
+            }
+            kept.insert(key);
+        }
+    }
+    // With `full`, users and roles are about to be turned off.
+    let is_off = w.options.as_ref().is_ok_and(|options| !options.access.by_role);
+    let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
+    let has_ended =
+        |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && w.sees_every_relation());
+    let all =
+        ledger.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient).map(|(key, _)| key);
+    let ended: Vec<String> = all.filter(has_ended).cloned().collect();
+    ended.iter().for_each(|key| ledger.end(key));
+}
+
+/// A request keeps its secrets when its name changes.
+fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) {
+    let name = leaf.common_name.as_deref().unwrap_or_default();
+    let answer = ledger.grants.get(key).and_then(|grant| grant.answer.clone());
+    if ledger.grants.get(key).is_some_and(|grant| grant.name != name) {
+        ledger.end(key);
+    }
+    let new = || Grant { answer, ..Grant::new(Holder::EtcdClient, name, &one.application) };
+    let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
+    grant.prefix = Some(wish.resource.clone());
+    grant.renew(leaf.to_pem(), None);
+}
+
+/// The requests of this relation that have an answer or can be given one, each with the key of its grant.
+pub fn answerable(w: &World, ledger: &Ledger, one: &Related) -> Option<Vec<(Wish, String)>> {
+    let gets_in = |grant: &Grant| {
+        let is_trusted = |pem: &String| trust::is_everywhere(w, &Anchor::Single(pem.clone()));
+        grant.answer.is_some()
+            || (grant.confined.is_some() && grant.certificate.as_ref().is_some_and(is_trusted))
+    };
+    let all = wishes(one).ok()?.into_iter().map(|wish| (key(one, &wish), wish));
+    Some(
+        all.filter(|(key, _)| ledger.grants.get(key).is_some_and(gets_in))
+            .map(|(key, wish)| (wish, key))
+            .collect(),
+    )
+}
+
+/// Which request is not granted, and why.
+pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
+    askers(w).filter(|_| w.leads()).find_map(|one| {
+        let why = |wish: Wish| match verdict(w, ledger, one, &wish) {
+            Verdict::Granted(_) => None,
+            Verdict::Refused(why) => Some(why),
+            Verdict::Unknown(why) => why,
+        };
+        let why = wishes(one).map_or_else(Some, |all| all.into_iter().find_map(why))?;
+        Some(format!("{} is not served: {}", one.application, crate::juju::one_line(&why, 160)))
+    })
+}

@@ -1,0 +1,44 @@
+//! What must hold when it changes who gets in.
+
+use super::verdict::{Verdict, demand};
+use crate::etcd::UserChange;
+use crate::relations::gates::Anchor;
+use crate::world::{GateChange, World};
+
+pub(super) fn check_gates(w: &World, change: &GateChange) -> Verdict {
+    let trust = &change.record.trust;
+    demand(
+        w.peers.existing().all(|(_, peer)| peer.gates.needed.is_subset(trust)),
+        "another unit would be locked out",
+    )?;
+    demand(
+        !change.record.revoked.contains(&w.unit_serial(w.unit.number())),
+        "this unit would refuse itself",
+    )?;
+    let is_unread = change.files != w.host.gates.files && !w.host.service.is_stopped();
+    demand(change.restart || !is_unread, "the server would never read its files")
+}
+
+pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
+    demand(w.leads(), "only the leader keeps the users")?;
+    let users = w.etcd.users.known();
+    let others = w.peers.existing().flat_map(|(_, peer)| &peer.gates.trusted);
+    let trusted: Vec<&Anchor> = others.chain(&w.host.gates.record.trust).collect();
+    changes.iter().try_for_each(|change| match change {
+        UserChange::DeleteUser(name) => {
+            let roles = users.and_then(|users| users.users.get(name));
+            demand(
+                roles.is_some_and(|roles| roles.contains("etcd-charm/managed")),
+                "this user is the operator's",
+            )
+        }
+        UserChange::Enable => {
+            demand(!trusted.contains(&&Anchor::SignerOfClients), "anybody could be any user")
+        }
+        UserChange::Disable => demand(
+            !trusted.iter().any(|it| matches!(it, Anchor::Single(_))),
+            "a confined client could do everything",
+        ),
+        _ => Ok(()),
+    })
+}

@@ -1,0 +1,52 @@
+//! The files for etcd's two ports, and etcd's users and roles.
+
+use anyhow::Result;
+
+use crate::etcd::{self, Permission, Users};
+use crate::host::files;
+use crate::paths::COMMON;
+use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
+use crate::relations::certificates::Pair;
+use crate::servers::Servers;
+use crate::tls::{self, Certificate};
+use crate::world::{GateRecord, Gates, Reading, World};
+
+/// A file that cannot be read is written again like a missing one.
+pub(super) fn gates(record: GateRecord) -> Gates {
+    if record.trust.is_empty() {
+        return Gates { record, ..Gates::default() };
+    }
+    let text = |path: &str| files::text(path).ok().flatten().unwrap_or_default();
+    let member = text(MEMBER);
+    let client = Pair {
+        certificate: text(&format!("{COMMON}/client.crt")),
+        key: text(&format!("{COMMON}/client.key")),
+    };
+    Gates {
+        record,
+        files: [text(PEERS), text(CLIENTS)],
+        revoked: files::read(REVOKED).ok().flatten().and_then(|list| tls::revoked(&list)),
+        member: tls::key_matches(&member, &member).ok().and_then(|()| Certificate::leaf(&member)),
+        client: tls::key_matches(&client.certificate, &client.key).is_ok().then_some(client),
+    }
+}
+
+/// Each question is an entry in etcd's log. So without `by_role` each cluster is asked only until it is known to
+/// have no roles of the charm's, which a restore may have brought.
+pub(super) async fn users(w: &World) -> Reading<Users> {
+    let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
+    let may_ask =
+        w.writes_for_application() && w.members().is_some() && w.etcd.permission == Permission::Granted;
+    let is_open = w.host.gates.are_used() && (by_role || w.peers.ledger.without_users != w.cluster());
+    let Some(credentials) = w.host.client_credentials().filter(|_| may_ask && is_open) else {
+        return Reading::Unknown("it was not asked".to_owned());
+    };
+    let asked: Result<Users, etcd::Error> = async {
+        let client = Servers::voters(w).any_voter(&credentials).await?;
+        let mut roles = client.role_names().await?;
+        roles.retain(|role| role.starts_with(crate::options::OWN_KEYS));
+        if by_role || !roles.is_empty() { client.users(&roles).await } else { Ok(Users::default()) }
+    }
+    .await;
+    asked.into()
+}

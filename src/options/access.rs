@@ -1,0 +1,54 @@
+//! Who gets in at the client port, and what each may do.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::typed;
+
+/// The keys below this are the charm's own.
+pub const OWN_KEYS: &str = "etcd-charm/";
+
+/// `client_authority`, `client_access` and `client_prefixes`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Access {
+    /// Whether only the application's own authority signs for clients; `None`: as it is.
+    pub is_own: Option<bool>,
+    /// The charm keeps etcd's users and roles.
+    pub by_role: bool,
+    /// The prefixes to which applications and people are confined, by their names.
+    pub prefixes: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// Whether some key begins with both.
+pub fn overlap(one: &str, other: &str) -> bool {
+    one.starts_with(other) || other.starts_with(one)
+}
+
+pub(super) fn prefixes(text: &str) -> Result<BTreeMap<String, BTreeSet<String>>, String> {
+    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for item in typed::items(text) {
+        let parts = item.split_once('=').filter(|(name, prefix)| !name.is_empty() && !prefix.is_empty());
+        let Some((name, prefix)) = parts else {
+            return Err(format!("{item:?}; accepted: pairs such as calico=/calico/, one for each prefix"));
+        };
+        if overlap(prefix, OWN_KEYS) {
+            return Err(format!(
+                "{prefix:?} overlaps {OWN_KEYS}, where the charm has its locks; choose another"
+            ));
+        }
+        if prefix.contains('*') {
+            return Err(format!("{prefix:?} is taken literally; leave out the asterisk"));
+        }
+        all.entry(name.to_owned()).or_default().insert(prefix.to_owned());
+    }
+    Ok(all)
+}
+
+#[test]
+fn prefixes_are_collected_by_name_and_unclear_ones_refused() {
+    let all = prefixes("calico=/calico/, calico=/a=b\nalice=/alice/").unwrap();
+    assert_eq!(Vec::from_iter(&all["calico"]), ["/a=b", "/calico/"]);
+    assert_eq!(all.len(), 2);
+    for text in ["calico", "calico=", "=/a", "calico=/a,/b", "a=etcd", "a=etcd-charm/restart", "a=/a/*"] {
+        assert!(prefixes(text).is_err(), "{text}");
+    }
+}

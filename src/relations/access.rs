@@ -1,0 +1,171 @@
+//! The ledger in the application's peer databag: the own authorities for members and clients, who has been given
+//! access, and whose access has ended. It is not in etcd, so no restore sets it back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::certificates::Pair;
+use super::gates::{Anchor, OF_MEMBERS};
+use crate::etcd::ClusterId;
+use crate::juju::Databag;
+use crate::tls::{Certificate, shows_only};
+
+/// Its key.
+pub const KEY: &str = "access";
+
+/// One generation of the application's own CAs, with their keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Authorities {
+    /// Signs for members, and for proxies, which ask the peer port.
+    pub members: Pair,
+    /// Signs for clients.
+    pub clients: Pair,
+}
+
+impl Authorities {
+    /// What ports trust of them.
+    pub fn anchor(&self) -> Anchor {
+        let (members, clients) = (self.members.certificate.clone(), self.clients.certificate.clone());
+        let name = Certificate::leaf(&members).and_then(|ca| ca.common_name).unwrap_or_default();
+        Anchor::Own { generation: name.trim_start_matches(OF_MEMBERS).to_owned(), members, clients }
+    }
+}
+
+/// The whole ledger.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Ledger {
+    /// The current generation.
+    pub authorities: Option<Authorities>,
+    /// Every member has trusted an own authority, so new units start with it.
+    pub is_in_use: bool,
+    /// Only the own authorities sign for clients, or will.
+    pub has_own_clients: bool,
+    /// Who has access, by a key that is unique to the holder.
+    pub grants: BTreeMap<String, Grant>,
+    /// Serial numbers of the certificates of grants that have ended.
+    pub revoked: BTreeSet<String>,
+    /// Grows whenever open connections have to end; each member then restarts.
+    pub epoch: u64,
+    /// This cluster was seen to have no users of the charm's, so it need not be asked again.
+    pub without_users: Option<ClusterId>,
+}
+
+/// Whom a grant is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub enum Holder {
+    /// A relation on that endpoint, by its tag.
+    Db,
+    /// The same.
+    Proxy,
+    /// The same.
+    Prometheus,
+    /// One request on that endpoint, by the relation's tag and the request's id.
+    EtcdClient,
+    /// Somebody who was named in an action.
+    Person,
+    /// Everybody who was not.
+    Shared,
+    /// A unit of this application, by its name.
+    Unit,
+}
+
+/// One holder's access.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Grant {
+    /// Whom it is for.
+    pub holder: Holder,
+    /// The common name of its certificates, which is its user in etcd.
+    pub name: String,
+    /// The name by which `client_prefixes` confines it.
+    pub owner: String,
+    /// Its newest certificate, unless that comes from the signer of the server certificates.
+    pub certificate: Option<String>,
+    /// The key for it, if units hand that out.
+    pub key: Option<String>,
+    /// Of every certificate that it has had.
+    pub serials: BTreeSet<String>,
+    /// The prefix that it has requested on `etcd-client`.
+    pub prefix: Option<String>,
+    /// The secrets with which that request was answered.
+    pub answer: Option<Answer>,
+    /// The prefixes to which etcd was last seen to confine it, and in which cluster.
+    pub confined: Option<(ClusterId, BTreeSet<String>)>,
+}
+
+shows_only!(Grant, name);
+
+/// The secrets for a request on `etcd-client`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Answer {
+    /// The ids of those for the user and for TLS.
+    pub secrets: [String; 2],
+    /// A digest of their content.
+    pub digest: String,
+}
+
+impl Grant {
+    /// One without a certificate.
+    pub fn new(holder: Holder, name: &str, owner: &str) -> Grant {
+        let (name, owner, serials) = (name.to_owned(), owner.to_owned(), BTreeSet::new());
+        Grant {
+            holder,
+            name,
+            owner,
+            certificate: None,
+            key: None,
+            serials,
+            prefix: None,
+            answer: None,
+            confined: None,
+        }
+    }
+
+    /// Its newest certificate, parsed.
+    pub fn leaf(&self) -> Option<Certificate> {
+        Certificate::leaf(self.certificate.as_ref()?)
+    }
+
+    /// What units hand out.
+    pub fn pair(&self) -> Option<Pair> {
+        Some(Pair { certificate: self.certificate.clone()?, key: self.key.clone()? })
+    }
+
+    /// Gives it another certificate; earlier ones stay valid.
+    pub fn renew(&mut self, certificate: String, key: Option<String>) {
+        (self.certificate, self.key) = (Some(certificate), key);
+        self.serials.extend(self.leaf().map(|leaf| leaf.serial));
+    }
+}
+
+impl Ledger {
+    /// From the application's databag. One that cannot be parsed is begun again, with new authorities.
+    pub fn read(bag: &Databag) -> Ledger {
+        bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    /// To the application's databag.
+    pub fn write(&self) -> (String, Option<String>) {
+        (KEY.to_owned(), Some(serde_json::json!(self).to_string()))
+    }
+
+    /// Ends a grant. A removed unit has had all data anyway, so no member restarts to end its connections.
+    pub fn end(&mut self, key: &str) {
+        let Some(grant) = self.grants.remove(key) else { return };
+        self.epoch += u64::from(grant.holder != Holder::Unit && !grant.serials.is_empty());
+        self.revoked.extend(grant.serials);
+    }
+
+    /// Whether the signer's certificates are not to be used for this holder.
+    pub fn issues_for(&self, holder: Holder) -> bool {
+        match holder {
+            Holder::Db | Holder::Prometheus | Holder::Shared => self.has_own_clients,
+            Holder::Proxy => true,
+            Holder::EtcdClient | Holder::Person | Holder::Unit => false,
+        }
+    }
+}

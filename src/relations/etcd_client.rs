@@ -1,0 +1,106 @@
+//! Endpoint `etcd-client`, interface `etcd_client`, in its versions 0 and 1: the consumer keeps its key, and sends
+//! a certificate and the prefix that it wants. Everything is in the applications' databags and in Juju secrets.
+//!
+//! Source: `dpcharmlibs-interfaces`, and the charm library `data_platform_libs.v0.data_interfaces`.
+
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::Changes;
+use super::db::sorted;
+use super::description::{Description, Part, Role};
+use crate::etcd::Version;
+use crate::juju::Databag;
+
+pub(super) const ENDPOINT: Description = Description {
+    name: "etcd-client",
+    role: Role::Provides,
+    reads: &[Part::Ingress, Part::TheirApplication, Part::OwnApplication],
+    credentials: None,
+};
+
+/// The key of the certificate in the consumer's secret.
+pub const CERTIFICATE: &str = "mtls-cert";
+
+/// Each one costs two secrets, a user and a hook tool call.
+const WISHES_MAX: usize = 32;
+
+/// One request for a user.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Wish {
+    /// `None` in version 0, which has only one.
+    pub request_id: Option<String>,
+    salt: Option<String>,
+    /// The prefix.
+    pub resource: String,
+    /// The secret with its certificate.
+    pub secret_mtls: Option<String>,
+}
+
+fn is_v1(bag: &Databag) -> bool {
+    bag.get("version").is_some_and(|version| version == "v1")
+}
+
+/// From the consumer's databag, or why it cannot be read.
+pub fn wishes(bag: &Databag) -> Result<Vec<Wish>, String> {
+    if !is_v1(bag) {
+        let wish = |prefix: &String| Wish {
+            resource: prefix.clone(),
+            secret_mtls: bag.get("secret-mtls").cloned(),
+            ..Wish::default()
+        };
+        return Ok(bag.get("prefix").map(wish).into_iter().collect());
+    }
+    let all: Vec<Wish> = serde_json::from_str(bag.get("requests").map_or("[]", String::as_str))
+        .map_err(|error| format!("its requests cannot be read: {}", crate::json::why(&error)))?;
+    if all.len() > WISHES_MAX {
+        return Err(format!("it makes more than {WISHES_MAX} requests"));
+    }
+    Ok(all.into_iter().filter(|wish| wish.request_id.is_some()).collect())
+}
+
+/// The content of the two secrets for a user. Version 1 parses `tls` as JSON.
+pub fn secrets(user: &str, urls: &[String], ca: &str) -> [Databag; 2] {
+    let bag = |pairs: [(&str, &str); 2]| pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    [bag([("username", user), ("uris", &sorted(urls).join(","))]), bag([("tls", "true"), ("tls-ca", ca)])]
+}
+
+/// To the application's databag: the granted wishes of the consumer with the databag `theirs`, each with its secrets.
+pub fn publish(
+    theirs: &Databag,
+    granted: &[(Wish, [String; 2])],
+    urls: &[String],
+    version: &Version,
+) -> Changes {
+    let endpoints = sorted(urls).join(",").replace("https://", "");
+    let answer = |[user, tls]: &[String; 2]| {
+        let all = [("endpoints", &endpoints), ("version", &version.to_string()), ("secret-user", user)];
+        all.into_iter()
+            .chain([("secret-tls", tls)])
+            .map(|(key, value)| (key.to_owned(), value.clone()))
+            .collect()
+    };
+    let keys = ["endpoints", "version", "secret-user", "secret-tls", "requests", "data"];
+    let mut all = Changes::from(keys.map(|key| (key.to_owned(), None)));
+    let Some((_, first)) = granted.first() else { return all };
+    let told: Databag = if is_v1(theirs) {
+        let (mut requests, mut data) = (Vec::new(), Map::new());
+        for (wish, secrets) in granted {
+            let mut request = json!(answer(secrets));
+            request["request-id"] = json!(wish.request_id);
+            request["resource"] = json!(wish.resource);
+            request["salt"] = json!(wish.salt.as_deref().unwrap_or_default());
+            requests.push(request);
+            data.insert(wish.request_id.clone().unwrap_or_default(), json!({ "resource": wish.resource }));
+        }
+        let (requests, data) = (Value::from(requests).to_string(), Value::from(data).to_string());
+        [("version", "v1".to_owned()), ("requests", requests), ("data", data)]
+            .map(|(k, v)| (k.to_owned(), v))
+            .into()
+    } else {
+        answer(first)
+    };
+    all.extend(told.into_iter().map(|(key, value)| (key, Some(value))));
+    all
+}

@@ -1,0 +1,130 @@
+//! The files that decide who gets in at etcd's two ports, and with which this unit gets in at the others'.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Credentials, Host, JujuFacts};
+use crate::relations::access::Authorities;
+use crate::relations::certificates::Pair;
+use crate::relations::gates::{Anchor, Trust};
+use crate::tls::{self, Certificate};
+
+/// Those files as they were found.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Gates {
+    /// What they were made from.
+    pub record: GateRecord,
+    /// The text of what the peer port and the client port trust.
+    pub files: [String; 2],
+    /// The serial numbers in the revocation list; `None` if it is missing or damaged.
+    pub revoked: Option<BTreeSet<String>>,
+    /// The certificate for other members, if it is there with its key.
+    pub member: Option<Certificate>,
+    /// The pair with which the charm connects, likewise.
+    pub client: Option<Pair>,
+}
+
+/// What the files were made from. Until it has any trust, both ports use the signer's files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct GateRecord {
+    /// What the ports trust.
+    pub trust: Trust,
+    /// The serial numbers that they refuse.
+    pub revoked: BTreeSet<String>,
+    /// The last epoch of the ledger for which a restart was marked.
+    pub epoch: u64,
+    /// The signer's shared client pair, which is no longer in `client.crt` and `client.key`.
+    pub shared: Option<Pair>,
+    /// Authorities that were created here and that Juju has not stored yet.
+    pub draft: Option<GateDraft>,
+}
+
+/// New authorities. They are on disk before anything is signed, so that a leader that dies continues with them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct GateDraft {
+    /// With their keys.
+    pub authorities: Authorities,
+    /// The ports that trusted the signer when they were created.
+    pub signers: Trust,
+}
+
+/// The certificates with which this unit gets in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Identity {
+    /// Copies of the signer's.
+    Signers,
+    /// New ones from these authorities.
+    Own(Authorities),
+}
+
+/// The next state of the files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GateChange {
+    /// The new record.
+    pub record: GateRecord,
+    /// The text of what the two ports trust.
+    pub files: [String; 2],
+    /// Other certificates, if they are due.
+    pub identity: Option<Identity>,
+    /// The running server needs a restart.
+    pub restart: bool,
+}
+
+impl Gates {
+    /// Whether etcd's configuration names these files, or is to.
+    pub fn are_used(&self) -> bool {
+        !self.record.trust.is_empty()
+    }
+
+    /// Whether etcd can read the revocation list, and finds there what it should.
+    pub fn has_its_list(&self) -> bool {
+        !self.are_used() || self.revoked.as_ref() == Some(&self.record.revoked)
+    }
+}
+
+impl Host {
+    /// The text for the peer port and the client port with this trust.
+    pub fn trust_files(&self, trust: &Trust, signed: &Credentials) -> [String; 2] {
+        let (mut peers, mut clients) = (String::new(), String::new());
+        let signer = format!("{}\n", signed.ca.trim_end());
+        for anchor in trust {
+            match anchor {
+                Anchor::SignerOfMembers => peers += &signer,
+                Anchor::SignerOfClients => clients += &signer,
+                Anchor::Single(certificate) => clients += certificate,
+                Anchor::Own { members: both, clients: one, .. } => {
+                    peers += both;
+                    clients.extend([both.as_str(), one]);
+                }
+            }
+        }
+        // The JSON gateway of 3.4 connects with the server's certificate. It stays after an upgrade, to save a restart.
+        let server =
+            Certificate::leaf(&signed.server_certificate).map(|leaf| leaf.to_pem()).unwrap_or_default();
+        let is_old = self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
+        if !trust.contains(&Anchor::SignerOfClients) && (is_old || self.gates.files[1].contains(&server)) {
+            clients += &server;
+        }
+        [peers, clients]
+    }
+
+    /// Whether the files are what their record says.
+    pub fn has_whole_gates(&self) -> bool {
+        let (gates, Some(signed)) = (&self.gates, &self.credentials) else { return true };
+        let has_files = || gates.files == self.trust_files(&gates.record.trust, signed);
+        !gates.are_used()
+            || (gates.has_its_list() && gates.member.is_some() && gates.client.is_some() && has_files())
+    }
+}
+
+impl JujuFacts {
+    /// The serial number of every certificate that the unit with this number signs for itself. So the leader can
+    /// revoke them without having seen them.
+    pub fn unit_serial(&self, number: u32) -> String {
+        let relation = self.peers.relation.as_ref().map(|relation| relation.number()).unwrap_or_default();
+        tls::serial_for(format!("{} {relation} {}", self.model, self.unit.sibling(number)))
+    }
+}

@@ -1,0 +1,242 @@
+//! Only whom etcd was told of gets in: the table in SECURITY.md is made here, with real connections.
+
+mod table;
+
+use crate::certificates::{SHORT_DELAY, pids};
+use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, patience, test_charm, wait_until};
+use crate::{COMING, OLD, PRESENT};
+use table::{COMMON, carry, etcdctl, pack};
+
+#[test]
+fn who_can_do_what_on_etcd_3_4() {
+    who_can_do_what(Kind { juju: PRESENT.juju, ..OLD });
+}
+
+#[test]
+fn who_can_do_what_on_etcd_3_7() {
+    who_can_do_what(COMING);
+}
+
+fn who_can_do_what(kind: Kind) {
+    let model = Model::new(kind);
+    model.deploy_easyrsa();
+    model.deploy_etcd(2);
+    model.integrate("etcd", "easyrsa");
+    for name in ["consumer", "confined", "removed"] {
+        model.deploy_consumer(name);
+    }
+    model.deploy_charm("consumer", "proxy");
+    model.integrate("proxy:proxy", "etcd:proxy");
+    for (name, version) in [("shop", "version=1"), ("older", "version=0")] {
+        model.run(&["deploy", &test_charm("requirer"), name, "--config", version]);
+        model.integrate(name, "etcd:etcd-client");
+    }
+    model.settle(2);
+    model.wait_all_idle();
+    model.make_leader("etcd/0");
+    model.wait_for("etcd/0", Active, "is not served: the endpoint etcd-client needs client_access=by_role");
+    assert!(!model.agreed().contains("PRIVATE KEY"), "{}", model.agreed());
+    table::gather(&model);
+    model.etcdctl("etcd/0", "user add theirs:secret");
+    model.etcdctl("etcd/0", "role add theirs");
+    model.etcdctl("etcd/0", "user grant-role theirs theirs");
+    let snapshot = model.run_action("etcd/0", &["snapshot"])["snapshot"]["path"].as_str().unwrap().to_owned();
+
+    model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=confined=/confined/"]);
+    for name in ["shop", "older"] {
+        model.wait_for(name, Active, &format!("User {name} of etcd {}", &kind.channel[..3]));
+        carry(&model, &format!("{name}/0"), "/var/lib/requirer", name);
+        // It was told no sooner than it could get in.
+        let told = model.shell(&format!("{name}/0"), "cat /var/lib/requirer/uris");
+        model.shell("etcd/0", &etcdctl(name, &format!("--endpoints {told} put /{name}/key value")));
+    }
+    model.settle(2);
+    access_ends(&model);
+    table::compare(&model);
+    a_lost_list_is_written_again(&model);
+
+    // The snapshot has neither the charm's users nor users and roles on, and the revocations are newer than it.
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("snapshot.tar.gz").display().to_string();
+    model.run(&["scp", &format!("etcd/0:{snapshot}"), &file]);
+    model.attach(&format!("snapshot={file}")).settle(1);
+    model.run_action("etcd/0", &["restore"]);
+    model.settle(1);
+    table::compare(&model);
+
+    model.reset("client_access,client_prefixes").settle(1);
+    assert_eq!(model.etcdctl("etcd/0", "user list"), "root\ntheirs\n");
+    model.shell("etcd/0", &etcdctl("confined", "put /registry/key value"));
+    assert!(!model.attempt(&["ssh", "etcd/0", &etcdctl("shop", "get /shop/key")]).status.success());
+    model.assert_no_hook_failed();
+}
+
+/// A relation, a person and a unit go. The first two have a watch open, which ends too.
+fn access_ends(model: &Model) {
+    let listed = model.run_action("etcd/1", &["list-clients"])["output"].as_str().unwrap().to_owned();
+    for line in
+        ["confined-db-", ": db, only /confined/, until", "person: person, not confined", "shop: etcd-client"]
+    {
+        assert!(listed.contains(line), "{listed}");
+    }
+    let seen = |name: &str| model.shell("etcd/0", &format!("touch /tmp/{name}.seen; cat /tmp/{name}.seen"));
+    let names = ["removed", "revoked", "person"];
+    let watch =
+        |name| format!("{} >/tmp/{name}.seen 2>&1", etcdctl(name, "watch news").replace("timeout 6", "exec"));
+    let mut watches = names.map(|name| model.start(&["ssh", "etcd/0", &watch(name)]));
+    let is_seen = |value: &str, name: &str| {
+        model.etcdctl("etcd/0", &format!("put news {value}"));
+        seen(name).contains(value)
+    };
+    wait_until("all watches to be open", patience(), || names.iter().all(|name| is_seen("before", name)));
+
+    assert!(
+        model.failing_action("etcd/1", &["revoke-client", "name=revoked"]).starts_with("only the leader")
+    );
+    model.run_action("etcd/0", &["revoke-client", "name=revoked"]);
+    model.remove_relation("removed", "etcd");
+    model.wait_all_idle();
+    model.remove_units(&["etcd/1"], 1);
+    model.check_all().settle(1);
+    wait_until("the watch of a person to go on", patience(), || is_seen("after", "person"));
+    assert!(!seen("removed").contains("after") && !seen("revoked").contains("after"));
+    for watch in &mut watches {
+        watch.kill().and_then(|()| watch.wait()).unwrap();
+    }
+}
+
+fn a_lost_list_is_written_again(model: &Model) {
+    let before = pids(model);
+    for harm in ["rm", "truncate -s 20"] {
+        model.harm("etcd/0", &format!("{harm} {COMMON}/revoked.crl"));
+        model.check_all().settle(1);
+        model.shell("etcd/0", &etcdctl("consumer", "get key"));
+    }
+    assert_eq!(pids(model), before);
+}
+
+/// `make faults` runs these.
+mod long {
+    use super::*;
+    use crate::sim::given;
+    use crate::taking_over::{take_over, with_earlier_charm};
+
+    #[test]
+    fn a_cluster_of_the_python_charm_moves_to_all_of_it_under_load() {
+        moves_to_all_of_it(&with_earlier_charm(PRESENT, 3));
+    }
+
+    #[test]
+    fn a_cluster_of_the_last_release_moves_to_all_of_it_under_load() {
+        let model = Model::new(PRESENT);
+        model.deploy_easyrsa();
+        model.deploy_etcd_from(&given("RELEASED_CHARM"), "etcd", 3, &[]);
+        model.integrate("etcd", "easyrsa").settle(3);
+        moves_to_all_of_it(&model);
+    }
+
+    /// Whether the pair in a consumer's directory gets an answer at this port and path of every member.
+    fn gets_in(model: &Model, unit: &str, directory: &str, place: &str) -> bool {
+        let status = model.status();
+        let units = status["applications"]["etcd"]["units"].as_object().unwrap().values();
+        let urls = units.map(|unit| format!("https://{}:{place}", unit["public-address"].as_str().unwrap()));
+        let curl = "curl -fsS --fail-early --noproxy '*' --cacert ca.crt --cert client.crt --key client.key";
+        let line = format!("cd {directory} && {curl} {}", urls.collect::<Vec<_>>().join(" "));
+        model.attempt(&["ssh", unit, &line]).status.success()
+    }
+
+    fn moves_to_all_of_it(model: &Model) {
+        let writer = Writer::deploy(model);
+        model.wait_all_idle();
+        model.shell("consumer/0", &format!("mkdir /tmp/old; cp {DATA}/*.crt {DATA}/*.key /tmp/old"));
+        let old_pair_gets_in = |place| gets_in(model, "consumer/0", "/tmp/old", place);
+        model.deploy_charm("consumer", "proxy");
+        model.integrate("proxy:proxy", "etcd:proxy").wait_all_idle();
+        assert!(old_pair_gets_in("2379/version") && old_pair_gets_in("2380/members"));
+        let until = |what: &str, holds: &dyn Fn() -> bool| {
+            wait_until(what, patience(), || {
+                model.check_all().settle(3);
+                holds()
+            });
+        };
+        let trusts_only_own = |port: &str| {
+            let said = |unit: &String| model.run_action(unit, &["health"])["access"][port] == "own authority";
+            model.units("etcd").iter().all(said)
+        };
+
+        take_over(model);
+        until("the proxy's time to begin", &|| model.shown("etcd/2").contains("have until"));
+        assert!(gets_in(model, "proxy/0", DATA, "2380/members") && old_pair_gets_in("2380/members"));
+        model.configure(SHORT_DELAY);
+        until("the peer port to close", &|| trusts_only_own("peer-port"));
+        assert!(old_pair_gets_in("2379/version") && !old_pair_gets_in("2380/members"));
+        assert!(model.run_action("etcd/0", &["health"])["access"]["advice"].is_string());
+        assert!(!model.agreed().contains("PRIVATE KEY"), "{}", model.agreed());
+
+        model.deploy_charm("prometheus", "prometheus");
+        model.integrate("prometheus", "etcd");
+        for unit in model.units("etcd") {
+            model.shell(&unit, "mkdir /srv/backups");
+        }
+        model.configure("backup_directory=/srv/backups").settle(3);
+        let is_served = || {
+            model.wait_all_idle();
+            assert!(
+                gets_in(model, "proxy/0", DATA, "2380/members")
+                    && gets_in(model, "proxy/0", DATA, "2379/version")
+            );
+            let scraped = model.shell("prometheus/0", "scrape");
+            assert!(
+                scraped.lines().count() == 3 && scraped.matches("has_leader 1").count() == 3,
+                "{scraped}"
+            );
+            let put: serde_json::Value =
+                serde_json::from_str(&model.etcdctl("etcd/0", "put a b -w json")).unwrap();
+            wait_until("the write to be in the store", patience(), || {
+                let listed = model.await_backups("etcd/0", "restorable");
+                let ends =
+                    listed.split(" to ").filter_map(|rest| rest.split(',').next()?.parse::<u64>().ok());
+                ends.max() >= put["header"]["revision"].as_u64()
+            });
+        };
+        model.configure("client_access=by_role");
+        until("users and roles", &|| model.etcdctl("etcd/0", "auth status").contains("true"));
+        assert!(trusts_only_own("client-port") && !old_pair_gets_in("2379/version"));
+        is_served();
+
+        model.run(&["config", "etcd", "client_access=full", "client_authority=relation"]);
+        until("the way back", &|| old_pair_gets_in("2379/version"));
+        assert!(model.etcdctl("etcd/0", "auth status").contains("false"));
+        is_served();
+        writer.stop(RESTART_MS);
+        model.assert_no_hook_failed();
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    #[test]
+    fn kubernetes_writes_and_compacts_beside_a_confined_consumer() {
+        let model = Model::with_cluster(COMING, 3);
+        model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=calico=/calico/"]);
+        model.make_consumer("calico");
+        model.settle(3);
+        let kubernetes = crate::sim::Kubernetes::deploy_with(&model, "--etcd-compaction-interval=5s");
+        assert!(model.etcdctl("etcd/0", "auth status").contains("true"));
+        let is_refused = |name: &str, words: &str, why: &str| {
+            let output = model.attempt(&["ssh", "etcd/0", &etcdctl(name, words)]);
+            String::from_utf8_lossy(&output.stderr).contains(why)
+        };
+        carry(&model, "calico/0", DATA, "calico");
+        pack(&model, "person");
+        wait_until("a compaction", patience(), || {
+            is_refused("person", "get a --rev 2", "has been compacted")
+        });
+        model.shell("etcd/0", &etcdctl("calico", "put /calico/key value"));
+        for words in
+            ["get /registry/ --prefix", "get /calico/ --from-key", "put /registry/key value", "compact 3"]
+        {
+            assert!(is_refused("calico", words, "permission denied"), "{words}");
+        }
+        kubernetes.finish("turning users and roles on", 3);
+        model.assert_no_hook_failed();
+    }
+}

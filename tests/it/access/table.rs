@@ -1,0 +1,125 @@
+//! Tries everybody's credentials against everything, from the machine of `etcd/0`.
+
+use crate::sim::{DATA, Model, patience, wait_until};
+
+pub const COMMON: &str = "/var/snap/etcd/common";
+/// Each holder has a directory there.
+const PAIRS: &str = "/root/pairs";
+const SECURITY: &str = include_str!("../../../SECURITY.md");
+
+/// The row's title, the holder's directory, and the key that it tries.
+const ROWS: [(&str, &str, &str); 13] = [
+    ("no certificate", "none", "/registry/key"),
+    ("a foreign authority's", "foreign", "/registry/key"),
+    ("the related authority's, without a relation", "signed", "/registry/key"),
+    ("a consumer on `db`", "consumer", "/registry/key"),
+    ("a confined one, within its prefix", "confined", "/confined/key"),
+    ("a confined one, elsewhere", "confined", "/registry/key"),
+    ("a removed one", "removed", "/registry/key"),
+    ("a consumer on `etcd-client`, within its prefix", "shop", "/shop/key"),
+    ("the same, elsewhere", "shop", "/registry/key"),
+    ("a consumer on `proxy`", "proxy", "/registry/key"),
+    ("a person", "person", "/registry/key"),
+    ("a revoked one", "revoked", "/registry/key"),
+    ("a removed unit", "unit", "/registry/key"),
+];
+
+/// A shell line that runs etcdctl with this holder's pair.
+pub fn etcdctl(holder: &str, words: &str) -> String {
+    let pair = if holder == "none" { "" } else { "--cert client.crt --key client.key" };
+    let endpoints = if words.contains("--endpoints") { "" } else { "--endpoints https://127.0.0.1:2379" };
+    let program = "timeout 6 /snap/etcd/current/bin/etcdctl";
+    format!("cd {PAIRS}/{holder} && {program} {endpoints} --cacert {COMMON}/ca.crt {pair} {words}")
+}
+
+/// Copies the pair in a unit's directory.
+pub fn carry(model: &Model, unit: &str, directory: &str, holder: &str) {
+    let packed = model
+        .shell(unit, &format!("cd {directory} && tar c client.??? $(ls peer.pem 2>/dev/null) | base64 -w0"));
+    model.shell(
+        "etcd/0",
+        &format!("mkdir -p {PAIRS}/{holder} && echo {packed} | base64 -d | tar x -C {PAIRS}/{holder}"),
+    );
+}
+
+/// Gives a person a pair.
+pub fn pack(model: &Model, name: &str) {
+    let leader = model.leader();
+    model.run_action(&leader, &["package-client-credentials", &format!("name={name}"), "days=2"]);
+    model.shell(
+        &leader,
+        "mkdir -p /tmp/packed && tar xzf /home/ubuntu/etcd_credentials.tar.gz -C /tmp/packed",
+    );
+    carry(model, &leader, "/tmp/packed", name);
+}
+
+/// Collects the pairs. Those that will end get in at first.
+pub fn gather(model: &Model) {
+    for name in ["consumer", "confined", "removed", "proxy"] {
+        carry(model, &format!("{name}/0"), DATA, name);
+    }
+    ["person", "revoked"].into_iter().for_each(|name| pack(model, name));
+    carry(model, "etcd/1", COMMON, "unit");
+    let others = format!(
+        "set -e; cd {PAIRS}; mkdir none foreign signed
+        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=root \
+            -keyout foreign/client.key -out foreign/client.crt 2>/dev/null
+        for part in cert key; do
+            relation-get -r $(relation-ids certificates) client.$part easyrsa/0 > signed/client.${{part/cert/crt}}
+        done
+        openssl verify -CAfile {COMMON}/ca.crt -untrusted signed/client.crt signed/client.crt"
+    );
+    model.exec("etcd/0", &others);
+    for holder in ["removed", "revoked", "unit"] {
+        model.shell("etcd/0", &etcdctl(holder, "put /registry/key value"));
+    }
+    model.shell("etcd/0", &format!("cd {PAIRS}/unit && {PEER_PORT} --cert peer.pem"));
+}
+
+const PEER_PORT: &str = "curl -fsk --noproxy '*' --max-time 6 https://127.0.0.1:2380/members";
+
+/// One line of the table, with a number for sorting.
+fn row(at: usize, (_, holder, key): (&str, &str, &str), revision: &str) -> String {
+    let pair = match holder {
+        "none" => "",
+        "unit" => "--cert peer.pem",
+        _ => "--cert client.crt --key client.key",
+    };
+    let tries = [
+        etcdctl(holder, &format!("get {key}")),
+        etcdctl(holder, &format!("put {key} value")),
+        etcdctl(holder, &format!("watch {key} --rev {revision} | grep -q value")),
+        etcdctl(holder, &format!("snapshot save /tmp/snapshot-{at}")),
+        format!("cd {PAIRS}/{holder} && {PEER_PORT} {pair}"),
+    ];
+    let cell = |(column, line): (usize, &String)| {
+        format!("( ({line}) >/dev/null 2>&1 && echo {at} {column} yes || echo {at} {column} no) &\n")
+    };
+    tries.iter().enumerate().map(cell).collect()
+}
+
+/// Fails the test unless SECURITY.md has the table that the cluster makes. A refusal takes as long as a client is
+/// patient, so several rows are tried at once; a busy machine may turn a yes into a no, but never the reverse.
+pub fn compare(model: &Model) {
+    let put = |key: &str| {
+        model.etcdctl("etcd/0", &format!("put {key} value -w fields | awk '/Revision/ {{print $3}}'"))
+    };
+    let revision = ["/registry/key", "/confined/key", "/shop/key"].map(put)[0].trim().to_owned();
+    let mut cells = [["no"; 5]; ROWS.len()];
+    let line = |at: usize, cells: &[&str; 5]| format!("| {} | {} |\n", ROWS[at].0, cells.join(" | "));
+    let mut open: Vec<usize> = (0..ROWS.len()).collect();
+    wait_until("the table of SECURITY.md", patience(), || {
+        for some in open.chunks(5) {
+            let script: String = some.iter().map(|at| row(*at, ROWS[*at], &revision)).collect();
+            for said in
+                model.shell("etcd/0", &format!("{script}wait")).lines().filter(|line| line.ends_with("yes"))
+            {
+                let place: Vec<usize> = said.split(' ').filter_map(|word| word.parse().ok()).collect();
+                cells[place[0]][place[1]] = "yes";
+            }
+        }
+        open.retain(|at| !SECURITY.contains(&line(*at, &cells[*at])));
+        eprintln!("differing: {:?}", open.iter().map(|at| line(*at, &cells[*at])).collect::<Vec<_>>());
+        open.is_empty()
+    });
+}
