@@ -65,7 +65,6 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     healing::note_ends_s,
     upgrade_window::opens_s,
     upgrade_window::daily_check_s,
-    users::look_s,
 ];
 
 /// When this unit has to decide again although nothing has changed.

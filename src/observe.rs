@@ -18,6 +18,7 @@ mod snapd;
 mod storage;
 mod v2_store;
 
+pub(crate) use access::ask_users;
 pub use attached_snap::{AttachedSnap, attached_snap};
 pub use channel::offer;
 pub use etcd::{health_now, status_at, status_of};

@@ -10,6 +10,7 @@ mod chain;
 mod request;
 mod revocation;
 mod server;
+mod single;
 mod unusual;
 mod usable;
 
@@ -33,4 +34,5 @@ pub use chain::in_order;
 pub use request::{Asked, COMMON_NAME_CHARACTERS, KeyKind, Request, asked};
 pub use revocation::{revocation_list, revoked, serial_for};
 pub use server::server_settings;
+pub use single::why_not_single;
 pub use usable::{issuers, why_not_usable};

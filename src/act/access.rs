@@ -13,7 +13,7 @@ use crate::issuing::access as issuing;
 use crate::paths::COMMON;
 use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::gates::Trust;
-use crate::state::StateFile;
+use crate::state::{self, StateFile};
 use crate::tls;
 use crate::world::{GateChange, GateDraft, GateRecord, World};
 
@@ -43,9 +43,14 @@ pub(super) fn write_gates(change: &GateChange, world: &World) -> Result<()> {
     StateFile::Gates.write_record(&change.record)
 }
 
+/// The copy comes first, since systemd puts that in the place of a list that differs.
 pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
-    let written = files::write_atomic(REVOKED, &tls::revocation_list(serials)?, 0o644);
-    written.map(drop).with_context(|| format!("cannot write {REVOKED}"))
+    let list = tls::revocation_list(serials)?;
+    for path in [state::scratch("revoked.crl")?, REVOKED.into()] {
+        files::write_atomic(&path, &list, 0o644)
+            .with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
 }
 
 pub(super) async fn change_users(changes: &[UserChange], world: &World) -> Result<(), StepError> {

@@ -67,7 +67,7 @@ pub(crate) fn why_no_room_to_defragment(data: &Path, status: &MemberStatus) -> O
     let needed = u64::try_from(status.db_in_use_bytes).unwrap_or(0) + RESERVE;
     match files::free_bytes(data) {
         Ok(free) => room::shortage(data.display(), needed, free)
-            .map(|lack| format!("{lack}; free some space on this unit and run the action defrag")),
+            .map(|lack| format!("{lack}; free some space on this unit and try again")),
         Err(error) => {
             Some(format!("cannot read the free space in {}: {error}; check its disk", data.display()))
         }

@@ -50,13 +50,21 @@ pub(super) async fn add_learner(world: &World, peer_url: &str) -> Result<(), Ste
     }
 }
 
-/// A learner cannot be asked to promote itself. A voter forwards the request to the raft leader.
+/// A learner cannot be asked to promote itself. A follower would forward the request to the raft leader, but
+/// without the user of the certificate, so that fails while users and roles are on.
 pub(super) async fn promote(world: &World, member: MemberId) -> Result<(), StepError> {
     // The voters that it joined have left. Waiting would only hold up the hooks that introduce their successors.
     if world.own_voter().is_none() && Servers::voters(world).others.is_empty() {
         return Err(StepError::Failed("no member has published its address yet".to_owned()));
     }
-    match cluster(world).await?.promote(member).await {
+    let voter = cluster(world).await?;
+    let leader =
+        voter.status().await?.raft_leader.and_then(|id| world.members()?.iter().find(|one| one.id == id));
+    let client = match leader.and_then(|leader| leader.client_urls.first()) {
+        Some(url) => Client::connect(url, &credentials(world)?)?,
+        None => voter,
+    };
+    match client.promote(member).await {
         // Another run got there first.
         Ok(()) | Err(etcd::Error::NotALearner) => Ok(()),
         Err(error) => Err(error.into()),

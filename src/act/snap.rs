@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use super::files::write;
 use super::{StepError, download};
 use crate::etcd::{Channel, Track, Version};
 use crate::host::{self, Snap, SnapError, Written, files};
@@ -136,7 +137,14 @@ async fn store_behind(url: &str, world: &World) -> Result<String> {
     Ok(store)
 }
 
+/// The units that the drop-in wants come first: they put the revocation list back without waiting for a hook.
 pub(super) async fn write_drop_in(text: &str) -> Result<()> {
+    write("/etc/systemd/system/etcd-revoked.path", include_str!("../../templates/etcd-revoked.path"), 0o644)?;
+    write(
+        "/etc/systemd/system/etcd-revoked.service",
+        include_str!("../../templates/etcd-revoked.service"),
+        0o644,
+    )?;
     let service = host::etcd_service();
     let written = service.write_dropin(RESTART_RULES, text).context("cannot write the restart rules")?;
     if written == Written::Changed {

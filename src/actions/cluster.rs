@@ -284,7 +284,7 @@ mod tests {
         assert_eq!(why_no_room(&own, &[(member.clone(), status)]), None);
         let why = why_no_room(&own, &[(member, Ok(large))]).unwrap();
         assert!(why.starts_with("cannot defragment etcd0: "), "{why}");
-        assert!(why.ends_with("free some space on this unit and run the action again"), "{why}");
+        assert!(why.ends_with("free some space on this unit and try again"), "{why}");
         let nowhere = Own { data: PathBuf::from("/no/such/place"), ..own };
         assert!(why_no_room(&nowhere, &[surveyed("etcd0", false, Some(1))]).is_some());
     }

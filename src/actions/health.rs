@@ -86,9 +86,13 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
 fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
     let gates = &look.host.gates;
     let has_signer = |signer| !gates.are_used() || gates.record.trust.contains(&signer);
-    let trusts = |signer| {
-        if has_signer(signer) { "also the authority of the server certificates" } else { "own authority" }
+    let own = if look.host.restart_due.is_some() {
+        "own authority, from the pending restart on"
+    } else {
+        "own authority"
     };
+    let trusts =
+        |signer| if has_signer(signer) { "also the authority of the server certificates" } else { own };
     let advice =
         "anybody with a certificate from that authority gets in; set client_authority=own to end that";
     let leaks = look.etcd.versions.values().any(etcd::leaks_prefixes);

@@ -13,6 +13,7 @@ use crate::issuing::access as issuing;
 use crate::juju::Tools;
 use crate::relations::access::{Grant, Holder};
 use crate::relations::certificates::Pair;
+use crate::tls;
 use crate::world::{Membership, World};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
@@ -77,7 +78,15 @@ async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &To
     let (key, ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
     let (pair, mut ledger) = (issuing::client(&ca, name, Some(until_s))?, world.peers.ledger.clone());
     let grant = ledger.grants.entry(key).or_insert_with(|| Grant::new(Holder::Person, name, name));
-    grant.renew(pair.certificate.clone(), None);
+    let longer = grant
+        .certificate
+        .clone()
+        .filter(|_| grant.leaf().is_some_and(|it| it.not_after_s > tls::seconds(until_s)));
+    // The ledger shows the one that lasts longest.
+    [pair.certificate.clone()]
+        .into_iter()
+        .chain(longer)
+        .for_each(|certificate| grant.renew(certificate, None));
     clients::record(world, &ledger, tools).await?;
     Ok(pair)
 }

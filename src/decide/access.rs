@@ -12,6 +12,7 @@ mod tests;
 pub(crate) mod trust;
 pub(crate) mod users;
 
+use crate::decide::certificates::internal_authority::why_unsigned;
 use crate::reason::Warning;
 use crate::step::StepKind;
 use crate::world::World;
@@ -25,6 +26,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     let why = failed
         .or_else(|| handed::note(w, &ledger))
         .or_else(|| users::note(w, &ledger))
-        .or_else(|| requests::note(w, &ledger))?;
+        .or_else(|| requests::note(w, &ledger))
+        .or_else(|| why_unsigned(w))?;
     Some(Warning::Access { why })
 }

@@ -24,7 +24,7 @@ pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
 }
 
 /// Who may do what.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Users {
     /// Whether etcd enforces it.
     pub is_on: bool,

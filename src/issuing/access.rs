@@ -62,8 +62,7 @@ pub(crate) fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
     };
     let server =
         Certificate::leaf(&signed.server_certificate).context("cannot read the server certificate")?;
-    let sans: Vec<String> =
-        server.addresses.iter().map(ToString::to_string).chain(server.dns_names).collect();
+    let sans = Vec::from_iter(server.names());
     let (name, serial) = (format!("member {}", w.unit.number()), w.unit_serial(w.unit.number()));
     Ok([
         sign(&authorities.members, (&name, &sans), None, Some(&serial))?,

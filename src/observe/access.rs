@@ -1,15 +1,15 @@
 //! The files for etcd's two ports, and etcd's users and roles.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
-use crate::etcd::{self, Permission, Users};
+use crate::etcd::{Permission, Users};
 use crate::host::files;
 use crate::paths::COMMON;
 use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::certificates::Pair;
 use crate::servers::Servers;
 use crate::tls::{self, Certificate};
-use crate::world::{GateRecord, Gates, Reading, World};
+use crate::world::{GateRecord, Gates, Host, Reading, World};
 
 /// A file that cannot be read is written again like a missing one.
 pub(super) fn gates(record: GateRecord) -> Gates {
@@ -38,15 +38,17 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
     let may_ask =
         w.writes_for_application() && w.members().is_some() && w.etcd.permission == Permission::Granted;
     let is_open = w.host.gates.are_used() && (by_role || w.peers.ledger.without_users != w.cluster());
-    let Some(credentials) = w.host.client_credentials().filter(|_| may_ask && is_open) else {
+    if !(may_ask && is_open) {
         return Reading::Unknown("it was not asked".to_owned());
-    };
-    let asked: Result<Users, etcd::Error> = async {
-        let client = Servers::voters(w).any_voter(&credentials).await?;
-        let mut roles = client.role_names().await?;
-        roles.retain(|role| role.starts_with(crate::options::OWN_KEYS));
-        if by_role || !roles.is_empty() { client.users(&roles).await } else { Ok(Users::default()) }
     }
-    .await;
-    asked.into()
+    ask_users(&Servers::voters(w), &w.host, by_role).await.into()
+}
+
+/// `in_any_case`: also if there are no roles of the charm's.
+pub(crate) async fn ask_users(servers: &Servers, host: &Host, in_any_case: bool) -> Result<Users> {
+    let client =
+        servers.any_voter(&host.client_credentials().context("this unit has no certificates")?).await?;
+    let mut roles = client.role_names().await?;
+    roles.retain(|role| role.starts_with(crate::options::OWN_KEYS));
+    Ok(if in_any_case || !roles.is_empty() { client.users(&roles).await? } else { Users::default() })
 }

@@ -13,10 +13,12 @@ use super::remembered;
 use crate::clock;
 use crate::decide::reports::monitoring;
 use crate::decide::{self, steady};
+use crate::etcd::Users;
 use crate::host::files;
 use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::reason::{Reason, Warning};
+use crate::servers::Servers;
 use crate::world::World;
 
 /// Lost at every boot, as it should be: the first check afterwards is a full one.
@@ -33,6 +35,8 @@ struct LastCheck {
     /// This unit has made requests for the application: it must withdraw them when it is no longer leader,
     /// and no hook tells it so.
     has_open_requests: bool,
+    /// etcd's users and roles, if this unit keeps them: no hook says that somebody has changed one.
+    users: Option<Users>,
 }
 
 impl LastCheck {
@@ -60,6 +64,7 @@ impl LastCheck {
             voters: *voters,
             valid_s: world.now_s..decide::look_again_s(world).unwrap_or(u64::MAX),
             has_open_requests: monitoring::has_open_requests(world),
+            users: world.etcd.users.known().filter(|users| users.is_on).cloned(),
         })
     }
 
@@ -75,7 +80,7 @@ pub fn remember(world: &World, reason: &Reason, tools: &Tools) {
         return;
     }
     let record = LastCheck::of(world, reason, tools).and_then(|last| serde_json::to_vec(&last).ok());
-    if let Err(error) = files::write_atomic(REMEMBERED, &record.unwrap_or_default(), 0o644) {
+    if let Err(error) = files::write_atomic(REMEMBERED, &record.unwrap_or_default(), 0o600) {
         tracing::debug!(error = %error, "could not remember the status");
     }
 }
@@ -96,6 +101,12 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let Some(members) = voters.filter(|members| members.len() == last.voters) else { return false };
     if last.has_open_requests && !matches!(tools.is_leader().await, Ok(true)) {
         return false;
+    }
+    if let Some(users) = &last.users {
+        let now = observe::ask_users(&Servers::local(&look.host, None), &look.host, true).await;
+        if !now.is_ok_and(|now| now == *users) {
+            return false;
+        }
     }
     let units: BTreeSet<String> = goal.units.keys().map(|unit| unit.member_name()).collect();
     let names: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();

@@ -46,6 +46,8 @@ pub struct Ledger {
     pub grants: BTreeMap<String, Grant>,
     /// Serial numbers of the certificates of grants that have ended.
     pub revoked: BTreeSet<String>,
+    /// The same for requests on `etcd-client`. They are kept apart, since those consumers choose their serial numbers.
+    pub withdrawn: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
     /// This cluster was seen to have no users of the charm's, so it need not be asked again.
@@ -157,7 +159,8 @@ impl Ledger {
     pub fn end(&mut self, key: &str) {
         let Some(grant) = self.grants.remove(key) else { return };
         self.epoch += u64::from(grant.holder != Holder::Unit && !grant.serials.is_empty());
-        self.revoked.extend(grant.serials);
+        let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };
+        ended.extend(grant.serials);
     }
 
     /// Whether the signer's certificates are not to be used for this holder.

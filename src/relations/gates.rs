@@ -61,6 +61,8 @@ pub fn generation(leaf: &Certificate) -> Option<&str> {
 pub struct UnitGates {
     /// What its running server trusts and will go on trusting; if none runs, what it will trust once started.
     pub trusted: Trust,
+    /// Its server may still trust more, until a restart.
+    pub is_restart_due: bool,
     /// What all members must trust for its sake, or for that of its clients.
     pub needed: Trust,
     /// What its clients' certificates come from, or did a short while ago.

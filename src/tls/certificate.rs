@@ -1,6 +1,7 @@
 //! Certificates, parsed once. A [`Certificate`] always comes from valid DER, so its fields are reliable;
 //! whether to trust it is another question.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rustls::crypto::CryptoProvider;
@@ -54,8 +55,6 @@ pub struct Certificate {
     pub for_clients: bool,
     /// It may sign other certificates.
     pub is_ca: bool,
-    /// It says that it may not. One that says nothing counts as a CA to some libraries.
-    pub is_no_ca: bool,
     /// Its serial number, lower-case hexadecimal.
     pub serial: String,
     /// SHA-256 over the DER, lower-case hexadecimal.
@@ -102,7 +101,6 @@ impl Certificate {
             for_servers: usage.as_ref().is_none_or(|usage| usage.value.server_auth),
             for_clients: usage.as_ref().is_none_or(|usage| usage.value.client_auth),
             is_ca: x509.is_ca(),
-            is_no_ca: matches!(x509.basic_constraints(), Ok(Some(constraints)) if !constraints.value.ca),
             serial: hex(&x509.serial.to_bytes_be()),
             fingerprint: hex(&Sha256::digest(der)),
             public_key: x509.public_key().raw.to_vec(),
@@ -138,6 +136,15 @@ impl Certificate {
         self.due_s().midpoint(self.not_after_s)
     }
 
+    /// Its names and addresses as text, whichever of the two each is written as.
+    pub fn names(&self) -> BTreeSet<String> {
+        self.addresses
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.dns_names.iter().map(|name| normal(name)))
+            .collect()
+    }
+
     /// Whether a TLS library would accept it for this name or address.
     pub fn covers(&self, name: &str) -> bool {
         match name.parse::<IpAddr>() {
@@ -145,6 +152,11 @@ impl Certificate {
             Err(_) => self.dns_names.iter().any(|pattern| matches(pattern, name)),
         }
     }
+}
+
+/// A canonical form for each name and address.
+pub(super) fn normal(name: &str) -> String {
+    name.parse::<std::net::IpAddr>().map_or_else(|_| name.to_ascii_lowercase(), |address| address.to_string())
 }
 
 pub(super) fn hex(bytes: &[u8]) -> String {

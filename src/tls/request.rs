@@ -8,7 +8,7 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::FromDer as _;
 
-use super::certificate::{RSA, address};
+use super::certificate::{RSA, address, normal};
 use super::shows_only;
 
 /// The maximum length of a common name in X.520.
@@ -108,11 +108,6 @@ pub fn asked(csr_pem: &str) -> Option<Asked> {
             .unwrap_or_default(),
         public_key: info.subject_pki.raw.to_vec(),
     })
-}
-
-/// A canonical form for each name and address.
-fn normal(name: &str) -> String {
-    name.parse::<std::net::IpAddr>().map_or_else(|_| name.to_ascii_lowercase(), |address| address.to_string())
 }
 
 #[cfg(test)]

@@ -140,7 +140,7 @@ mod long {
         let status = model.status();
         let units = status["applications"]["etcd"]["units"].as_object().unwrap().values();
         let urls = units.map(|unit| format!("https://{}:{place}", unit["public-address"].as_str().unwrap()));
-        let curl = "curl -fsS --fail-early --noproxy '*' --cacert ca.crt --cert client.crt --key client.key";
+        let curl = "curl -fsS --http1.1 --fail-early --noproxy '*' --cacert ca.crt --cert client.crt --key client.key";
         let line = format!("cd {directory} && {curl} {}", urls.collect::<Vec<_>>().join(" "));
         model.attempt(&["ssh", unit, &line]).status.success()
     }

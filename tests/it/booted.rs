@@ -2,7 +2,7 @@
 //! cannot. `scripts/test-full` has the long list of tests that also run there.
 
 use crate::OLD;
-use crate::sim::{Kind, Model, Writer};
+use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::sources::{bring, deploy, folder, options, pid, release, set};
 
 const BOOTED: Kind = Kind { juju: "3.6", channel: OLD.channel, machines: Some("full") };
@@ -30,6 +30,19 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
     for unit in model.units("etcd") {
         let version = model.etcdctl(&unit, "endpoint status -w fields");
         assert!(version.contains("\"Version\" : \"3.5."), "{unit}: {version}");
+    }
+    // No hook runs meanwhile.
+    for harm in ["rm", "truncate -s 20", "rm"] {
+        let list = "/var/snap/etcd/common/revoked.crl";
+        model.harm("etcd/1", &format!("{harm} {list}"));
+        let is_back = || {
+            model
+                .attempt(&["ssh", "etcd/1", &format!("cmp {list} /var/lib/etcd-charm/revoked.crl")])
+                .status
+                .success()
+        };
+        wait_until("systemd to put the revocation list back", std::time::Duration::from_secs(20), is_back);
+        model.etcdctl("etcd/1", "get key");
     }
     writer.stop(GAP_MS);
 

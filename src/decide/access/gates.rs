@@ -14,9 +14,9 @@ use crate::decide::certificates::ca_rotation::who_does_not;
 use crate::etcd::Permission;
 use crate::relations::access::{Authorities, Holder, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
-use crate::step::Step;
+use crate::step::{Step, StepKind};
 use crate::tls::{self, Certificate};
-use crate::world::{Data, GateChange, GateRecord, Identity, World};
+use crate::world::{Data, GateChange, GateRecord, Identity, Service, World};
 
 /// Without its revocation list etcd admits nobody, not even this charm, so this comes before anything that needs it.
 pub(crate) fn mend(w: &World) -> Option<Next> {
@@ -66,7 +66,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let record = GateRecord {
         trust,
         revoked: revoked(w, &ledger),
-        epoch: if ledger.authorities.is_some() { ledger.epoch } else { gates.record.epoch },
+        epoch: if is_fresh(w) { ledger.epoch } else { ledger.epoch.max(gates.record.epoch) },
         shared: Some(signed.shared()),
         draft: gates.record.draft.clone().filter(|_| ledger::takes_draft(w)),
     };
@@ -111,7 +111,7 @@ fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity
     };
     let client = gates.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
     let is_whole = client.is_some_and(|client| generation(&client) == generation(own));
-    let has_names = own.addresses == server.addresses && own.dns_names == server.dns_names;
+    let has_names = own.names() == server.names();
     let is_due = |goal: &&Authorities| match goal.anchor().has_issued(own) {
         true => !is_whole || !has_names,
         false => !is_whole || !own.is_valid(tls::seconds(w.now_s)) || may_switch(goal),
@@ -131,10 +131,12 @@ fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     if ledger.authorities.is_some() && !ledger.has_own_clients {
         all.insert(Anchor::SignerOfClients);
     }
-    let of = |holder| ledger.grants.values().filter(move |grant| grant.holder == holder);
-    all.extend(of(Holder::EtcdClient).filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
-    let people =
-        of(Holder::Person).filter_map(|grant| grant.leaf()).filter(|it| it.is_valid(tls::seconds(w.now_s)));
+    let people = ledger
+        .grants
+        .values()
+        .filter(|grant| grant.holder == Holder::Person)
+        .filter_map(|grant| grant.leaf());
+    let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
     let leaves: Vec<Certificate> = people.chain(own_member(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
     all.extend(w.host.gates.record.trust.iter().filter(has_issued).cloned());
@@ -142,7 +144,7 @@ fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
 }
 
 /// Something is dropped only when every member has said what it needs, and the ledger is known. A new unit may not
-/// see all the others yet, so it starts with what those that it sees trust.
+/// see all the others yet, so it starts with what those that it sees trust. Single certificates follow the ledger alone.
 fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     let mut all = needs(w, ledger, identity);
     for (_, peer) in w.peers.existing() {
@@ -156,20 +158,35 @@ fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     if !may_drop && !begins {
         all.extend(w.host.gates.record.trust.iter().cloned());
     }
+    all.retain(|anchor| {
+        !matches!(anchor, Anchor::Single(_)) || (ledger.authorities.is_none() && !is_choking(w))
+    });
+    let requests =
+        ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient && !is_choking(w));
+    all.extend(requests.filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
     all
+}
+
+/// etcd does not start because it cannot parse a certificate. No consumer's is worth that.
+fn is_choking(w: &World) -> bool {
+    let failing = if let Service::Failing(words) = &w.host.service { Some(words.as_str()) } else { None };
+    failing.into_iter().chain(w.attempts.failed(StepKind::RestartService)).any(|words| words.contains("x509"))
 }
 
 /// What this unit has once refused stays refused, even if the ledger is lost. etcd compares serial numbers whoever
 /// has issued them, so those in use are never listed.
 fn revoked(w: &World, ledger: &Ledger) -> BTreeSet<String> {
-    let mut all = &ledger.revoked | &w.host.gates.record.revoked;
+    let mut all = &ledger.revoked | &(&w.host.gates.record.revoked - &ledger.withdrawn);
+    let is_requested = |serial: &&String| ledger.grants.values().any(|grant| grant.serials.contains(*serial));
+    all.extend(ledger.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
     if all.is_empty() {
         return all;
     }
     let signed = w.host.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
-    for serial in own.chain(ledger.grants.values().flat_map(|grant| grant.serials.clone())) {
+    let issued = ledger.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);
+    for serial in own.chain(issued.flat_map(|grant| grant.serials.clone())) {
         all.remove(&serial);
     }
     all
@@ -182,7 +199,13 @@ pub(crate) fn own(w: &World) -> Option<UnitGates> {
     }
     let ledger = ledger::current(w);
     let (handed, told_s) = handed::lately(w, &ledger);
-    Some(UnitGates { trusted: trust::here(w), needed: needs(w, &ledger, None), handed, told_s })
+    Some(UnitGates {
+        trusted: trust::here(w),
+        is_restart_due: w.host.restart_due.is_some(),
+        needed: needs(w, &ledger, None),
+        handed,
+        told_s,
+    })
 }
 
 /// When this unit has to look again (Unix time, in seconds).

@@ -30,6 +30,11 @@ pub(super) fn holder(endpoint: Endpoint) -> Option<Holder> {
     all.into_iter().find_map(|(one, holder)| (one == endpoint).then_some(holder))
 }
 
+/// A unit that is still starting may not see every relation. One whose member is down does.
+pub(super) fn knows_its_relations(w: &World) -> bool {
+    w.sees_every_relation() || w.own_record().was_member()
+}
+
 fn published(w: &World, one: &Related) -> Option<Certificate> {
     Certificate::leaf(&client_certificates::published(w, one)?.certificate)
 }
@@ -81,11 +86,11 @@ pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
     Some((pair, ca))
 }
 
-/// What the pairs come from that clients have once this hook has ended. Without a quorum nothing is published.
-fn now(w: &World, ledger: &Ledger) -> Trust {
+/// What the pairs come from that clients have once this hook has ended, if it `publishes`.
+fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
     let mut all = Trust::new();
     for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
-        let leaf = match w.members().map_or(Source::Unchanged, |_| source(w, ledger, one)) {
+        let leaf = match if publishes { source(w, ledger, one) } else { Source::Unchanged } {
             Source::Own(pair) => Certificate::leaf(&pair.certificate),
             Source::Signer => None,
             Source::Unchanged if published(w, one).is_none() => continue,
@@ -104,10 +109,10 @@ fn now(w: &World, ledger: &Ledger) -> Trust {
 
 /// The same with what they may still be using, and since when they have had something else.
 pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<u64>) {
-    let (before, now) = (UnitGates::read(&w.peers.own), now(w, ledger));
-    let all = &now | &before.handed;
+    let (before, now) = (UnitGates::read(&w.peers.own), anchors(w, ledger, w.members().is_some()));
+    // An earlier charm has not said what it has handed out.
+    let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, ledger, false) };
     if w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::takes_credentials)) {
-        // The earlier charm has published nothing about it.
         let unknown = w.host.gates.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }

@@ -39,6 +39,8 @@ pub(crate) fn current(w: &World) -> Ledger {
     relations(w, &mut ledger);
     requests::record(w, &mut ledger);
     users::record(w, &mut ledger);
+    // This unit may have restarted for an epoch whose hook Juju has discarded.
+    ledger.epoch = ledger.epoch.max(w.host.gates.record.epoch);
     ledger
 }
 
@@ -126,7 +128,8 @@ fn relations(w: &World, ledger: &mut Ledger) {
     let is_of_relation =
         |grant: &Grant| matches!(grant.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
     let ended = ledger.grants.iter().filter(|(tag, grant)| is_of_relation(grant) && !present.contains(*tag));
-    let ended: Vec<String> = ended.filter(|_| w.sees_every_relation()).map(|(tag, _)| tag.clone()).collect();
+    let ended: Vec<String> =
+        ended.filter(|_| handed::knows_its_relations(w)).map(|(tag, _)| tag.clone()).collect();
     ended.iter().for_each(|tag| ledger.end(tag));
 }
 

@@ -48,13 +48,18 @@ pub fn admit(w: &World, name: &str, days: u64) -> Result<(String, Pair, u64), St
     Ok((key, own.clients.clone(), w.now_s + days * 86_400))
 }
 
-/// The ledger without the grants of this name.
+/// The ledger without the grant of this name. Relations from the time of the Python charm have the shared pair's name
+/// but not its key, and stay.
 pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
     let mut ledger = w.peers.ledger.clone();
     let named =
         w.peers.ledger.grants.iter().filter(|(_, grant)| grant.name == name && grant.holder != Holder::Unit);
-    for (key, grant) in named {
-        if grant.holder != Holder::Person && !ledger.issues_for(grant.holder) {
+    let mut meant = named.filter(|(key, grant)| {
+        matches!(grant.holder, Holder::Shared | Holder::Person | Holder::EtcdClient)
+            || name.ends_with(key.as_str())
+    });
+    if let Some((key, grant)) = meant.next() {
+        if grant.holder == Holder::EtcdClient || grant.certificate.is_none() {
             return Err(format!(
                 "name: {name} has no certificate of this application's; remove its relation instead"
             ));

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use super::handed::knows_its_relations;
 use super::{trust, users};
 use crate::etcd::ROOT;
 use crate::options::{OWN_KEYS, overlap};
@@ -11,11 +12,13 @@ use crate::relations::access::{Grant, Holder, Ledger};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
 use crate::relations::gates::Anchor;
-use crate::tls::Certificate;
+use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
 /// Where Kubernetes has its keys.
-const REGISTRY: &str = "/registry/";
+const KUBERNETES: [&str; 2] = ["/registry/", "compact_rev_key"];
+/// The library rollingops has several applications share one prefix below this.
+const SHARED: &str = "/rollingops/";
 
 enum Verdict {
     Granted(Box<Certificate>),
@@ -48,19 +51,31 @@ pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &st
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
-/// Without a word of the operator's, only what touches nobody else's keys, or is exactly another request's prefix:
-/// some libraries share one.
-fn why_prefix_is_refused(w: &World, ledger: &Ledger, one: &Related, prefix: &str) -> Option<String> {
+/// Without a word of the operator's, only what touches nobody else's keys, as far as those are known. Of two requests
+/// that overlap, the one that `is_granted` stays.
+fn why_prefix_is_refused(
+    w: &World,
+    ledger: &Ledger,
+    one: &Related,
+    prefix: &str,
+    is_granted: bool,
+) -> Option<String> {
     let confined = &w.options.as_ref().ok()?.access.prefixes;
     if let Some(allowed) = confined.get(&one.application) {
         let is_within = allowed.iter().any(|allowed| prefix.starts_with(allowed));
         return (!is_within).then(|| format!("the prefix {prefix:?} is outside its client_prefixes"));
     }
-    let others = ledger.grants.values().filter(|grant| grant.owner != one.application);
-    let asked = others.filter_map(|grant| grant.prefix.as_deref()).filter(|other| *other != prefix);
-    let mut taken =
-        [OWN_KEYS, REGISTRY].into_iter().chain(confined.values().flatten().map(String::as_str)).chain(asked);
-    let other = taken.find(|other| overlap(prefix, other))?;
+    let others = ledger.grants.values().filter(|grant| grant.owner != one.application && !is_granted);
+    let asked = others
+        .filter_map(|it| it.prefix.as_deref())
+        .filter(|other| *other != prefix || !other.starts_with(SHARED));
+    let given = confined.values().flatten().map(String::as_str);
+    let other = KUBERNETES
+        .into_iter()
+        .chain([OWN_KEYS])
+        .chain(given)
+        .chain(asked)
+        .find(|other| overlap(prefix, other))?;
     Some(format!("the prefix {prefix:?} overlaps {other}; allow it in client_prefixes if that is meant"))
 }
 
@@ -80,20 +95,16 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
     let Some(leaf) = content.get(etcd_client::CERTIFICATE).and_then(|pem| Certificate::leaf(pem)) else {
         return Verdict::Refused("its secret has no certificate".to_owned());
     };
-    if !leaf.is_no_ca || !leaf.for_clients {
-        return Verdict::Refused("its certificate must be for clients, and say CA:FALSE".to_owned());
+    if let Some(what) = tls::why_not_single(&leaf) {
+        return Verdict::Refused(format!("its certificate must {what}"));
     }
     let (key, name) = (key(one, wish), leaf.common_name.clone().unwrap_or_default());
     let is_same = ledger
         .grants
         .get(&key)
         .is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
-    // Of two requests that overlap, the earlier one stays.
-    let is_settled = is_same && !options.access.prefixes.contains_key(&one.application);
     let why = why_name_is_taken(w, ledger, &key, &name);
-    if let Some(why) =
-        why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource).filter(|_| !is_settled))
-    {
+    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource, is_same)) {
         return Verdict::Refused(why);
     }
     match w.etcd.users.known().filter(|users| users.is_on) {
@@ -125,7 +136,7 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let is_off = w.options.as_ref().is_ok_and(|options| !options.access.by_role);
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
     let has_ended =
-        |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && w.sees_every_relation());
+        |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && knows_its_relations(w));
     let all =
         ledger.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient).map(|(key, _)| key);
     let ended: Vec<String> = all.filter(has_ended).cloned().collect();

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
 
 use super::{gates, handed, ledger, people, requests, users};
 use crate::decide::Next;
@@ -161,17 +162,21 @@ impl Cluster {
     }
 
     fn assert_trusted(&self) {
+        let all = self.units.len();
         for w in &self.units {
             let server = w.host.credentials.as_ref().unwrap().server_certificate.clone();
-            assert_eq!(self.admits(0, &w.host.gates.member.as_ref().map_or(server, Certificate::to_pem)), 3);
+            assert_eq!(
+                self.admits(0, &w.host.gates.member.as_ref().map_or(server, Certificate::to_pem)),
+                all
+            );
             assert_eq!(
                 self.admits(1, &String::from_utf8(w.host.client_credentials().unwrap().cert_pem).unwrap()),
-                3
+                all
             );
             for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
-                assert_eq!(self.admits(1, &one.published["client_cert"]), 3, "{}", one.relation);
+                assert_eq!(self.admits(1, &one.published["client_cert"]), all, "{}", one.relation);
                 let is_proxy = one.relation.endpoint() == "proxy";
-                assert!(!is_proxy || self.admits(0, &one.published["client_cert"]) == 3);
+                assert!(!is_proxy || self.admits(0, &one.published["client_cert"]) == all);
             }
         }
     }
@@ -193,12 +198,13 @@ impl Cluster {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
-
-    /// To the own authorities at both ports, to their next generation, and back at the client port.
-    #[test]
-    fn nobody_is_locked_out_in_whatever_order_hooks_run(hooks in prop::collection::vec((0..3_usize, any::<[bool; 3]>()), 16)) {
+/// To the own authorities at both ports, to their next generation, and back at the client port. Each case checks
+/// thousands of signatures, so there are few.
+#[test]
+fn nobody_is_locked_out_in_whatever_order_hooks_run() {
+    let orders = prop::collection::vec((0..3_usize, any::<[bool; 3]>()), 16);
+    let config = ProptestConfig { cases: 3, failure_persistence: None, ..ProptestConfig::default() };
+    let outcome = TestRunner::new(config).run(&orders.no_shrink(), |hooks| {
         let mut cluster = Cluster::inherited();
         let changes: [fn(&mut Cluster); 3] =
             [|it| it.set(true), |it| it.change(|w| w.now_s += 7 * YEAR_S), |it| it.set(false)];
@@ -212,10 +218,13 @@ proptest! {
             (0..3).for_each(|_| cluster.wait(600));
             prop_assert_ne!(cluster.given(0), before);
             let anchors = cluster.units.iter().flat_map(|w| &w.host.gates.record.trust);
-            let own: BTreeSet<&Anchor> = anchors.filter(|anchor| **anchor != Anchor::SignerOfClients).collect();
+            let own: BTreeSet<&Anchor> =
+                anchors.filter(|anchor| **anchor != Anchor::SignerOfClients).collect();
             prop_assert_eq!(own.len(), 1);
         }
-    }
+        Ok(())
+    });
+    outcome.unwrap();
 }
 
 #[test]
@@ -244,6 +253,19 @@ fn what_a_client_had_works_until_its_time_is_over() {
         (cluster.admits(0, &before), cluster.admits(1, &before), cluster.admits(0, &cluster.given(0))),
         (0, 0, 0)
     );
+}
+
+#[test]
+fn the_clients_of_a_single_unit_get_their_time_too() {
+    let mut cluster = Cluster::inherited();
+    cluster.units.truncate(1);
+    let w = &mut cluster.units[0];
+    (w.etcd.membership, w.peers.units) = (Membership::Confirmed(three()[..1].to_vec()), Default::default());
+    let before = w.related[0].published["client_cert"].clone();
+    cluster.set(true);
+    (0..4).for_each(|_| cluster.hook(0, true, true));
+    assert_ne!(cluster.units[0].related[0].published["client_cert"], before);
+    assert_eq!((cluster.admits(0, &before), cluster.admits(1, &before)), (1, 1));
 }
 
 #[test]
@@ -343,7 +365,7 @@ fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
     for name in ["root", "client", "bob", "client-db-7", "later-db-99", "etcd-4"] {
         assert!(refusal(name, "/shop/", None).contains("is taken"), "{name}");
     }
-    for prefix in ["", "/", "/registry/secrets/", "etcd"] {
+    for prefix in ["", "/", "/registry/secrets/", "etcd", "compact"] {
         assert!(refusal("shop", prefix, None).contains("overlaps"), "{prefix}");
     }
     assert!(refusal("shop", "/shop/", Some(signer().certificate_pem)).contains("CA:FALSE"));

@@ -16,8 +16,8 @@ pub(crate) fn goal<'a>(w: &World, ledger: &'a Ledger) -> Option<&'a Authorities>
 /// before.
 pub(crate) fn here(w: &World) -> Trust {
     let (host, written) = (&w.host, &w.host.gates.record.trust);
-    let has_read = host.restart_due.is_none() && host.config_text().is_some_and(|text| text.contains(MEMBER));
-    if has_read || host.service.is_stopped() {
+    let names_them = host.config_text().map_or(host.service.is_stopped(), |text| text.contains(MEMBER));
+    if names_them && (host.restart_due.is_none() || host.service.is_stopped()) {
         return written.clone();
     }
     let before = Some(UnitGates::read(&w.peers.own)).filter(UnitGates::are_known);
@@ -32,11 +32,18 @@ pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
         || (here(w).contains(anchor) && who_does_not(w, |peer| peer.gates.trusted.contains(anchor)).is_none())
 }
 
-/// Whether it is certain that no member trusts or needs anything of this kind.
-pub(crate) fn is_nowhere(w: &World, is_meant: impl Fn(&Anchor) -> bool) -> bool {
-    let is_free =
-        |gates: &UnitGates| gates.are_known() && !gates.trusted.iter().chain(&gates.needed).any(&is_meant);
-    let has_restarted =
-        w.host.gates.are_used() && here(w) == w.host.gates.record.trust && w.host.restart_due.is_none();
-    has_restarted && !here(w).iter().any(&is_meant) && who_does_not(w, |peer| is_free(&peer.gates)).is_none()
+/// Whether it is certain that no running server trusts a single certificate.
+pub(crate) fn has_no_singles(w: &World) -> bool {
+    let is_free = |trust: &Trust| !trust.iter().any(|anchor| matches!(anchor, Anchor::Single(_)));
+    let has_dropped =
+        |gates: &UnitGates| gates.are_known() && !gates.is_restart_due && is_free(&gates.trusted);
+    let here = is_free(&w.host.gates.record.trust) && w.host.restart_due.is_none();
+    here && who_does_not(w, |peer| has_dropped(&peer.gates)).is_none()
+}
+
+/// Whether no unit says that its client port trusts the signer, or has to.
+pub(crate) fn has_left_the_signer(w: &World) -> bool {
+    let others = w.peers.existing().flat_map(|(_, peer)| peer.gates.trusted.iter().chain(&peer.gates.needed));
+    w.host.gates.are_used()
+        && !others.chain(&w.host.gates.record.trust).any(|it| *it == Anchor::SignerOfClients)
 }

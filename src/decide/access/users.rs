@@ -11,7 +11,6 @@ use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::Access;
 use crate::relations::access::{Grant, Holder, Ledger};
-use crate::relations::gates::Anchor;
 use crate::step::Step;
 use crate::world::World;
 
@@ -21,8 +20,6 @@ const MARK: &str = "etcd-charm/managed";
 const SWITCH: &str = "etcd-charm/enabled";
 /// The role with a user's prefixes; its name follows.
 const KEYS_OF: &str = "etcd-charm/keys-of-";
-/// No hook says that somebody has changed a user, so the leader looks this often, in seconds.
-const LOOK_EVERY_S: u64 = 900;
 
 /// The prefixes to which a grant is confined; `None` for the role `root`. Prometheus reads no keys.
 pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String>> {
@@ -51,11 +48,10 @@ fn changes(w: &World, ledger: &Ledger) -> Option<Vec<UserChange>> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     ledger.authorities.as_ref()?;
     if !access.by_role {
-        let may_disable = || trust::is_nowhere(w, |anchor| matches!(anchor, Anchor::Single(_)));
-        return (users.roles.is_empty() || may_disable()).then(|| take_back(users));
+        return (users.roles.is_empty() || trust::has_no_singles(w)).then(|| take_back(users));
     }
     let mut all = keep(access, ledger, users);
-    if !users.is_on && trust::is_nowhere(w, |anchor| *anchor == Anchor::SignerOfClients) {
+    if !users.is_on && trust::has_left_the_signer(w) {
         let root = users.users.get(ROOT);
         all.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
         all.extend(
@@ -146,12 +142,6 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     ledger.epoch += u64::from(narrows);
 }
 
-/// When the leader looks at them again (Unix time, in seconds).
-pub(crate) fn look_s(w: &World) -> Option<u64> {
-    let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
-    (by_role && w.leads()).then_some(w.now_s + LOOK_EVERY_S)
-}
-
 pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
     let access = &w.options.as_ref().ok().filter(|options| options.access.by_role && w.leads())?.access;
     let Some(users) = w.etcd.users.known() else {
@@ -159,6 +149,13 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
     };
     if !users.is_on {
         return Some("users and roles stay off until every member trusts only the own authority".to_owned());
+    }
+    let is_unknown = |name: &&String| !ledger.grants.values().any(|grant| grant.owner == **name);
+    let is_related = |name: &&String| w.related.iter().any(|one| one.application == **name);
+    if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
+        return Some(format!(
+            "client_prefixes names {name}, which is neither a related application nor a person"
+        ));
     }
     let mut confined =
         ledger.grants.values().filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));

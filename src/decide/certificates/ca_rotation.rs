@@ -16,6 +16,7 @@ use crate::etcd::Member;
 use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
+use crate::relations::gates::Anchor;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
 use crate::world::naming::called;
@@ -243,7 +244,10 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 }
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
-    let restart = !w.host.service.is_stopped();
+    // Once both ports have left the signer, only clients read this file.
+    let (gates, is_running) = (&w.host.gates, !w.host.service.is_stopped());
+    let restart =
+        is_running && (!gates.are_used() || Anchor::SIGNERS.iter().any(|it| gates.record.trust.contains(it)));
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

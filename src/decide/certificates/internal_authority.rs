@@ -133,13 +133,18 @@ fn names_only_itself(w: &World, unit: &UnitName, request: &str) -> bool {
         .partition(|name| name.parse::<IpAddr>().is_ok());
     let mut others =
         w.peers.existing().filter_map(|(_, peer)| peer.ingress.as_ref()).chain(&w.addresses.peer);
-    let is_own = asked.common_name == unit.to_string().replace('/', "-")
+    asked.common_name == unit.to_string().replace('/', "-")
         && !others.any(|address| addresses.contains(&address))
-        && (w.options.is_err() || (hosts.len() <= 1 && !hosts.iter().any(|name| name.contains('*'))));
-    if !is_own {
-        tracing::warn!(%unit, names = ?asked.sans, "not signing a request with names that are not the unit's");
-    }
-    is_own
+        && (w.options.is_err() || (hosts.len() <= 1 && !hosts.iter().any(|name| name.contains('*'))))
+}
+
+/// Which unit waits in vain for its certificate.
+pub(crate) fn why_unsigned(w: &World) -> Option<String> {
+    let mut asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit, peer.request.as_ref()?)));
+    let (unit, _) = asked.find(|(unit, request)| {
+        w.leads() && w.authority.is_internal() && !names_only_itself(w, unit, request)
+    })?;
+    Some(format!("the certificate request of {unit} is not signed: it has names that are not that unit's"))
 }
 
 #[cfg(test)]
@@ -191,6 +196,33 @@ mod tests {
         }
     }
 
+    fn asking(name: &str, sans: &[&str]) -> String {
+        Request::new(name, &sans.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap().csr_pem
+    }
+
+    #[test]
+    fn the_leader_signs_no_name_of_another() {
+        let mut w = internal(Leadership::Leader);
+        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.juju.options.as_mut().unwrap().extra_sans = vec!["*.example.com".into()];
+        w.peers.expected = None;
+        let all: [(&str, &[&str], bool); 5] = [
+            ("etcd-1", &["10.0.0.2", "192.0.2.7", "localhost", "machine", "*.example.com"], true),
+            ("root", &["10.0.0.2"], false),
+            ("etcd-1", &["10.0.0.1"], false),
+            ("etcd-1", &["machine", "bank.example.org"], false),
+            ("etcd-1", &["*.example.org"], false),
+        ];
+        for (name, sans, is_signed) in all {
+            let peer = Peer { request: Some(asking(name, sans)), ..Peer::default() };
+            w.peers.units.insert("etcd/1".parse().unwrap(), peer);
+            assert_eq!(
+                (to_issue(&w).unwrap().units.len() == 1, why_unsigned(&w).is_none()),
+                (is_signed, is_signed)
+            );
+        }
+    }
+
     #[test]
     fn followers_request_certificates_and_the_leader_signs_them() {
         let mut w = internal(Leadership::Follower);
@@ -237,7 +269,7 @@ mod tests {
         let (mut w, made) = (internal(Leadership::Leader), draft());
         let early =
             Validity { not_before_s: VALIDITY.not_after_s, not_after_s: VALIDITY.not_after_s + 86_400 };
-        let request = own(&w).request;
+        let request = asking("etcd-1", &["10.0.0.2"]);
         w.peers
             .units
             .insert("etcd/1".parse().unwrap(), Peer { request: Some(request.clone()), ..Peer::default() });
@@ -280,7 +312,7 @@ mod tests {
         let mut w = internal(Leadership::Leader);
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
         w.peers.authority.issued.insert("etcd_9".to_owned(), "of a unit that is gone".to_owned());
-        let request = own(&w).request;
+        let request = asking("etcd-1", &["10.0.0.2"]);
         w.peers
             .units
             .insert("etcd/1".parse().unwrap(), Peer { request: Some(request.clone()), ..Peer::default() });

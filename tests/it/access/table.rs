@@ -76,7 +76,7 @@ pub fn gather(model: &Model) {
     model.shell("etcd/0", &format!("cd {PAIRS}/unit && {PEER_PORT} --cert peer.pem"));
 }
 
-const PEER_PORT: &str = "curl -fsk --noproxy '*' --max-time 6 https://127.0.0.1:2380/members";
+const PEER_PORT: &str = "curl -fsk --http1.1 --noproxy '*' --max-time 6 https://127.0.0.1:2380/members";
 
 /// One line of the table, with a number for sorting.
 fn row(at: usize, (_, holder, key): (&str, &str, &str), revision: &str) -> String {

@@ -117,6 +117,7 @@ fn the_leader_reports_a_rejected_request() {
     let response = format!("response_{}", id(&w, &w.related[1]));
     let refusal = r#"{"success": false, "reason": "no\nroom"}"#.to_owned();
     w.related[1].said = vec![Databag::from([(response, refusal)])];
+    w.attempts.done.insert(crate::step::StepKind::StartMonitor);
     let message = done(decide::next(&w)).message;
     assert_eq!(message, "Healthy with 3 known peers (client rejected the prometheus request: no room)");
     w.leadership = Leadership::Follower;
