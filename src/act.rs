@@ -33,7 +33,7 @@ pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
 pub use upgrade::{reinstall, save_snapshot};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 
 use crate::data::restoring::swap;
 use crate::host;
@@ -54,12 +54,6 @@ fn claim_machine(owner: &Owner, world: &World) -> Result<()> {
         state::set_aside_earlier()?;
     }
     StateFile::Owner.write_text(&owner.to_string())
-}
-
-async fn start_monitor(unit: &str) -> Result<()> {
-    let prepare =
-        || host::files::make_dir(LOGS, 0o750).map(drop).with_context(|| format!("cannot create {LOGS}"));
-    host::MONITOR.start(unit, unit, prepare).await
 }
 
 /// Finishes a replacement of etcd that a killed run left half done.
@@ -118,7 +112,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
         Step::StartBackupService(settings) => Ok(backups::start(settings).await?),
         Step::RemoveBackupService => Ok(backups::remove().await?),
-        Step::StartMonitor(unit) => Ok(start_monitor(unit).await?),
+        Step::StartMonitor(unit) => Ok(host::MONITOR.start(unit, unit, || Ok(())).await?),
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS).await?),
         Step::Defragment => defragment::own_member(world).await,
         Step::WriteConfig { settings, version, restart } => {

@@ -1,9 +1,10 @@
 //! The service `etcd-monitor`: this same program, started by systemd with the argument [`ARGUMENT`]. It needs
 //! neither Juju nor etcd, so it goes on while hooks fail.
 //!
-//! Its other arguments: `local=ADDRESS` and `remote=ADDRESS` serve the metrics without and with TLS, and `log`
-//! copies etcd's log.
+//! Its other arguments: `local=ADDRESS` and `remote=ADDRESS` serve the metrics without and with TLS, `etcd=URL`
+//! follows the health that etcd reports there, `backups` says that there should be some, and `log` copies etcd's log.
 
+mod health;
 mod log;
 mod metrics;
 mod server;
@@ -19,6 +20,11 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
     let task = async |argument: String| match argument.split_once('=') {
         Some(("local", address)) => server::serve(address.parse()?, false).await,
         Some(("remote", address)) => server::serve(address.parse()?, true).await,
+        Some(("etcd", url)) => health::follow(url).await,
+        None if argument == "backups" => {
+            metrics::HAS_STORE.store(true, std::sync::atomic::Ordering::Relaxed);
+            Ok(())
+        }
         None if argument == "log" => log::copy().await,
         _ => bail!("cannot use the argument {argument:?}"),
     };

@@ -1,6 +1,6 @@
 # Alert rules for etcd; docs/reference/alerts.md says what to do about each. The charm sends them to COS with the labels and the
 # size of its own cluster. As it stands the file is for a plain Prometheus that is related to an application "etcd" with three
-# voters. For another cluster, replace the matcher in every selector, and the number in both `vector(3)`.
+# voters. For another cluster, replace the matcher in every selector, and the number in every `vector(3)`.
 groups:
   - name: etcd
     rules:
@@ -25,6 +25,19 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ or $labels.juju_unit $labels.instance }} has no raft leader."
+      # A member whose disk hangs still reports a raft leader, and before 3.6 no metric of etcd shows an alarm.
+      - alert: EtcdMemberUnhealthy
+        expr: etcd_charm_member_healthy{juju_application="etcd"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.juju_unit $labels.instance }} fails etcd's health check."
+      - alert: EtcdMostMembersUnhealthy
+        expr: count(etcd_charm_member_healthy{juju_application="etcd"} == 0) > vector(3) / 2
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most members fail etcd's health check."
       # Only a warning: one stopped member of three is no outage.
       - alert: EtcdNotScraped
         expr: up{juju_application="etcd"} < 1
@@ -51,10 +64,11 @@ groups:
         annotations:
           summary: "{{ or $labels.juju_unit $labels.instance }} keeps restarting."
       # Streams can end with an error when their client leaves, and etcd refuses changes of members until they are safe.
+      # A wrong password or an unknown lease is the client's fault.
       - alert: EtcdRequestsFailing
         expr: |-
           sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd",grpc_type="unary",grpc_method!~"Member.*",
-            grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
+            grpc_service!="etcdserverpb.Auth",grpc_code=~"Unknown|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
           / sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd"}[5m])) > 0.01
         for: 10m
         labels: {severity: warning}
@@ -63,7 +77,7 @@ groups:
       - alert: EtcdManyRequestsFailing
         expr: |-
           sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd",grpc_type="unary",grpc_method!~"Member.*",
-            grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
+            grpc_service!="etcdserverpb.Auth",grpc_code=~"Unknown|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
           / sum by (juju_unit, instance, grpc_method) (rate(grpc_server_handled_total{juju_application="etcd"}[5m])) > 0.05
         for: 5m
         labels: {severity: critical}

@@ -15,10 +15,15 @@ const EVERY: Duration = Duration::from_secs(5);
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 pub(super) async fn copy() -> Result<()> {
-    let (directory, mut has_failed) = (Path::new(LOGS), false);
+    let (directory, cursor, mut has_failed) = (Path::new(LOGS), Path::new(LOGS).join("cursor"), false);
     loop {
         let copied = async {
-            let lines = host::etcd_service().journal_since(&directory.join("cursor")).await?;
+            fs::create_dir_all(directory)?;
+            // journalctl never gets past a damaged cursor.
+            let lines = host::etcd_service()
+                .journal_since(&cursor)
+                .await
+                .inspect_err(|_| drop(fs::remove_file(&cursor)))?;
             anyhow::Ok(append(&directory.join("etcd.log"), &lines, FILE_BYTES_MAX)?)
         };
         let error = copied.await.err();

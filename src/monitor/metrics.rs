@@ -1,6 +1,9 @@
 //! The charm's own metrics, in Prometheus' text format. Ages are computed for each request, so they keep growing
 //! when the backup service has stopped reporting. What is unknown has no series.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::health;
 use crate::clock;
 use crate::host::record;
 use crate::paths::COMMON;
@@ -8,6 +11,9 @@ use crate::paths::backups::{REPORTS, STANDING};
 use crate::tls::{self, Certificate};
 use crate::world::InstalledCertificates;
 use crate::world::backups::Standing;
+
+/// Set if the operator has asked for backups, whether or not their service could be set up.
+pub(super) static HAS_STORE: AtomicBool = AtomicBool::new(false);
 
 /// What the metrics are made of.
 struct Facts {
@@ -26,15 +32,23 @@ pub(super) fn now() -> String {
     let ca = issuers.certificates().iter().min_by_key(|ca| ca.not_after_s).cloned();
     let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
     let facts = Facts {
-        has_store: record::exists(crate::host::BACKUPS.unit_path()).unwrap_or(true),
+        has_store: HAS_STORE.load(Ordering::Relaxed),
         standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
         certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
     };
-    backups(&facts, clock::now_s()) + &certificates(&facts, tls::seconds(clock::now_s()))
+    let healthy =
+        gauge(("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from)));
+    healthy.unwrap_or_default()
+        + &backups(&facts, clock::now_s())
+        + &certificates(&facts, tls::seconds(clock::now_s()))
 }
 
 fn head(name: &str, help: &str) -> String {
     format!("# HELP etcd_charm_{name} {help}\n# TYPE etcd_charm_{name} gauge\n")
+}
+
+fn gauge((name, help, value): (&str, &str, Option<u64>)) -> Option<String> {
+    Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
 }
 
 fn backups(facts: &Facts, now_s: u64) -> String {
@@ -60,9 +74,6 @@ fn backups(facts: &Facts, now_s: u64) -> String {
             drill.map(|(_, has_passed)| has_passed.into()),
         ),
     ];
-    let gauge = |(name, help, value): (&str, &str, Option<u64>)| {
-        Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
-    };
     all.into_iter().filter_map(gauge).collect()
 }
 

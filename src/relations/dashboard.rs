@@ -49,11 +49,11 @@ mod tests {
     }
 
     #[test]
-    fn it_opens_with_quorum_leader_and_room_and_has_no_retired_panel_type() {
+    fn it_opens_with_quorum_leader_room_and_backup_and_has_no_retired_panel_type() {
         let filled = dashboard();
         let panels = filled["panels"].as_array().unwrap();
         let top = panels.iter().filter(|panel| panel["gridPos"]["y"] == 0).map(|panel| &panel["title"]);
-        assert_eq!(top.take(3).collect::<Vec<_>>(), ["Quorum", "Raft leader", "Room"]);
+        assert_eq!(top.take(4).collect::<Vec<_>>(), ["Quorum", "Raft leader", "Room", "Last backup"]);
         let types: BTreeSet<&str> = panels.iter().map(|panel| panel["type"].as_str().unwrap()).collect();
         assert_eq!(types, BTreeSet::from(["stat", "timeseries"]));
     }

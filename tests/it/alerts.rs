@@ -29,11 +29,13 @@ const LAST_VOTERS: &[&str] = &[
     "etcd_server_is_learner{instance='d'} 1x20",
     "etcd_server_has_leader{instance='d'} 1x20",
 ];
+const HEALTHY: &[&str] =
+    &["etcd_charm_member_healthy{instance='a'} 0x4", "etcd_charm_member_healthy{instance='b'} ?"];
 /// Only the second line counts as failures.
 const REQUESTS: &[&str] = &[
     "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='OK'} 0+1000x20",
     "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='Unavailable'} 0+?x20",
-    "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='NotFound'} 0+20x20",
+    "grpc_server_handled_total{grpc_type='unary',grpc_method='Txn',grpc_code='FailedPrecondition'} 0+20x20",
     "grpc_server_handled_total{grpc_type='bidi_stream',grpc_method='Watch',grpc_code='Unavailable'} 0+9x20",
     "grpc_server_handled_total{grpc_type='unary',grpc_method='MemberAdd',grpc_code='Unavailable'} 0+9x20",
 ];
@@ -67,6 +69,8 @@ const CASES: &[Case] = &[
     ("EtcdMembersMissing", 20, VOTERS, "0 stale", "0 stale _x10 0x9"),
     ("EtcdNoQuorum", 5, LAST_VOTERS, "1 stale", "1x20"),
     ("EtcdNoLeader", 2, &["etcd_server_has_leader{} ?"], "1 0 0", "1 1 0"),
+    ("EtcdMemberUnhealthy", 6, &["etcd_charm_member_healthy{} ?"], "0x6", "1 1 0x4"),
+    ("EtcdMostMembersUnhealthy", 4, HEALTHY, "0x4", "1x4"),
     ("EtcdNotScraped", 6, &["up{} ?"], "0x6", "1 1 0x4"),
     ("EtcdPeerUnreachable", 20, &["etcd_network_peer_sent_failures_total{To='b'} ?"], "0+1x20", "0 9x19"),
     (
@@ -213,6 +217,10 @@ mod long {
     #[test]
     fn a_rolling_restart_is_silent_one_lost_machine_warns_and_two_page() {
         let model = Model::with_cluster(PRESENT, 3);
+        for unit in model.units("etcd") {
+            model.shell(&unit, "mkdir /srv/backups");
+        }
+        model.configure("backup_directory=/srv/backups").settle(3);
         model.deploy_charm("grafana", "grafana");
         model.wait_active("grafana");
         let cos = Cos::relate(&model);
@@ -221,7 +229,7 @@ mod long {
             let found = cos.query(&[query, "ALERTS"]);
             found[0].len() == 3 && found[1].is_empty()
         };
-        wait_until("three members to report", patience(), || is_quiet("etcd_server_has_leader == 1"));
+        wait_until("three members to report", patience(), || is_quiet("etcd_charm_member_healthy == 1"));
 
         model.configure("heartbeat_interval=120").settle(3);
         let restarted = "changes(process_start_time_seconds[1h]) == 1";
@@ -238,5 +246,6 @@ mod long {
         model.kill_machines([leader]);
         wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdNoQuorum"));
         assert!(fired(&cos, "critical").contains("EtcdNoLeader"));
+        wait_until("its health", patience(), || fired(&cos, "warning").contains("EtcdMemberUnhealthy"));
     }
 }

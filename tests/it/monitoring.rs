@@ -35,7 +35,7 @@ fn nagios_reports_problems_and_also_when_it_cannot_check(kind: Kind) {
     the_operators_words_are_followed(&model);
     an_alarm_is_critical(&model);
     certificates_that_end_or_are_gone(&model);
-    silence_is_unknown(&model);
+    silence_is_never_ok(&model);
     no_raft_leader_is_critical(&model);
 
     // One agent replaces the other.
@@ -102,10 +102,10 @@ fn certificates_that_end_or_are_gone(model: &Model) {
 }
 
 /// A server that hangs, one that is down, and one whose service cannot be queried.
-fn silence_is_unknown(model: &Model) {
+fn silence_is_never_ok(model: &Model) {
     let server = "$(systemctl show -p MainPID --value snap.etcd.etcd)";
     model.shell("etcd/0", &format!("kill -STOP {server}"));
-    check(model, ALARMS, 3, "UNKNOWN: ");
+    check(model, ALARMS, 2, "CRITICAL: etcd hangs");
     model.shell("etcd/0", &format!("kill -CONT {server}"));
     model.shell("etcd/0", "systemctl stop snap.etcd.etcd");
     check(model, ALARMS, 3, "UNKNOWN: ");

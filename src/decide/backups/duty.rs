@@ -115,12 +115,18 @@ impl Known {
         let ago = |at_ms: u64| lasting(now_s.saturating_sub(at_ms / 1000));
         let full = self.view.as_ref().and_then(|view| view.full(now_s));
         let drill = self.view.as_ref().and_then(|view| view.drill);
-        let due_s = full.map_or(Some(self.started_s), |full| next_s(settings, full));
-        let behind_s = if settings.log_window_s > 0 { self.behind_s } else { 0 };
+        // Without its member this unit cannot look at the store, where the others may well go on.
+        let sees = self.member.is_some();
+        let due_s = full.map_or(Some(self.started_s), |full| next_s(settings, full)).filter(|_| sees);
+        let behind_s = if sees && settings.log_window_s > 0 { self.behind_s } else { 0 };
+        let drilled = drill.filter(|_| sees).map(|drill| (drill.at_ms / 1000, drill.has_passed));
         let drilled_s = drill.map_or(self.started_s, |drill| drill.at_ms / 1000);
         let failure = failure.filter(|(since_s, _)| now_s >= since_s + FAILING_S).map(|(_, why)| why);
         let grave = [
-            (drill.is_some_and(|drill| !drill.has_passed), "the last drill has failed: run verify-backup"),
+            (
+                drilled.is_some_and(|(_, has_passed)| !has_passed),
+                "the last drill has failed: run verify-backup",
+            ),
             (
                 due_s.is_some_and(|due_s| now_s > due_s + HOUR_S),
                 "a full backup is overdue: run create-backup",
@@ -153,7 +159,7 @@ impl Known {
                 backup_s: full.map(|full| full.id.at_ms / 1000),
                 due_s,
                 behind_s,
-                drill: drill.map(|drill| (drill.at_ms / 1000, drill.has_passed)),
+                drill: drilled,
             },
         }
     }

@@ -4,25 +4,17 @@
 use super::monitor;
 use super::monitoring::origin;
 use crate::decide::server::service;
-use crate::etcd::port_of;
 use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
 use crate::world::World;
 
 /// For this unit's databag; `None` leaves what is there.
 pub(super) fn wanted(w: &World) -> Option<Changes> {
-    let url = configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
+    let url = monitor::configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
     let target = url.strip_prefix("http://")?;
-    // While the options are invalid the service stays where it is, but a new voter must count at once.
-    let charm_port = monitor::ports(w).map(|ports| ports.local).or_else(|| port_of(&url)?.checked_add(1))?;
+    let charm_port = monitor::ports(w)?.local;
     let (origin, model_name) = (origin(w), &w.model_name);
     cos_agent::publish(Watched { origin, model_name, voters: voters(w), target, charm_port })
-}
-
-/// An option that the server has not followed yet changes nothing.
-fn configured_url(w: &World) -> Option<String> {
-    let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
-    urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
 /// Members that are down count, or their loss would silence its own alert. If no server answers, the units'

@@ -3,8 +3,9 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
-use crate::decide::Next;
 use crate::decide::server::{addresses, service};
+use crate::decide::{Next, backups};
+use crate::etcd::port_of;
 use crate::reason::Warning;
 use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
@@ -19,10 +20,21 @@ pub(super) struct Ports {
     pub remote: u16,
 }
 
-/// Those after etcd's own port for metrics.
+/// Those after etcd's own port for metrics. While the options are invalid the service stays where it is, but a new
+/// voter or certificate must still be published.
 pub(super) fn ports(w: &World) -> Option<Ports> {
-    let mut free = service::free_ports(w, w.options.as_ref().ok()?)?.skip(1);
+    let Ok(options) = &w.options else {
+        let port = port_of(&configured_url(w)?)?;
+        return Some(Ports { local: port.checked_add(1)?, remote: port.checked_add(2)? });
+    };
+    let mut free = service::free_ports(w, options)?.skip(1);
     Some(Ports { local: free.next()?, remote: free.next()? })
+}
+
+/// Where etcd serves its metrics. An option that the server has not followed yet changes nothing.
+pub(super) fn configured_url(w: &World) -> Option<String> {
+    let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
+    urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -47,7 +59,11 @@ fn is_related(w: &World, endpoint: Endpoint) -> bool {
 
 fn unit(w: &World) -> Option<String> {
     let Ports { local, remote } = ports(w)?;
-    let mut arguments = format!("local=127.0.0.1:{local}");
+    let mut arguments =
+        format!("local=127.0.0.1:{local} etcd={}", service::metrics_url(w, w.options.as_ref().ok()?)?);
+    if backups::are_expected(w) {
+        arguments += " backups";
+    }
     if is_related(w, Endpoint::Prometheus) {
         arguments += &format!(" remote={}", listener(w, remote)?);
     }
@@ -95,11 +111,11 @@ mod tests {
         let mut w = settled(0, &three());
         assert_eq!(next(&w), None);
         w.related.push(consumer("cos-agent:4"));
-        assert_eq!(start(&mut w), "local=127.0.0.1:2382 log");
+        assert_eq!(start(&mut w), "local=127.0.0.1:2382 etcd=http://127.0.0.1:2381 log");
         w.related = vec![consumer("prometheus:5")];
-        assert_eq!(start(&mut w), "local=127.0.0.1:2382 remote=0.0.0.0:2383");
+        assert_eq!(start(&mut w), "local=127.0.0.1:2382 etcd=http://127.0.0.1:2381 remote=0.0.0.0:2383");
         w.juju.options.as_mut().unwrap().port = 2382;
-        assert_eq!(start(&mut w), "local=127.0.0.1:2383 remote=0.0.0.0:2384");
+        assert_eq!(start(&mut w), "local=127.0.0.1:2383 etcd=http://127.0.0.1:2381 remote=0.0.0.0:2384");
         w.juju.options = Err(vec![]);
         assert_eq!(next(&w), None);
         w.related.clear();

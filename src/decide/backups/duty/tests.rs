@@ -113,6 +113,9 @@ fn an_idle_cluster_is_not_behind_but_a_revision_that_never_arrives_is() {
     known.note_lag(Some(201), NOW_S + 630);
     assert_eq!(known.standing(&settings(), None, NOW_S + 630).trouble, None);
     assert!(line(&known, 8 * HOUR_S).0.starts_with("a full backup is overdue"));
+    known.member = None;
+    let blind = known.standing(&settings(), None, 8 * HOUR_S);
+    assert_eq!((blind.is_critical, blind.figures.due_s), (false, None), "the other units know better");
 }
 
 #[test]
