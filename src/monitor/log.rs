@@ -19,16 +19,16 @@ pub(super) async fn copy() -> Result<()> {
     loop {
         let copied = async {
             fs::create_dir_all(directory)?;
-            // journalctl never gets past a damaged cursor.
-            let lines = host::etcd_service()
-                .journal_since(&cursor)
-                .await
-                .inspect_err(|_| drop(fs::remove_file(&cursor)))?;
+            let lines = host::etcd_service().journal_since(&cursor).await?;
             anyhow::Ok(append(&directory.join("etcd.log"), &lines, FILE_BYTES_MAX)?)
         };
         let error = copied.await.err();
         if let Some(error) = error.as_ref().filter(|_| !has_failed) {
             tracing::warn!("cannot copy etcd's log: {error:#}");
+        }
+        // journalctl never gets past a damaged cursor.
+        if error.as_ref().is_some_and(|error| format!("{error:#}").contains("seek to cursor")) {
+            drop(fs::remove_file(&cursor));
         }
         has_failed = error.is_some();
         tokio::time::sleep(EVERY).await;

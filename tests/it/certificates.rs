@@ -11,6 +11,8 @@ on_both_etcds!(another_authority_takes_over_under_load);
 
 /// Enough for a consumer that reads its files whenever they change, and short enough for a hook to wait for it.
 pub const SHORT_DELAY: &str = "ca_change_delay=10s";
+/// For `deploy`: clients get their certificates from the authority of the servers, as in a refreshed cluster.
+pub const SIGNERS_CLIENTS: &[&str] = &["--config", "client_authority=relation"];
 /// A consumer's certificate with its key.
 const PAIR: &str = "cat /var/lib/consumer/client.crt /var/lib/consumer/client.key";
 
@@ -39,7 +41,7 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     model.run(&["add-model", "default"]);
     model.deploy_easyrsa();
     model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
-    model.deploy_etcd(2);
+    model.deploy_etcd_with(2, SIGNERS_CLIENTS);
     model.integrate("etcd", "easyrsa");
     model.deploy_consumer("consumer");
     model.deploy_consumer("other");
@@ -89,16 +91,23 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     model.assert_no_hook_failed();
 }
 
-/// Serial number and names of each certificate in use: server and client of each unit, then the consumers'.
+/// Serial number and names of each certificate in use: the server's and the shared one on each unit, then the consumers'.
 pub fn in_use(model: &Model, consumers: &[&str]) -> Vec<String> {
-    let show = |unit: &str, file: String| {
-        model.shell(unit, &format!("openssl x509 -noout -serial -subject -ext subjectAltName -in {file}.crt"))
+    let show = |unit: &str, pem: &str| {
+        model.shell(unit, &format!("{pem} | openssl x509 -noout -serial -subject -ext subjectAltName"))
     };
-    let own =
-        |unit: &String| ["server", "client"].map(|name| show(unit, format!("/var/snap/etcd/common/{name}")));
-    let theirs =
-        consumers.iter().map(|name| show(&format!("{name}/0"), "/var/lib/consumer/client".to_owned()));
+    let own = |unit: &String| {
+        [show(unit, "cat /var/snap/etcd/common/server.crt"), show(unit, &shared("certificate"))]
+    };
+    let theirs = consumers.iter().map(|name| show(&format!("{name}/0"), "cat /var/lib/consumer/client.crt"));
     model.units("etcd").iter().flat_map(own).chain(theirs).collect()
+}
+
+/// A command that prints a part of the authority's shared client pair.
+pub fn shared(part: &str) -> String {
+    format!(
+        "python3 -c \"import json; print(json.load(open('/var/lib/etcd-charm/gates.json'))['shared']['{part}'])\""
+    )
 }
 
 /// A common name is a user in etcd, so no renewal may change it. All units still share one client pair.
@@ -114,28 +123,32 @@ pub fn pids(model: &Model) -> Vec<String> {
 
 fn another_authority_takes_over_under_load(kind: Kind) {
     let model = Model::with_quick_retries(kind);
-    model.make_cluster(3);
-    model.configure(SHORT_DELAY);
+    model.deploy_easyrsa();
+    model.deploy_etcd_with(3, if kind.juju == "2.9" { SIGNERS_CLIENTS } else { &[] });
+    model.integrate("etcd", "easyrsa").configure(SHORT_DELAY).settle(3);
     let writer = Writer::deploy(&model);
     let before = authorities(&model);
     if kind.juju == "2.9" {
         // The same name with another key, of another type.
         model.run(&["config", "easyrsa", "signer=easy-rsa"]);
         model.run(&["run", "easyrsa/0", "new-ca"]);
+        changed(&model, &before);
+        known_under_it(&model);
     } else {
         // From the relation to the application's own authority, with hooks that are killed.
         for unit in ["etcd/0", "etcd/1", "etcd/2"] {
             model.run(&["lab", "kill-hook", unit, "--call", "12", "--step", "9", "--after"]);
         }
+        let pair = model.shell("consumer/0", PAIR);
         model.configure("certificate_authority=internal");
+        changed(&model, &before);
+        assert_eq!(model.shell("consumer/0", PAIR), pair, "it is from the authority for clients");
     }
-    changed(&model, &before);
-    known_under_it(&model);
     writer.stop(RESTART_MS);
 }
 
-/// The consumer has its own certificate from the current authority.
-pub fn known_under_it(model: &Model) {
+/// The consumer has its own certificate from the current authority of the servers.
+fn known_under_it(model: &Model) {
     model.assert_known_by_their_own(&["consumer"]);
     let verify = "cd /var/lib/consumer && openssl verify -CAfile ca.crt -untrusted client.crt client.crt";
     assert!(model.shell("consumer/0", verify).contains(": OK"));
@@ -147,18 +160,19 @@ pub fn known_under_it(model: &Model) {
 #[test]
 fn another_authority_takes_over_even_if_every_phase_is_killed() {
     let model = Model::with_quick_retries(PRESENT);
-    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--config", SHORT_DELAY]);
+    model.deploy_etcd_with(
+        3,
+        &[&["--config", "certificate_authority=internal", "--config", SHORT_DELAY], SIGNERS_CLIENTS].concat(),
+    );
     model.deploy_charm("csr-provider", "csr-provider");
     model.deploy_consumer("consumer");
     model.settle(3);
     model.wait_active("consumer");
     let writer = Writer::start(&model, "consumer/0");
     let before = authorities(&model);
-    let secrets = || model.exec("etcd/0", "secret-ids");
-    assert!(
-        !secrets().trim().trim_matches(['[', ']']).is_empty()
-            && model.agreed().contains("authority-certificate")
-    );
+    // The other one seals the keys in the peer databag.
+    let secrets = || model.exec("etcd/0", "secret-ids --format json").split(',').count();
+    assert!(secrets() == 2 && model.agreed().contains("authority-certificate"));
     let mut killers: Vec<_> =
         model.units("etcd").iter().map(|unit| model.watch(unit, KILL_IN_EACH_PHASE)).collect();
     model.integrate("etcd", "csr-provider");
@@ -173,7 +187,7 @@ fn another_authority_takes_over_even_if_every_phase_is_killed() {
         let agreed = model.agreed();
         !agreed.contains("authority-certificate") && !agreed.contains("certificate-etcd_")
     });
-    assert_eq!(secrets().trim().trim_matches(['[', ']']), "");
+    assert_eq!(secrets(), 1);
     let related = authorities(&model);
     model.configure("certificate_authority=internal");
     changed(&model, &related);

@@ -87,7 +87,7 @@ fn killed_at_every_call_while_another_authority_takes_over() {
         let before = certificates::authorities(model);
         model.run(&["config", "etcd", certificates::SHORT_DELAY, "certificate_authority=internal"]);
         certificates::changed(model, &before);
-        certificates::known_under_it(model);
+        model.assert_known_by_their_own(&["consumer"]);
     });
 }
 

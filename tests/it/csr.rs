@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::certificates::{assert_identities_stay, in_use};
+use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, shared};
 use crate::sim::{Kind, Model, Writer, patience, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
@@ -28,16 +28,19 @@ fn file(model: &Model, unit: &str, name: &str) -> String {
 fn assert_each_has_its_own(model: &Model) {
     let units = model.units("etcd");
     for unit in &units {
-        let verify =
-            format!("cd {COMMON}; openssl verify -CAfile ca.crt -untrusted server.crt server.crt client.crt");
-        assert_eq!(model.shell(unit, &verify), "server.crt: OK\nclient.crt: OK\n", "{unit}");
+        let verify = format!(
+            "cd {COMMON}; {} >/tmp/shared; openssl verify -CAfile ca.crt -untrusted server.crt server.crt /tmp/shared",
+            shared("certificate")
+        );
+        assert_eq!(model.shell(unit, &verify), "server.crt: OK\n/tmp/shared: OK\n", "{unit}");
         assert_eq!(file(model, unit, "ca.crt").matches("BEGIN").count(), 1, "{unit} trusts one authority");
         assert_eq!(file(model, unit, "server.crt").matches("BEGIN").count(), 2, "its chain is included");
-        let modes = model.shell(unit, &format!("stat -c %a {COMMON}/*.key {REQUEST}"));
-        assert_eq!(modes, "600\n600\n600\n", "{unit}");
+        let modes = model.shell(unit, &format!("stat -c %a {COMMON}/*.key {REQUEST} | uniq"));
+        assert_eq!(modes, "600\n", "{unit}");
     }
-    let different = |name| units.iter().map(|unit| file(model, unit, name)).collect::<BTreeSet<_>>().len();
-    assert_eq!((different("server.key"), different("client.key")), (units.len(), 1));
+    let different =
+        |command: &str| units.iter().map(|unit| model.shell(unit, command)).collect::<BTreeSet<_>>().len();
+    assert_eq!((different(&format!("cat {COMMON}/server.key")), different(&shared("key"))), (units.len(), 1));
     let shown = model.run(&["show-unit", "csr-provider/0"]);
     assert!(shown.contains("certificate_signing_requests"), "{shown}");
     assert!(!shown.contains("common_name"), "the older request has served: {shown}");
@@ -46,7 +49,7 @@ fn assert_each_has_its_own(model: &Model) {
 #[test]
 fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
     let model = with_authority(OLD);
-    model.deploy_etcd(3);
+    model.deploy_etcd_with(3, SIGNERS_CLIENTS);
     // The leader is killed wherever it creates, publishes or shares something; so is one of the others.
     for (unit, step) in [("etcd/0", "4"), ("etcd/2", "7")] {
         model.kill_hooks(unit, &["--call", "3", "--step", step, "--after"]);
@@ -57,9 +60,10 @@ fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
     model.assert_known_by_their_own(&["consumer"]);
     // The unit that requested the clients' certificates is removed: all certificates stay valid.
     let own = || model.shell("consumer/0", "cat /var/lib/consumer/client.crt");
-    let (client, consumer, pids) = (file(&model, "etcd/1", "client.crt"), own(), model.server_pid("etcd/1"));
+    let client_of = |unit| model.shell(unit, &shared("certificate"));
+    let (client, consumer, pids) = (client_of("etcd/1"), own(), model.server_pid("etcd/1"));
     model.remove_units(&["etcd/0"], 2);
-    assert_eq!((file(&model, "etcd/2", "client.crt"), model.server_pid("etcd/1")), (client, pids));
+    assert_eq!((client_of("etcd/2"), model.server_pid("etcd/1")), (client, pids));
     model.assert_known_by_their_own(&["consumer"]);
     assert_eq!(own(), consumer);
     writer.stop(2500);
@@ -68,7 +72,7 @@ fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
 #[test]
 fn short_lived_certificates_are_renewed_without_a_restart() {
     let model = with_authority(PRESENT);
-    model.deploy_etcd(1);
+    model.deploy_etcd_with(1, SIGNERS_CLIENTS);
     model.integrate("etcd", "csr-provider").settle(1);
     let writer = Writer::deploy(&model);
     let started = model.server_pid("etcd/0");
@@ -77,10 +81,9 @@ fn short_lived_certificates_are_renewed_without_a_restart() {
     model.run(&["config", "csr-provider", &format!("validity={SHORT_S}")]);
     // The long-lived certificates, their replacements, and two renewals of each.
     wait_until("two renewals of each certificate", Duration::from_secs(180), || {
-        for (seen, name) in seen.iter_mut().zip(["server.crt", "client.crt"]) {
-            seen.insert(file(&model, "etcd/0", name));
+        for (seen, one) in seen.iter_mut().zip(in_use(&model, &["consumer"])) {
+            seen.insert(one);
         }
-        seen[2].insert(model.shell("consumer/0", "cat /var/lib/consumer/client.crt"));
         model.check_all();
         seen.iter().all(|certificates| certificates.len() >= 4)
     });
@@ -108,7 +111,7 @@ fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
         "intermediate=true",
         "validity=60",
     ]);
-    model.deploy_etcd(1);
+    model.deploy_etcd_with(1, SIGNERS_CLIENTS);
     model.deploy_consumer("consumer");
     model.integrate("etcd", "vault").settle(1);
     model.assert_known_by_their_own(&["consumer"]);

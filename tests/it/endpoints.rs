@@ -137,7 +137,9 @@ fn another_authority_beside_the_first(model: &Model) {
     });
     model.remove_relation("etcd", "easyrsa");
     served(model, &["etcd/0", "etcd/1"]);
-    assert_eq!(model.shell("first/0", "cat /var/lib/consumer/ca.crt"), authority("etcd/0"));
+    // A proxy also gets the CA of the members.
+    let told = model.shell("first/0", "cat /var/lib/consumer/ca.crt");
+    assert!(told.starts_with(&authority("etcd/0")), "{told}");
 }
 
 /// Clients gain and lose a unit; then a relation ends without affecting the others, and is added again.

@@ -64,12 +64,11 @@ mod long {
     use std::time::Duration;
 
     use super::*;
-    use crate::certificates::{authorities, changed, known_under_it};
+    use crate::certificates::{authorities, changed};
     use crate::sim::DATA;
     use crate::walking::move_to;
 
-    /// The control plane takes a minute to restart the API server: for both CAs, for its new certificate, and
-    /// for the new CA alone.
+    /// The control plane takes a minute to restart the API server: for both CAs, and for the new one alone.
     #[test]
     fn kubernetes_is_served_through_a_change_of_the_ca() {
         let model = Model::with_cluster(PRESENT, 3);
@@ -82,9 +81,9 @@ mod long {
             let told = model.shell("consumer/0", &format!("cat {DATA}/ca.crt"));
             told != before && told.matches("BEGIN").count() == 1
         };
-        assert_eq!(kubernetes.follow_relation(Duration::from_secs(60), 3, is_over), 3);
+        assert_eq!(kubernetes.follow_relation(Duration::from_secs(60), 3, is_over), 2);
         changed(&model, &before);
-        known_under_it(&model);
+        model.assert_known_by_their_own(&["consumer"]);
         kubernetes.finish("a change of the CA", 3);
         model.assert_no_hook_failed();
     }

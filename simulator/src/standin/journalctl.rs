@@ -48,6 +48,10 @@ pub fn main() -> ExitCode {
         }
     };
     let found = select(journal::read(journal::PATH.as_ref()), &query);
+    // With nothing to point at, the real one fails without a word.
+    if found.is_empty() && query.cursor_file.as_ref().is_some_and(|file| !file.exists()) {
+        return ExitCode::FAILURE;
+    }
     if let Some((file, last)) = query.cursor_file.as_ref().zip(found.last())
         && let Err(error) = std::fs::write(file, last.time_us.to_string())
     {

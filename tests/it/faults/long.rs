@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
 use crate::PRESENT;
-use crate::certificates::{assert_identities_stay, in_use, pids};
+use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
 use crate::sim::{Model, Writer, patience, wait_until};
 
@@ -56,7 +56,7 @@ fn the_cluster_outlives_three_lifetimes_of_its_certificates() {
     model.deploy_easyrsa();
     model.run(&["config", "easyrsa", "signer=builtin", &format!("lifetime_s={}", LIFE.as_secs())]);
     model.run(&["model-config", "update-status-hook-interval=10s"]);
-    model.deploy_etcd(3);
+    model.deploy_etcd_with(3, SIGNERS_CLIENTS);
     model.integrate("etcd", "easyrsa").settle(3);
     let writer = Writer::deploy(&model);
     let (began, mut identities) = (Instant::now(), BTreeSet::new());

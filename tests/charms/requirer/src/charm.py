@@ -51,7 +51,8 @@ class Requirer(ops.CharmBase):
     def read_in_v0(self, event: ops.RelationChangedEvent) -> None:
         bag = event.relation.data[event.app]
         if "secret-user" in bag:
-            user, tls = (self.model.get_secret(id=bag[key]).get_content() for key in ("secret-user", "secret-tls"))
+            secrets = (self.model.get_secret(id=bag[key]) for key in ("secret-user", "secret-tls"))
+            user, tls = (secret.get_content(refresh=True) for secret in secrets)
             assert "https://" + bag["endpoints"].replace(",", ",https://") == user["uris"]
             self.keep(user["username"], user["uris"], tls["tls-ca"], bag["version"])
 
