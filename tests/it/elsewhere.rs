@@ -153,7 +153,8 @@ fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
     model.settle(3);
     for unit in &units {
         assert_eq!(places(&model, unit), format!("data-dir: {HOME}"), "{unit}");
-        assert!(model.shell(unit, "ls /srv/etcd").starts_with("member.moved-"), "{unit}");
+        let left = model.shell(unit, "ls /srv/etcd");
+        assert!(left.starts_with("member.moved-"), "{unit}: {left}\n{}", model.log());
     }
     writer.stop(GAP_MS);
 }

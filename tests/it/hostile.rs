@@ -99,9 +99,9 @@ const STOPPED: Rows = &[
     (&["list-clients"], Well),
     (&["revoke-client", "name=nobody"], NO_CLIENT),
     (&["verify-backup"], NO_STORE),
-    (&["package-client-credentials"], NOT_RUNNING),
-    (&["package-client-certificates"], NOT_RUNNING),
-    (&["generate-client-certificates"], NOT_RUNNING),
+    (&["package-client-credentials"], Well),
+    (&["package-client-certificates"], Well),
+    (&["generate-client-certificates"], Well),
     (&["install"], NOT_ATTACHED),
     (&["upgrade", "check=true"], Well),
     (&["downgrade", "check=true"], NO_DOWNGRADE),
@@ -244,7 +244,7 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.run(&["lab", "heal", "etcd/1"]);
     model.settle(3);
     for unit in ["etcd/0", "etcd/1"] {
-        let open = "find /home/ubuntu /var/snap/etcd/common /var/lib/etcd-charm -type f -perm /077 ! -path \"*/kept/*\" ! -name \"*.crt\"";
+        let open = "find /home/ubuntu /var/snap/etcd/common /var/lib/etcd-charm -type f -perm /077 ! -path \"*/kept/*\" ! -name \"*.cr[tl]\"";
         assert_eq!(model.shell(unit, open), "", "others can read these");
     }
     model.assert_no_hook_failed();

@@ -47,8 +47,10 @@ fn certificates_come_from_the_application_itself(kind: Kind) {
 fn each_application_is_known_by_a_certificate_of_its_own(model: &Model) {
     model.make_consumer("other");
     model.assert_known_by_their_own(&["consumer", "other"]);
-    assert_eq!(model.agreed().matches("consumer-db-").count(), 2);
+    let listed =
+        || model.run_action("etcd/1", &["list-clients"])["output"].to_string().matches(": db,").count();
+    assert_eq!(listed(), 2);
     model.remove_relation("other", "etcd");
     model.wait_all_idle();
-    assert_eq!(model.agreed().matches("consumer-db-").count(), 1);
+    assert_eq!(listed(), 1);
 }

@@ -174,7 +174,14 @@ fn only_what_etcd_3_7_reads_at_its_start_restarts_it() {
 }
 
 fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
-    let model = Model::with_cluster(kind, 1);
+    let model = Model::new(kind);
+    model.deploy_easyrsa();
+    // With an own authority for clients, 3.4 restarts for a new server certificate.
+    model.deploy_etcd_with(
+        1,
+        if kind.channel == OLD.channel { crate::certificates::SIGNERS_CLIENTS } else { &[] },
+    );
+    model.integrate("etcd", "easyrsa").settle(1);
     let (at_start, at_once) = options_of(kind);
     let restarts = |before: usize| restarts(&model, "etcd/0") - before;
     let settle = |arguments: &[&str]| {

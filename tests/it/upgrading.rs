@@ -196,7 +196,7 @@ fn a_cluster_upgrades_even_if_hooks_are_killed_half_way() {
     // Each step is also logged before it begins.
     let is_done = |line: &&str| line.ends_with(broken_off) && !line.contains("next step: ");
     let finished = log.lines().filter(is_done).count();
-    assert_eq!(finished, 2);
+    assert_eq!(finished, 2, "{log}");
     writer.stop(RESTART_MS);
     a_refresh_that_leaves_no_revision_in_use(&model);
 }

@@ -34,10 +34,9 @@ fn the_users_of_an_operator_do_not_lock_the_charm_out(kind: Kind) {
 #[test]
 fn a_charm_that_arrives_locked_out_says_how_to_let_it_in_and_stops_nothing() {
     let model = with_earlier_charm(PRESENT, 1);
-    let by_hand =
-        "cd /var/snap/etcd/common && etcd.etcdctl --cacert ca.crt --cert client.crt --key client.key";
-    let etcdctl =
-        |words: &str| model.shell("etcd/0", &format!("{by_hand} --endpoints https://127.0.0.1:2379 {words}"));
+    let by_hand = "cd /var/snap/etcd/common && timeout 60 etcd.etcdctl --cacert ca.crt --cert client.crt --key client.key \
+         --endpoints https://$(hostname -I | cut -d' ' -f1):2379";
+    let etcdctl = |words: &str| model.shell("etcd/0", &format!("{by_hand} {words}"));
     TURN_ON.into_iter().for_each(|words| drop(etcdctl(words)));
     let before = model.server_pid("etcd/0");
     take_over(&model);
