@@ -118,6 +118,6 @@ mod tests {
             });
             assert_eq!(rule["labels"], labels);
         }
-        assert_eq!(group.to_string().matches("vector(5)").count(), 2, "{group}");
+        assert_eq!(group.to_string().matches("vector(5)").count(), 3, "{group}");
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Credentials, Host, JujuFacts};
+use super::JujuFacts;
 use crate::relations::access::Authorities;
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{Anchor, Trust};
+use crate::relations::gates::Trust;
 use crate::tls::{self, Certificate};
 
 /// Those files as they were found.
@@ -82,41 +82,6 @@ impl Gates {
     /// Whether etcd can read the revocation list, and finds there what it should.
     pub fn has_its_list(&self) -> bool {
         !self.are_used() || self.revoked.as_ref() == Some(&self.record.revoked)
-    }
-}
-
-impl Host {
-    /// The text for the peer port and the client port with this trust.
-    pub fn trust_files(&self, trust: &Trust, signed: &Credentials) -> [String; 2] {
-        let (mut peers, mut clients) = (String::new(), String::new());
-        let signer = format!("{}\n", signed.ca.trim_end());
-        for anchor in trust {
-            match anchor {
-                Anchor::SignerOfMembers => peers += &signer,
-                Anchor::SignerOfClients => clients += &signer,
-                Anchor::Single(certificate) => clients += certificate,
-                Anchor::Own { members: both, clients: one, .. } => {
-                    peers += both;
-                    clients.extend([both.as_str(), one]);
-                }
-            }
-        }
-        // The JSON gateway of 3.4 connects with the server's certificate. It stays after an upgrade, to save a restart.
-        let server =
-            Certificate::leaf(&signed.server_certificate).map(|leaf| leaf.to_pem()).unwrap_or_default();
-        let is_old = self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
-        if !trust.contains(&Anchor::SignerOfClients) && (is_old || self.gates.files[1].contains(&server)) {
-            clients += &server;
-        }
-        [peers, clients]
-    }
-
-    /// Whether the files are what their record says.
-    pub fn has_whole_gates(&self) -> bool {
-        let (gates, Some(signed)) = (&self.gates, &self.credentials) else { return true };
-        let has_files = || gates.files == self.trust_files(&gates.record.trust, signed);
-        !gates.are_used()
-            || (gates.has_its_list() && gates.member.is_some() && gates.client.is_some() && has_files())
     }
 }
 

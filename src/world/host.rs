@@ -9,6 +9,7 @@ use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Versio
 use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::Pair;
+use crate::relations::gates::{Anchor, Trust};
 use crate::state::healed::Healed;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
@@ -116,6 +117,39 @@ pub struct Host {
 }
 
 impl Host {
+    /// The text for the peer port and the client port with this trust.
+    pub fn trust_files(&self, trust: &Trust, signed: &Credentials) -> [String; 2] {
+        let (mut peers, mut clients) = (String::new(), String::new());
+        let signer = format!("{}\n", signed.ca.trim_end());
+        for anchor in trust {
+            match anchor {
+                Anchor::SignerOfMembers => peers += &signer,
+                Anchor::SignerOfClients => clients += &signer,
+                Anchor::Single(certificate) => clients += certificate,
+                Anchor::Own { members: both, clients: one, .. } => {
+                    peers += both;
+                    clients.extend([both.as_str(), one]);
+                }
+            }
+        }
+        // The JSON gateway of 3.4 connects with the server's certificate. It stays after an upgrade, to save a restart.
+        let server =
+            Certificate::leaf(&signed.server_certificate).map(|leaf| leaf.to_pem()).unwrap_or_default();
+        let is_old = self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
+        if !trust.contains(&Anchor::SignerOfClients) && (is_old || self.gates.files[1].contains(&server)) {
+            clients += &server;
+        }
+        [peers, clients]
+    }
+
+    /// Whether the files are what their record says.
+    pub fn has_whole_gates(&self) -> bool {
+        let (gates, Some(signed)) = (&self.gates, &self.credentials) else { return true };
+        let has_files = || gates.files == self.trust_files(&gates.record.trust, signed);
+        !gates.are_used()
+            || (gates.has_its_list() && gates.member.is_some() && gates.client.is_some() && has_files())
+    }
+
     /// The etcd snap, if it is known to be installed.
     pub fn installed_snap(&self) -> Option<&Installed> {
         self.snap.known()?.as_ref()

@@ -14,10 +14,7 @@ use crate::PRESENT;
 use crate::bad_archives::{self, ARCHIVES};
 use crate::reference;
 use crate::sim::{Blocked, Model, given};
-use options::{FREE, OPTIONS, OPTIONS_OF_JUJU};
-
-/// The options that were set, and the resulting status (`blocked`).
-type Row = (&'static [&'static str], &'static str);
+use options::{FREE, OPTIONS, OPTIONS_OF_JUJU, Row};
 
 const ACTIONS: &[Row] = &[
     (

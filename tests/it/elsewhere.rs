@@ -141,6 +141,8 @@ fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
     let model = Model::with_quick_retries(PRESENT);
     model.make_cluster(3);
     model.make_consumer("consumer");
+    // A hook would start etcd while it is being moved.
+    model.wait_all_idle();
     let units = model.units("etcd");
     for unit in &units {
         moves_data(&model, unit);
@@ -154,7 +156,7 @@ fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
     for unit in &units {
         assert_eq!(places(&model, unit), format!("data-dir: {HOME}"), "{unit}");
         let left = model.shell(unit, "ls /srv/etcd");
-        assert!(left.starts_with("member.moved-"), "{unit}: {left}\n{}", model.log());
+        assert!(left.starts_with("member.moved-"), "{unit}: {left}");
     }
     writer.stop(GAP_MS);
 }

@@ -193,10 +193,9 @@ fn a_cluster_upgrades_even_if_hooks_are_killed_half_way() {
     }
     let log = model.log();
     let broken_off = "Resuming the interrupted switch to 3.5/stable";
-    // Each step is also logged before it begins.
-    let is_done = |line: &&str| line.ends_with(broken_off) && !line.contains("next step: ");
+    let is_done = |line: &&str| line.ends_with(broken_off) && !line.contains(" DEBUG ");
     let finished = log.lines().filter(is_done).count();
-    assert_eq!(finished, 2, "{log}");
+    assert_eq!(finished, 2);
     writer.stop(RESTART_MS);
     a_refresh_that_leaves_no_revision_in_use(&model);
 }

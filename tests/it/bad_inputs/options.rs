@@ -1,6 +1,7 @@
 //! Bad values of options, and the answer to each.
 
-use super::Row;
+/// The options that were set, and the resulting status (`blocked`).
+pub type Row = (&'static [&'static str], &'static str);
 
 pub const OPTIONS: &[Row] = &[
     (&["port=0"], "port: 0 is not a port; accepted: 1 to 65535"),
