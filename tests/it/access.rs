@@ -216,11 +216,13 @@ mod long {
     #[test]
     fn kubernetes_writes_and_compacts_beside_a_confined_consumer() {
         let model = Model::with_cluster(COMING, 3);
-        model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=calico=/calico/"]);
         model.make_consumer("calico");
-        model.settle(3);
         let kubernetes = crate::sim::Kubernetes::deploy_with(&model, "--etcd-compaction-interval=5s");
+        model.run(&["config", "etcd", "client_access=by_role", "client_prefixes=calico=/calico/"]);
+        model.settle(3);
+        model.wait_all_idle();
         assert!(model.etcdctl("etcd/0", "auth status").contains("true"));
+        let revision = kubernetes.wait_for_objects();
         let is_refused = |name: &str, words: &str, why: &str| {
             let output = model.attempt(&["ssh", "etcd/0", &etcdctl(name, words)]);
             String::from_utf8_lossy(&output.stderr).contains(why)
@@ -228,7 +230,7 @@ mod long {
         carry(&model, "calico/0", DATA, "calico");
         pack(&model, "person");
         wait_until("a compaction", patience(), || {
-            is_refused("person", "get a --rev 2", "has been compacted")
+            is_refused("person", &format!("get a --rev {revision}"), "has been compacted")
         });
         model.shell("etcd/0", &etcdctl("calico", "put /calico/key value"));
         for words in
@@ -236,7 +238,9 @@ mod long {
         {
             assert!(is_refused("calico", words, "permission denied"), "{words}");
         }
-        kubernetes.finish("turning users and roles on", 3);
+        // The judge reads through the JSON gateway.
+        model.reset("client_access,client_prefixes").settle(3);
+        kubernetes.finish("turning users and roles on and off", 3);
         model.assert_no_hook_failed();
     }
 }

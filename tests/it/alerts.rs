@@ -190,7 +190,7 @@ mod long {
     fn a_filling_database_and_backups_that_have_stopped_are_seen_while_hooks_fail() {
         let model = Model::with_cluster(PRESENT, 1);
         model.shell("etcd/0", "mkdir /srv/backups");
-        model.run(&["config", "etcd", "backup_directory=/srv/backups", "quota_backend_bytes=33554432"]);
+        model.configure("backup_directory=/srv/backups");
         model.deploy_charm("grafana", "grafana");
         model.wait_active("grafana");
         let cos = Cos::relate(&model);
@@ -200,16 +200,15 @@ mod long {
         });
         assert_eq!((fired(&cos, "warning"), fired(&cos, "critical")), Default::default());
 
+        // The file grows in leaps, so the quota is made to fit it.
+        crate::snapshots::fill(&model, 0..30, "os.urandom(1 << 20)");
+        model.etcdctl("etcd/0", "defrag");
+        let status: Value =
+            serde_json::from_str(&model.etcdctl("etcd/0", "endpoint status -w json")).unwrap();
+        let quota = status[0]["Status"]["dbSize"].as_u64().unwrap() * 100 / 85;
+        model.configure(&format!("quota_backend_bytes={quota}")).wait_all_idle();
         model.shell("etcd/0", "ln -sf /bin/false /var/lib/juju/agents/unit-etcd-0/charm/dispatch");
         model.harm("etcd/0", "systemctl stop etcd-backup");
-        let mut mib = 0;
-        while cos.query(&["etcd_mvcc_db_total_size_in_bytes > 0.81 * 33554432"])[0].is_empty() {
-            let count = if mib == 0 { 22 } else { 1 };
-            crate::snapshots::fill(&model, mib..mib + count, "os.urandom(1 << 20)");
-            mib += count;
-            let seen = format!("etcd_mvcc_db_total_size_in_use_in_bytes > {}", mib << 20);
-            wait_until("the new size", patience(), || !cos.query(&[&seen])[0].is_empty());
-        }
         wait_until("a warning", patience(), || fired(&cos, "warning").contains("EtcdDatabaseFilling"));
         wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdBackupsStopped"));
     }

@@ -13,3 +13,5 @@ requires:
 provides:
   db:
     interface: etcd
+  proxy:
+    interface: etcd-proxy

@@ -77,6 +77,11 @@ impl<'a> Kubernetes<'a> {
         kubernetes
     }
 
+    /// Waits until writes go on through the API server; returns the last one's revision.
+    pub fn wait_for_objects(&self) -> u64 {
+        self.wait_for_writes(0).iter().rfind(|write| write.is_object()).unwrap().revision
+    }
+
     /// Waits until writes go on through the API server and at this many members; returns all so far.
     fn wait_for_writes(&self, members: usize) -> Vec<Write> {
         let mut writes = self.writes();
