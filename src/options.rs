@@ -324,7 +324,7 @@ impl Reader<'_> {
                 "with client_authority=relation anybody who gets a certificate can be any user; reset that";
             self.refuse("client_access", problem);
         }
-        if !by_role && !prefixes.is_empty() {
+        if self.text("client_access") == "full" && !prefixes.is_empty() {
             self.refuse(
                 "client_prefixes",
                 "it would confine nobody; set client_access=by_role too, or reset it",

@@ -13,7 +13,9 @@ use crate::observe;
 use crate::state::StateFile;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::quota_restart::why_not_without_lock;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents, new_client_urls, why_not_restart};
+use crate::world::restart_safety::{
+    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
+};
 use crate::world::{Etcd, Health, World};
 
 /// A server that has exited this often since it was started will not recover.
@@ -47,6 +49,7 @@ async fn rolling(
 ) -> Result<(), StepError> {
     match dependents(world, kind) {
         Dependents::Alone => return restart().await,
+        Dependents::Unknown(why) if has_waited_for_quorum(world) => return Err(StepError::Failed(why)),
         Dependents::Unknown(why) => return Err(StepError::Retry(why)),
         Dependents::Others => {}
     }

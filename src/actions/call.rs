@@ -44,8 +44,9 @@ impl Call<'_> {
         let application = world.unit.application();
         ensure!(
             only_checks || world.leads(),
-            "only the leader can {what}: juju run {application}/leader {}",
-            self.name
+            "only the leader can {what}: juju run {application}/leader {}{}",
+            self.name,
+            if self.name.contains("-client") { " name=…" } else { "" }
         );
         Ok(world)
     }

@@ -36,13 +36,14 @@ fn line(world: &World, grant: &Grant) -> String {
         Some((_, prefixes)) => format!("only {}", Vec::from_iter(prefixes.iter().cloned()).join(" ")),
     };
     let end = grant.leaf().and_then(|leaf| {
-        let day = time::OffsetDateTime::from_unix_timestamp(leaf.not_after_s).ok()?.date();
-        Some(format!(
-            ", {} {day}",
-            if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" }
-        ))
+        let word = if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" };
+        Some(format!(", {word} {}", last_day(&leaf)?))
     });
     format!("{}: {}, {rights}{}", grant.name, grant.holder, end.unwrap_or_default())
+}
+
+pub(super) fn last_day(leaf: &tls::Certificate) -> Option<String> {
+    Some(time::OffsetDateTime::from_unix_timestamp(leaf.not_after_s).ok()?.date().to_string())
 }
 
 pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Result<Report> {

@@ -13,7 +13,7 @@ use crate::issuing::access as issuing;
 use crate::juju::Tools;
 use crate::relations::access::{Grant, Holder};
 use crate::relations::certificates::Pair;
-use crate::tls;
+use crate::tls::{self, Certificate};
 use crate::world::{Membership, World};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
@@ -34,10 +34,10 @@ impl Default for Parameters {
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
     let credentials = world.host.credentials.as_ref().context(NO_CERTIFICATES)?;
+    if let Some(why) = why_silent(&world.etcd.own_server) {
+        bail!("{why}");
+    }
     let Membership::Confirmed(members) = &world.etcd.membership else {
-        if let Some(why) = why_silent(&world.etcd.own_server) {
-            bail!("{why}");
-        }
         bail!("the cluster does not answer, so its addresses are unknown; run the health action");
     };
     let pair = match given.name.as_str() {
@@ -63,7 +63,9 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     ])
     .context("cannot pack the credentials")?;
     hand_out(ARCHIVE, &packed)?;
+    let leaf = Certificate::leaf(&pair.certificate);
     Ok(Report::of(Results::from([
+        ("expires".to_owned(), leaf.as_ref().and_then(clients::last_day).unwrap_or_default()),
         ("path".to_owned(), ARCHIVE.to_owned()),
         ("sha256".to_owned(), archive::sha256(&packed)),
         ("endpoints".to_owned(), endpoints.join(",")),
@@ -73,8 +75,8 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
 
 /// It is recorded before anybody has it, so that it can always be revoked. A second pair leaves the first valid.
 async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &Tools) -> Result<Pair> {
-    let whole = days.as_f64().filter(|days| days.fract() == 0.0 && *days >= 0.0);
-    let days = whole.with_context(|| format!("days: {days} is not a whole number above 0"))? as u64;
+    let whole = days.as_f64().filter(|days| days.fract() == 0.0);
+    let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
     let (key, ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
     let (pair, mut ledger) = (issuing::client(&ca, name, Some(until_s))?, world.peers.ledger.clone());
     let grant = ledger.grants.entry(key).or_insert_with(|| Grant::new(Holder::Person, name, name));

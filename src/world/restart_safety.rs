@@ -61,6 +61,12 @@ pub fn dependents(w: &World, kind: RestartKind) -> Dependents {
     Dependents::Unknown(format!("no quorum answers: {cause}"))
 }
 
+/// Whether a hook waits no longer for a quorum to restart in: it would only hold up `recover-quorum`. Two members
+/// lose theirs with every restart.
+pub fn has_waited_for_quorum(w: &World) -> bool {
+    w.attempts.run_age_s >= ELECTED_S && w.last_known().len() > 2
+}
+
 /// The member that keeps this one from restarting now, and why: `etcd/2 (10.0.0.3) has not started`.
 pub fn why_not_restart(w: &World) -> Option<String> {
     let own = w.own_status()?.member;
@@ -125,6 +131,16 @@ mod tests {
     use super::*;
     use crate::decide::rig::worlds::{member, settled, status, three, unstarted};
     use crate::world::Health;
+
+    #[test]
+    fn a_restart_does_not_wait_long_for_a_lost_quorum() {
+        let has_waited = |members: &[Member], run_age_s| {
+            let mut w = unconfirmed(members);
+            w.attempts.run_age_s = run_age_s;
+            has_waited_for_quorum(&w)
+        };
+        assert!(has_waited(&three(), 20) && !has_waited(&three(), 19) && !has_waited(&three()[..2], 60));
+    }
 
     fn unconfirmed(members: &[crate::etcd::Member]) -> World {
         let mut w = settled(0, members);

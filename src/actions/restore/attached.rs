@@ -115,8 +115,7 @@ impl Attached {
     /// What the operator should know before relying on its data.
     pub fn warnings(&self) -> Vec<String> {
         let v2 = "only the v2 keys, and the v3 keys that the backup contains, are restored";
-        let users =
-            "etcd's users and roles are on, as in the snapshot: clients need a user among those that it has";
+        let users = "the snapshot has users and roles on: the charm's own follow this application's client_access and client_prefixes, so with client_access=full nobody stays confined; an operator's stay as they are";
         let all = [(self.v2_store().is_some(), v2), (self.contents.has_users, users)];
         let own = all.into_iter().filter_map(|(holds, warning)| holds.then_some(warning));
         own.chain(self.content.warning()).map(str::to_owned).collect()

@@ -8,7 +8,7 @@ use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 use crate::world::World;
 
 /// Three years. A CA has more than that left when its successor is created.
-const DAYS_MAX: u64 = 1095;
+const DAYS_MAX: i64 = 1095;
 
 const NOT_YET: &str = "the members do not trust the application's own authority yet; see juju status, and run this action again afterwards";
 
@@ -32,7 +32,7 @@ pub fn shared(w: &World) -> Result<Pair, String> {
 }
 
 /// The key of this person's grant, the CA that signs, and when the pair ends (Unix time, in seconds).
-pub fn admit(w: &World, name: &str, days: u64) -> Result<(String, Pair, u64), String> {
+pub fn admit(w: &World, name: &str, days: i64) -> Result<(String, Pair, u64), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._@-".contains(letter);
     if name.len() > COMMON_NAME_CHARACTERS || !name.chars().all(is_plain) {
         return Err(format!("name: {name:?}; accepted: up to 64 letters, digits, dots, hyphens, _ and @"));
@@ -44,13 +44,20 @@ pub fn admit(w: &World, name: &str, days: u64) -> Result<(String, Pair, u64), St
     if let Some(why) = requests::why_name_is_taken(w, ledger, &key, name) {
         return Err(format!("name: {why}; choose another"));
     }
+    // They would share an entry of client_prefixes.
+    if !ledger.grants.contains_key(&key) && w.related.iter().any(|one| one.application == name) {
+        return Err(format!("name: {name} is a related application; choose another"));
+    }
     let own = trust::goal(w, ledger).filter(|own| trust::is_everywhere(w, &own.anchor())).ok_or(NOT_YET)?;
-    Ok((key, own.clients.clone(), w.now_s + days * 86_400))
+    Ok((key, own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
 
 /// The ledger without the grant of this name. Relations from the time of the Python charm have the shared pair's name
 /// but not its key, and stay.
 pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
+    if name.is_empty() {
+        return Err("name: needed; the action list-clients shows the names".to_owned());
+    }
     let mut ledger = w.peers.ledger.clone();
     let named =
         w.peers.ledger.grants.iter().filter(|(_, grant)| grant.name == name && grant.holder != Holder::Unit);

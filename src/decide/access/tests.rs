@@ -328,6 +328,18 @@ fn changes(w: &World) -> Vec<UserChange> {
 }
 
 #[test]
+fn a_relation_is_confined_by_either_of_its_names_but_not_by_the_shared_one() {
+    use crate::relations::access::{Grant, Holder};
+    let is_confined = |entry: &str, user: &str| {
+        let prefixes = [(entry.to_owned(), ["/c/".to_owned()].into())].into();
+        let access = crate::options::Access { by_role: true, prefixes, is_own: None };
+        users::prefixes(&access, &Grant::new(Holder::Db, user, "calico")).is_some()
+    };
+    assert!(is_confined("calico", "calico-db-3") && is_confined("calico-db-3", "calico-db-3"));
+    assert!(!is_confined("client", "client"));
+}
+
+#[test]
 fn only_the_charms_own_users_are_changed() {
     let mut w =
         by_role(&[("client", &["theirs"]), ("gone-db-3", &["etcd-charm/managed"]), ("bob", &["root"])]);
@@ -373,11 +385,20 @@ fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
 
 #[test]
 fn nobody_is_given_the_charms_own_pair_or_name() {
-    let w = by_role(&[]);
+    let mut w = by_role(&[]);
+    w.related[0].application = "calico".to_owned();
     let shared = people::shared(&w).unwrap();
     assert_eq!(Certificate::leaf(&shared.certificate).unwrap().common_name.as_deref(), Some("client"));
     assert!(people::admit(&w, "alice", 30).is_ok());
-    for (name, days) in [("root", 1), ("a b", 1), ("client-db-7", 1), ("alice", 0), ("alice", 1096)] {
+    for (name, days) in [
+        ("calico", 1),
+        ("alice", -1),
+        ("root", 1),
+        ("a b", 1),
+        ("client-db-7", 1),
+        ("alice", 0),
+        ("alice", 1096),
+    ] {
         assert!(people::admit(&w, name, days).is_err(), "{name} {days}");
     }
     assert!(people::revoke(&w, "etcd/1").is_err() && people::revoke(&w, "").is_err());

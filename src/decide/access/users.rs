@@ -11,6 +11,7 @@ use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::Access;
 use crate::relations::access::{Grant, Holder, Ledger};
+use crate::relations::authority::SHARED_NAME;
 use crate::step::Step;
 use crate::world::World;
 
@@ -28,8 +29,15 @@ pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String
         Holder::Prometheus if grant.name.contains("prometheus-") => Some(BTreeSet::new()),
         // One from the time of the Python charm shares its user.
         Holder::Prometheus | Holder::Shared | Holder::Unit => None,
-        Holder::Db | Holder::Proxy | Holder::Person => access.prefixes.get(&grant.owner).cloned(),
+        Holder::Db | Holder::Proxy | Holder::Person => {
+            names(grant).find_map(|name| access.prefixes.get(name)).cloned()
+        }
     }
+}
+
+/// By which `client_prefixes` may name it: the one that `list-clients` shows counts too, unless it is the shared one.
+fn names(grant: &Grant) -> impl Iterator<Item = &String> {
+    [&grant.name, &grant.owner].into_iter().filter(|name| **name == grant.owner || *name != SHARED_NAME)
 }
 
 /// One without any role counts as the charm's: a hook may have died before it was marked.
@@ -150,11 +158,16 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
     if !users.is_on {
         return Some("users and roles stay off until every member trusts only the own authority".to_owned());
     }
-    let is_unknown = |name: &&String| !ledger.grants.values().any(|grant| grant.owner == **name);
+    let is_unknown = |name: &&String| {
+        !ledger
+            .grants
+            .values()
+            .any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
+    };
     let is_related = |name: &&String| w.related.iter().any(|one| one.application == **name);
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
         return Some(format!(
-            "client_prefixes names {name}, which is neither a related application nor a person"
+            "client_prefixes confines nobody by the name {name}: it takes related applications and people"
         ));
     }
     let mut confined =
