@@ -38,7 +38,9 @@ fn a_client_is_timed_beside_a_busy_neighbour() {
         ]
     };
     let has = "cd /proc/$(pgrep -x etcd) && echo $(cut -d' ' -f19 stat) $(cat oom_score_adj) $(ionice -p $(pgrep -x etcd))";
-    assert_eq!(model.shell(UNIT, has), "-10 -999 best-effort: prio 0\n");
+    // Without CAP_SYS_RESOURCE nobody gets protection from the out-of-memory killer.
+    let allowed = model.shell(UNIT, "echo -999 >/proc/self/oom_score_adj; cat /proc/self/oom_score_adj");
+    assert_eq!(model.shell(UNIT, has), format!("-10 {} best-effort: prio 0\n", allowed.trim()));
     let mut rows = vec![row("alone")];
     for (neighbour, what) in [(COMPUTES, "the neighbour computes"), (WRITES, "it also writes")] {
         model.shell(UNIT, neighbour);
