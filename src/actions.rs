@@ -86,8 +86,8 @@ impl Action {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_) => {
                 Follows::Hook
             }
-            PackageClientCredentials(_) | RevokeClient(_) => Follows::Hook,
-            Restore(_) => Follows::OwnHook,
+            RevokeClient(_) => Follows::Hook,
+            PackageClientCredentials(_) | Restore(_) => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) => Follows::Nothing,
         }
@@ -125,7 +125,12 @@ impl Action {
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
             Action::PackageClientCredentials(given) => {
                 let world = call.on_leader(world?, "sign for a name", given.name.is_empty())?;
-                package_credentials::run(&world, &given, tools).await
+                let report = package_credentials::run(&world, &given, tools).await?;
+                // A person's pair works only once it has its user. The shared one changes nothing.
+                if !given.name.is_empty() {
+                    call.tell_what_stands_now().await;
+                }
+                Ok(report)
             }
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),

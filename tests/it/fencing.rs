@@ -141,11 +141,11 @@ mod long {
         }
         attach_plain_snapshot(&model, "etcd/0", "--user root:secret");
         let results = model.run_action("etcd/0", &["restore"]);
-        assert_eq!(results["restore"]["admitted"], "client", "{results}");
+        // The charm is the user root, so it needs no admission and can set the fence.
         let warning = results["restore"]["warning"].as_str().unwrap();
         assert!(
-            warning.contains("cannot be fenced (etcd's users and roles lock the charm out)"),
-            "{warning}"
+            results["restore"]["admitted"].is_null() && !warning.contains("cannot be fenced"),
+            "{results}"
         );
         model.check_all().settle(3);
         assert_eq!(model.get("etcd/2", "key/00000199"), "old-key/00000199");
