@@ -33,16 +33,17 @@ impl Cos<'_> {
 
     /// Starts Prometheus with these rules. It forgets a series after 30 s, a tenth of its default.
     pub fn start(&self, rules: &str) {
-        let (program, address) = (given("PROMETHEUS"), &self.address);
+        // A machine does not see a checkout in a temporary directory.
+        let (program, address) = ("/usr/local/bin/prometheus", &self.address);
+        self.model.run(&["scp", &given("PROMETHEUS").display().to_string(), &format!("{UNIT}:{program}")]);
         let script = format!(
-            "set -e; mkdir /var/lib/cos; cd /var/lib/cos; printf %s {} >rules.json
+            "set -e; chmod +x {program}; mkdir /var/lib/cos; cd /var/lib/cos; printf %s {} >rules.json
             echo '{{global: {{evaluation_interval: 3s}}, rule_files: [rules.json]}}' >settings.yaml
-            printf '[Service]\\nTimeoutStopSec=3\\nExecStart=%s\\n' '{} --config.file=/var/lib/cos/settings.yaml \
+            printf '[Service]\\nTimeoutStopSec=3\\nExecStart=%s\\n' '{program} --config.file=/var/lib/cos/settings.yaml \
             --storage.tsdb.path=/var/lib/cos/data --web.listen-address={address} --query.lookback-delta=30s \
             --enable-feature=remote-write-receiver' >/etc/systemd/system/cos.service
             systemctl daemon-reload; systemctl start cos",
             shlex::try_quote(rules).unwrap(),
-            program.display(),
         );
         self.model.shell(UNIT, &script);
         let ready = format!("curl -sf --noproxy '*' http://{address}/-/ready || true");
