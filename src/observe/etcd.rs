@@ -49,15 +49,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     };
     let cluster = counting(servers, &own_server);
     let answers = answers(members, cluster, &own_server, &credentials);
-    let is_by_another =
-        asked.as_ref().is_some_and(|one| !servers.own.iter().any(|own| own == one.endpoint()));
-    let ((mut health, statuses), alarms) = tokio::join!(answers, alarms(asked));
-    // Its own server is asked first, unless it is a learner or belongs to another cluster.
-    let passed_over =
-        own_server.status().filter(|own| is_by_another && !own.learner && cluster == Some(own.cluster));
-    if let Some(own) = passed_over.filter(|own| judge(own) == Health::Healthy) {
-        health.insert(own.member, serves_no_reads());
-    }
+    let ((health, statuses), alarms) = tokio::join!(answers, alarms(asked));
     Etcd {
         own_server,
         health,
@@ -227,9 +219,8 @@ async fn answers(
         let health = match member.client_urls.first() {
             None => (Health::Unhealthy("has not started".to_owned()), None),
             Some(url) => match ask_status(url, credentials).await {
-                Ok((status, client)) => match stranger(&status, member, cluster) {
+                Ok((status, _)) => match stranger(&status, member, cluster) {
                     Some(who) => (Health::Unhealthy(format!("unreachable, {who} answers there")), None),
-                    None if is_stuck(&status, &client, own_server).await => (serves_no_reads(), Some(status)),
                     None => answer(&status),
                 },
                 Err(etcd::Error::Denied) => {
@@ -246,17 +237,6 @@ async fn answers(
     let apart =
         apart(members, &statuses).map(|id| (id, Health::Unhealthy("follows another raft leader".to_owned())));
     (all.iter().map(|(id, (health, _))| (*id, health.clone())).chain(apart).collect(), by_member)
-}
-
-/// A member whose disk hangs still reports its status, with the raft leader that it heard of last. Only one that is
-/// behind this unit's member, which was asked earlier, is worth a read.
-async fn is_stuck(status: &MemberStatus, client: &Client, own_server: &OwnServer) -> bool {
-    let is_behind = own_server.status().is_some_and(|own| status.raft_applied_index < own.raft_applied_index);
-    is_behind && !status.learner && judge(status) == Health::Healthy && client.prove_quorum().await.is_err()
-}
-
-fn serves_no_reads() -> Health {
-    Health::Unhealthy("serves no reads".to_owned())
 }
 
 /// The members that name another raft leader than most of the voters do.
