@@ -115,6 +115,8 @@ fn is_own(w: &World) -> bool {
         let others = w.peers.all().filter_map(|peer| peer.record.cluster);
         // The record names an earlier cluster than the databag if the whole machine was set back.
         let recorded = claim.and_then(|claim| claim.cluster);
+        // A second restore may replace a cluster that this unit has joined before it could record that.
+        let agreed = agreed.into_iter().chain(w.peers.cluster.replaced.iter().copied());
         if known.into_iter().chain(recorded).chain(agreed).chain(others).any(|cluster| cluster == found) {
             return true;
         }
@@ -276,6 +278,17 @@ mod tests {
         // After a restore the application's databag, or the journal, identifies the cluster.
         w.peers.cluster.cluster = Some(FOREIGN);
         assert_eq!(foreign(&w), None);
+    }
+
+    #[test]
+    fn a_member_that_was_joining_one_restored_cluster_makes_way_for_the_next() {
+        let mut w = settled(0, &three());
+        let (first, second) = (ClusterId(0xa1), ClusterId(0xa2));
+        w.host.identity = identity(first);
+        w.etcd.own_server = OwnServer::Silent("no answer".into());
+        (w.peers.cluster.cluster, w.peers.cluster.replaced) = (Some(second), [CLUSTER, first].into());
+        assert_eq!(foreign(&w), None);
+        assert_eq!(next(&w), Next::Do(Step::StopService));
     }
 
     /// Two applications on one machine, the first with its data on storage.
