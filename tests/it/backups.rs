@@ -85,7 +85,9 @@ fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
     model.wait_active("s3");
     let revision = put(&model, "meanwhile 2");
     let unit = model.raft_leader(&model.units("etcd"));
-    wait_until("a warning", patience(), || model.shell(&unit, NAGIOS).ends_with("\n1\n"));
+    // Earlier warnings may be about the store's restart.
+    let is_refused = |told: String| told.contains("SignatureDoesNotMatch") && told.ends_with("\n1\n");
+    wait_until("a warning", patience(), || is_refused(model.shell(&unit, NAGIOS)));
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
     model.run(&["config", "s3-integrator", "secret-key=another-key"]);
     model.await_backups(&unit, &format!("to {revision},"));

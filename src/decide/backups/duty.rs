@@ -17,7 +17,7 @@ const APART_S: u64 = 30;
 const REPLAY_MAX: i64 = 1_000_000;
 /// From this many seconds on, the log counts as behind.
 const BEHIND_S: u64 = 25;
-/// A failure is reported once it has lasted this long: a restart of etcd is none.
+/// A failure is reported once it has lasted this long, or the log is behind: a restart of etcd is none.
 const FAILING_S: u64 = 20;
 
 /// What the service knows.
@@ -121,7 +121,8 @@ impl Known {
         let behind_s = if sees && settings.log_window_s > 0 { self.behind_s } else { 0 };
         let drilled = drill.filter(|_| sees).map(|drill| (drill.at_ms / 1000, drill.has_passed));
         let drilled_s = drill.map_or(self.started_s, |drill| drill.at_ms / 1000);
-        let failure = failure.filter(|(since_s, _)| now_s >= since_s + FAILING_S).map(|(_, why)| why);
+        let matters = |(since_s, _): &(u64, &str)| now_s >= since_s + FAILING_S || behind_s >= BEHIND_S;
+        let failure = failure.filter(matters).map(|(_, why)| why);
         let grave = [
             (
                 drilled.is_some_and(|(_, has_passed)| !has_passed),

@@ -123,3 +123,10 @@ fn a_failure_is_reported_once_it_lasts() {
     let trouble = |since_s| known(0).standing(&settings(), Some((since_s, "refused")), NOW_S).trouble;
     assert_eq!([trouble(NOW_S - 5), trouble(NOW_S - 20)], [None, Some("refused".to_owned())]);
 }
+
+#[test]
+fn a_log_that_is_behind_is_reported_with_its_cause_at_once() {
+    let behind = Known { behind_s: 30, ..known(0) };
+    let trouble = |failure| behind.standing(&settings(), failure, NOW_S).trouble.unwrap();
+    assert_eq!([trouble(None), trouble(Some((NOW_S, "refused")))], ["the log is behind", "refused"]);
+}
