@@ -259,7 +259,7 @@ fn assert_at_rest(model: &Model, word: &str) {
     let limit = budget("questions of a hook that changes something") + budget("confirmed");
     assert!(most(&checks) > limit, "remembered answers are not being verified: {checks:?}");
     let log = model.log();
-    assert_eq!(older(&log), before, "{}", model.story());
+    assert_eq!(older(&log), before);
 }
 
 /// The packed charm plus the file that makes it verify every remembered answer.

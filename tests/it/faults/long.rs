@@ -261,7 +261,7 @@ fn two_of_three_are_lost_and_come_back_while_the_recovered_unit_is_down() {
             model.check(unit);
             let told = model.shown(unit);
             let is_told = told.contains("predates the recovery of the quorum on etcd/0");
-            assert!(is_told, "{unit}: {told}\n{}\n{}", model.run(&["show-unit", unit]), model.story());
+            assert!(is_told, "{unit}: {told}\n{}", model.run(&["show-unit", unit]));
         }
         model.start_machines(["etcd/0"]);
         // A hook that died with its machine runs again first.

@@ -84,23 +84,18 @@ impl Model {
     pub fn run(&self, arguments: &[&str]) -> String {
         let output = self.attempt(arguments);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if !output.status.success() {
-            panic!(
-                "juju-sim {arguments:?}: {}\n{}{}\n{}",
-                output.status,
-                text(&output.stdout),
-                text(&output.stderr),
-                self.story()
-            );
-        }
+        let (status, said) = (output.status, text(&output.stdout) + &text(&output.stderr));
+        assert!(status.success(), "juju-sim {arguments:?}: {status}\n{said}");
         text(&output.stdout)
     }
 
-    /// What a reader of a failed test needs.
-    pub fn story(&self) -> String {
-        let output =
-            |arguments: &[&str]| String::from_utf8_lossy(&self.attempt(arguments).stdout).into_owned();
-        format!("{}\n{}", output(&["status"]), output(&["debug-log", "--no-tail", "-n", "120"]))
+    /// What a reader of a failed test needs: the status, the steps that led there, and the last calls.
+    fn story(&self) -> String {
+        let steps: &[&str] = &["debug-log", "--no-tail", "--level", "INFO", "-n", "200"];
+        let parts = [&["status"], steps, &["debug-log", "--no-tail", "-n", "40"]];
+        parts
+            .map(|arguments| String::from_utf8_lossy(&self.attempt(arguments).stdout).into_owned())
+            .join("\n")
     }
 
     pub fn status(&self) -> Value {
@@ -183,6 +178,9 @@ impl Model {
 
 impl Drop for Model {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", self.story());
+        }
         self.ledger.write_row(|| (self.unwanted_failures().len(), self.refusals_to_leave()));
         let output = self.attempt(&["destroy-model", "--no-prompt"]);
         if !output.status.success() && !std::thread::panicking() {
