@@ -22,7 +22,7 @@ mod snap;
 mod storage;
 mod upgrade;
 
-pub(crate) use defragment::{defragment, why_no_room_to_defragment};
+pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
 pub use error::StepError;
 pub use fence::set as set_fence;
 pub use files::check_room;

@@ -115,7 +115,7 @@ impl Action {
             Action::Debug => debug::run(context, &machine().await).await,
             Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
             Action::Downgrade(given) => {
-                let leader = call.on_leader(world?, "downgrade the cluster", given.check)?;
+                let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await
             }
             Action::Health => health::run().await,
@@ -124,7 +124,7 @@ impl Action {
             Action::ListClients => Ok(clients::list(&world?.world)),
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
             Action::PackageClientCredentials(given) => {
-                let world = call.on_leader(world?, "sign for a name", given.name.is_empty())?;
+                let world = call.on_leader(world?, "sign for a name", " name=…", given.name.is_empty())?;
                 let report = package_credentials::run(&world, &given, tools).await?;
                 // A person's pair works only once it has its user. The shared one changes nothing.
                 if !given.name.is_empty() {
@@ -136,12 +136,14 @@ impl Action {
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RevokeClient(given) => {
-                clients::revoke(&call.on_leader(world?, "revoke a client", false)?, &given, tools).await
+                clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)
+                    .await
             }
             Action::SnapUpgrade(given) => snap_upgrade::run(call, world?, &given).await,
             Action::Snapshot(given) => snapshot::run(unit, &machine().await?, &given, tools).await,
             Action::Upgrade(given) => {
-                upgrade::run(call, &call.on_leader(world?, "upgrade all units", given.check)?, &given).await
+                upgrade::run(call, &call.on_leader(world?, "upgrade all units", "", given.check)?, &given)
+                    .await
             }
             Action::VerifyBackup(given) => backups::verify(&machine().await?.host, &given, tools).await,
         }

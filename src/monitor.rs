@@ -17,16 +17,14 @@ pub const ARGUMENT: &str = "monitor";
 
 /// Runs until systemd stops it.
 pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
+    let (flags, tasks): (Vec<_>, Vec<_>) = arguments.partition(|argument| argument == "backups");
+    let has_store = !flags.is_empty();
     let task = async |argument: String| match argument.split_once('=') {
-        Some(("local", address)) => server::serve(address.parse()?, false).await,
-        Some(("remote", address)) => server::serve(address.parse()?, true).await,
+        Some(("local", address)) => server::serve(address.parse()?, false, has_store).await,
+        Some(("remote", address)) => server::serve(address.parse()?, true, has_store).await,
         Some(("etcd", url)) => health::follow(url).await,
-        None if argument == "backups" => {
-            metrics::HAS_STORE.store(true, std::sync::atomic::Ordering::Relaxed);
-            Ok(())
-        }
         None if argument == "log" => log::copy().await,
         _ => bail!("cannot use the argument {argument:?}"),
     };
-    try_join_all(arguments.map(task)).await.map(drop)
+    try_join_all(tasks.into_iter().map(task)).await.map(drop)
 }

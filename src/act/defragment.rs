@@ -19,7 +19,7 @@ use crate::world::{World, room};
 const CATCH_UP: Duration = Duration::from_secs(60);
 /// Bytes that must stay free on the disk beside a second database.
 const RESERVE: u64 = 32 << 20;
-const LOOK: &str = "run the health action, and try again once all members are healthy";
+pub(crate) const LOOK_FIRST: &str = "run the health action, and try again once all members are healthy";
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
@@ -38,15 +38,11 @@ pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
         let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
         let database = client.lock_database(status).await?.ok_or_else(saving)?;
         let outcome = under_restart_lock(world, async || unless_joined(world, status).await).await;
-        if let Err(error) = database.unlock().await {
-            tracing::warn!(%error, "could not release the database's lock; it expires with its lease");
-        }
+        database.release().await;
         outcome
     }
     .await;
-    if let Err(error) = maintenance.unlock().await {
-        tracing::warn!(%error, "could not release the maintenance lock; it expires with its lease");
-    }
+    maintenance.release().await;
     outcome
 }
 
@@ -89,7 +85,7 @@ pub(crate) async fn defragment(name: &str, client: &Client, before: i64) -> Resu
     // A linearizable read is answered only once everything before it has been applied.
     let caught_up = insist(CATCH_UP, async || client.confirm_quorum().await).await;
     caught_up.with_context(|| {
-        format!("{name} is defragmented but did not catch up within {} s; {LOOK}", CATCH_UP.as_secs())
+        format!("{name} is defragmented but did not catch up within {} s; {LOOK_FIRST}", CATCH_UP.as_secs())
     })?;
     let after = client.status().await.with_context(|| format!("cannot read the size of {name}"))?;
     Ok(after.db_size_bytes)

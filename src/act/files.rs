@@ -25,21 +25,18 @@ const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";
 /// the client files are for the charm's own pair, the shared one goes to their record.
 pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Result<()> {
     files::make_dir(COMMON, 0o755).with_context(|| format!("cannot create {COMMON}"))?;
-    let all = [
-        ("ca.crt", &credentials.ca, 0o644),
-        ("server.key", &credentials.server_key, 0o600),
-        ("server.crt", &credentials.server_certificate, 0o644),
-        ("client.key", &credentials.client_key, 0o600),
-        ("client.crt", &credentials.client_certificate, 0o644),
-    ];
+    let put = |name: &str, text: &str, mode| write(&format!("{COMMON}/{name}"), text, mode);
+    put("ca.crt", &credentials.ca, 0o644)?;
+    put("server.key", &credentials.server_key, 0o600)?;
+    put("server.crt", &credentials.server_certificate, 0o644)?;
     let record = &world.host.gates.record;
-    for (name, text, mode) in all.into_iter().take(if record.shared.is_some() { 3 } else { 5 }) {
-        write(&format!("{COMMON}/{name}"), text, mode)?;
+    if record.shared.is_some() {
+        // The two files have the charm's own pair.
+        return StateFile::Gates
+            .write_record(&GateRecord { shared: Some(credentials.shared()), ..record.clone() });
     }
-    if record.shared.is_none() {
-        return Ok(());
-    }
-    StateFile::Gates.write_record(&GateRecord { shared: Some(credentials.shared()), ..record.clone() })
+    put("client.key", &credentials.client_key, 0o600)?;
+    put("client.crt", &credentials.client_certificate, 0o644)
 }
 
 /// The mark is written before the file, as in [`write_config`].

@@ -109,7 +109,7 @@ async fn nothing_is_defragmented_while_a_member_is_added_or_down() {
     assert_eq!(
         rolled.failure.as_deref(),
         Some(
-            "cannot defragment now: etcd1 is still joining; run the health action, and this one again once all members are healthy"
+            "cannot defragment now: etcd1 is still joining; run the health action, and try again once all members are healthy"
         )
     );
     servers.pop();

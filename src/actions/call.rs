@@ -39,14 +39,20 @@ impl Call<'_> {
         Seen::of(self.facts().await?, self.tools).await
     }
 
-    /// The world, if this unit is the leader or the action only looks. `what`: what it does otherwise.
-    pub fn on_leader(self, Seen { world, .. }: Seen, what: &str, only_checks: bool) -> Result<World> {
+    /// The world, if this unit is the leader or the action only looks. `what`: what it does otherwise; `words`: what
+    /// follows the action's name in the command that the operator is told.
+    pub fn on_leader(
+        self,
+        Seen { world, .. }: Seen,
+        what: &str,
+        words: &str,
+        only_checks: bool,
+    ) -> Result<World> {
         let application = world.unit.application();
         ensure!(
             only_checks || world.leads(),
-            "only the leader can {what}: juju run {application}/leader {}{}",
-            self.name,
-            if self.name.contains("-client") { " name=…" } else { "" }
+            "only the leader can {what}: juju run {application}/leader {}{words}",
+            self.name
         );
         Ok(world)
     }

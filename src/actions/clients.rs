@@ -21,8 +21,7 @@ pub(super) fn list(world: &World) -> Report {
     let mut lines: Vec<String> = grants.map(|grant| line(world, grant)).collect();
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
-    let gates = &world.host.gates;
-    if !gates.are_used() || gates.record.trust.contains(&Anchor::SignerOfClients) {
+    if world.host.gates.admits(&Anchor::SignerOfClients) {
         lines.push("and anybody with a certificate from the authority of the server certificates".to_owned());
     }
     results.insert("output".to_owned(), lines.join("\n"));

@@ -21,8 +21,6 @@ pub(super) const ELECTION: Duration = Duration::from_secs(2);
 pub(super) const NO_CERTIFICATES: &str =
     "this unit has no certificates yet; relate etcd to a certificate authority and wait until it is active";
 
-pub(super) const LOOK_FIRST: &str = "run the health action, and this one again once all members are healthy";
-
 /// A cluster with a quorum.
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -163,10 +161,8 @@ impl Exclusive {
 }
 
 pub(super) async fn release(lock: Option<Lock>) {
-    if let Some(lock) = lock
-        && let Err(error) = lock.unlock().await
-    {
-        tracing::warn!(%error, "could not release a lock; it expires within {} s", ClusterLock::TTL_S);
+    if let Some(lock) = lock {
+        lock.release().await;
     }
 }
 

@@ -84,8 +84,7 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
 
 /// Whom this unit's ports trust, and what `by_role` would cost or does.
 fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
-    let gates = &look.host.gates;
-    let has_signer = |signer| !gates.are_used() || gates.record.trust.contains(&signer);
+    let has_signer = |signer| look.host.gates.admits(&signer);
     let own = if look.host.restart_due.is_some() {
         "own authority, from the pending restart on"
     } else {

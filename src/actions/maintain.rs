@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 
 use super::alarms::{disarm_all, in_words, of_kind};
-use super::cluster::{Cluster, Exclusive, LOOK_FIRST, why_not_busy};
+use super::cluster::{Cluster, Exclusive, why_not_busy};
 use super::report::{Report, Results};
 use super::{compact, defrag};
+use crate::act::LOOK_FIRST;
 use crate::etcd::{AlarmKind, Client, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;

@@ -119,10 +119,8 @@ pub async fn while_locked<T>(client: &Client, saving: impl Future<Output = Resul
         None => None,
     };
     let saved = saving.await;
-    if let Some(lock) = lock
-        && let Err(error) = lock.unlock().await
-    {
-        tracing::debug!(%error, "could not release the database lock; it expires");
+    if let Some(lock) = lock {
+        lock.release().await;
     }
     saved
 }

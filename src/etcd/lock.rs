@@ -219,6 +219,13 @@ impl Lock {
         self.keeper.abort();
         self.client.revoke(self.lease).await
     }
+
+    /// The same where the work is done, whatever becomes of the lock.
+    pub async fn release(self) {
+        if let Err(error) = self.unlock().await {
+            tracing::warn!(%error, "could not release a lock; it expires with its lease");
+        }
+    }
 }
 
 impl Drop for Lock {

@@ -1,8 +1,6 @@
 //! The charm's own metrics, in Prometheus' text format. Ages are computed for each request, so they keep growing
 //! when the backup service has stopped reporting. What is unknown has no series.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use super::health;
 use crate::clock;
 use crate::host::record;
@@ -12,9 +10,6 @@ use crate::tls::{self, Certificate};
 use crate::world::InstalledCertificates;
 use crate::world::backups::Standing;
 
-/// Set if the operator has asked for backups, whether or not their service could be set up.
-pub(super) static HAS_STORE: AtomicBool = AtomicBool::new(false);
-
 /// What the metrics are made of.
 struct Facts {
     has_store: bool,
@@ -23,7 +18,8 @@ struct Facts {
     certificates: Vec<(&'static str, Certificate)>,
 }
 
-pub(super) fn now() -> String {
+/// `has_store`: the operator has asked for backups, whether or not their service could be set up.
+pub(super) fn now(has_store: bool) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
     // Of the CAs only those in use count: an earlier one stays in the file for a while.
@@ -32,7 +28,7 @@ pub(super) fn now() -> String {
     let ca = issuers.certificates().iter().min_by_key(|ca| ca.not_after_s).cloned();
     let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
     let facts = Facts {
-        has_store: HAS_STORE.load(Ordering::Relaxed),
+        has_store,
         standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
         certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
     };

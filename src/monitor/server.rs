@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// With TLS it presents etcd's own certificate, and admits those whom etcd's client port trusts. A port that is
 /// taken is tried again, so that the other one is still served.
-pub(super) async fn serve(address: SocketAddr, has_tls: bool) -> Result<()> {
+pub(super) async fn serve(address: SocketAddr, has_tls: bool, has_store: bool) -> Result<()> {
     let listener = loop {
         match TcpListener::bind(address).await {
             Ok(listener) => break listener,
@@ -40,7 +40,7 @@ pub(super) async fn serve(address: SocketAddr, has_tls: bool) -> Result<()> {
             continue;
         };
         tokio::spawn(async move {
-            if let Ok(Err(error)) = timeout(PATIENCE, converse(stream, has_tls)).await {
+            if let Ok(Err(error)) = timeout(PATIENCE, converse(stream, has_tls, has_store)).await {
                 tracing::debug!("cannot answer a request for metrics: {error:#}");
             }
             drop(place);
@@ -49,23 +49,23 @@ pub(super) async fn serve(address: SocketAddr, has_tls: bool) -> Result<()> {
 }
 
 /// The files are read for each connection, since hooks replace them.
-async fn converse(stream: TcpStream, has_tls: bool) -> Result<()> {
+async fn converse(stream: TcpStream, has_tls: bool, has_store: bool) -> Result<()> {
     if !has_tls {
-        return answer(stream).await;
+        return answer(stream, has_store).await;
     }
     let file = |name| record::text(format!("{COMMON}/{name}"))?.context("this unit has no certificates yet");
     let trusted = record::text(gates::CLIENTS)?.map_or_else(|| file("ca.crt"), Ok)?;
     let settings = tls::server_settings(&file("server.crt")?, &file("server.key")?, &trusted)?;
-    answer(TlsAcceptor::from(Arc::new(settings)).accept(stream).await?).await
+    answer(TlsAcceptor::from(Arc::new(settings)).accept(stream).await?, has_store).await
 }
 
-async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<()> {
+async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, has_store: bool) -> Result<()> {
     let (mut request, mut line) = (BufReader::new((&mut stream).take(REQUEST_BYTES_MAX)), Vec::new());
     while line != b"\r\n" {
         line.clear();
         ensure!(request.read_until(b'\n', &mut line).await? > 0, "the request is incomplete or too long");
     }
-    let text = metrics::now();
+    let text = metrics::now(has_store);
     let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nConnection: close";
     stream.write_all(format!("{head}\r\nContent-Length: {}\r\n\r\n{text}", text.len()).as_bytes()).await?;
     Ok(stream.shutdown().await?)
@@ -78,7 +78,7 @@ mod tests {
     async fn ask(request: &[u8]) -> (Result<()>, String) {
         let (mut near, far) = tokio::io::duplex(1 << 20);
         near.write_all(request).await.unwrap();
-        let (outcome, mut text) = (answer(far).await, String::new());
+        let (outcome, mut text) = (answer(far, true).await, String::new());
         near.read_to_string(&mut text).await.unwrap();
         (outcome, text)
     }
@@ -87,7 +87,7 @@ mod tests {
     async fn a_whole_request_is_answered_and_an_endless_one_is_not() {
         let (_, text) = ask(b"GET /metrics HTTP/1.1\r\nHost: here\r\n\r\n").await;
         assert!(
-            text.starts_with("HTTP/1.1 200 OK") && text.contains("\netcd_charm_backups_configured "),
+            text.starts_with("HTTP/1.1 200 OK") && text.contains("\netcd_charm_backups_configured 1\n"),
             "{text}"
         );
         let (outcome, text) = ask(&vec![b'x'; 20 << 10]).await;

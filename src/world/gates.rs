@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::JujuFacts;
 use crate::relations::access::Authorities;
 use crate::relations::certificates::Pair;
-use crate::relations::gates::Trust;
+use crate::relations::gates::{Anchor, Trust};
 use crate::tls::{self, Certificate};
 
 /// Those files as they were found.
@@ -77,6 +77,11 @@ impl Gates {
     /// Whether etcd's configuration names these files, or is to.
     pub fn are_used(&self) -> bool {
         !self.record.trust.is_empty()
+    }
+
+    /// Whether a port trusts the signer, or is to; `signer` says which port.
+    pub fn admits(&self, signer: &Anchor) -> bool {
+        !self.are_used() || self.record.trust.contains(signer)
     }
 
     /// Whether etcd can read the revocation list, and finds there what it should.

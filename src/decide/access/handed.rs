@@ -20,14 +20,15 @@ enum Source {
     Unchanged,
 }
 
-/// Whom a relation's grant is for, if it takes credentials.
+/// The endpoints that take credentials, each with whom its relations' grants are for.
+pub(super) const HOLDERS: [(Endpoint, Holder); 3] = [
+    (Endpoint::Db, Holder::Db),
+    (Endpoint::Proxy, Holder::Proxy),
+    (Endpoint::Prometheus, Holder::Prometheus),
+];
+
 pub(super) fn holder(endpoint: Endpoint) -> Option<Holder> {
-    let all = [
-        (Endpoint::Db, Holder::Db),
-        (Endpoint::Proxy, Holder::Proxy),
-        (Endpoint::Prometheus, Holder::Prometheus),
-    ];
-    all.into_iter().find_map(|(one, holder)| (one == endpoint).then_some(holder))
+    HOLDERS.into_iter().find_map(|(one, holder)| (one == endpoint).then_some(holder))
 }
 
 /// A unit that is still starting may not see every relation. One whose member is down does.
@@ -53,10 +54,7 @@ fn source(w: &World, ledger: &Ledger, one: &Related) -> Source {
         return if is_trusted || has_signers == Some(true) { Source::Signer } else { Source::Unchanged };
     }
     let grant = ledger.grants.get(&one.relation.tag());
-    let is_usable = |leaf: Certificate| {
-        let is_trusted = |anchor: &Anchor| anchor.has_issued(&leaf) && trust::is_everywhere(w, anchor);
-        leaf.is_valid(tls::seconds(w.now_s)) && gates.record.trust.iter().any(is_trusted)
-    };
+    let is_usable = |leaf: Certificate| leaf.is_valid(tls::seconds(w.now_s)) && trust::is_admitted(w, &leaf);
     if let Some(pair) =
         grant.filter(|grant| grant.leaf().is_some_and(is_usable)).and_then(|grant| grant.pair())
     {

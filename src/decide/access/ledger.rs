@@ -125,8 +125,7 @@ fn relations(w: &World, ledger: &mut Ledger) {
         present.insert(tag);
     }
     present.extend(w.unread.iter().map(|one| one.relation.tag()));
-    let is_of_relation =
-        |grant: &Grant| matches!(grant.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
+    let is_of_relation = |grant: &Grant| handed::HOLDERS.iter().any(|(_, holder)| grant.holder == *holder);
     let ended = ledger.grants.iter().filter(|(tag, grant)| is_of_relation(grant) && !present.contains(*tag));
     let ended: Vec<String> =
         ended.filter(|_| handed::knows_its_relations(w)).map(|(tag, _)| tag.clone()).collect();

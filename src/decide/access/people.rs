@@ -15,12 +15,8 @@ const NOT_YET: &str = "the members do not trust the application's own authority 
 /// The pair for whoever is not named. It is never the charm's own.
 pub fn shared(w: &World) -> Result<Pair, String> {
     let ledger = &w.peers.ledger;
-    let is_trusted = |pair: &Pair| {
-        let leaf = Certificate::leaf(&pair.certificate);
-        leaf.is_some_and(|leaf| {
-            w.host.gates.record.trust.iter().any(|it| it.has_issued(&leaf) && trust::is_everywhere(w, it))
-        })
-    };
+    let is_trusted =
+        |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| trust::is_admitted(w, &it));
     let pair = if ledger.has_own_clients {
         ledger.grants.get(ledger::SHARED).and_then(|grant| grant.pair()).filter(is_trusted)
     } else {

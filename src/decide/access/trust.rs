@@ -4,6 +4,7 @@ use crate::decide::certificates::ca_rotation::who_does_not;
 use crate::paths::gates::MEMBER;
 use crate::relations::access::{Authorities, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates};
+use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::renewal::PairState;
 
@@ -30,6 +31,11 @@ pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.gates.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used
         || (here(w).contains(anchor) && who_does_not(w, |peer| peer.gates.trusted.contains(anchor)).is_none())
+}
+
+/// Whether every member admits this certificate from an own authority.
+pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
+    w.host.gates.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
 /// Whether it is certain that no running server trusts a single certificate.

@@ -245,9 +245,7 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
     // Once both ports have left the signer, only clients read this file.
-    let (gates, is_running) = (&w.host.gates, !w.host.service.is_stopped());
-    let restart =
-        is_running && (!gates.are_used() || Anchor::SIGNERS.iter().any(|it| gates.record.trust.contains(it)));
+    let restart = !w.host.service.is_stopped() && Anchor::SIGNERS.iter().any(|it| w.host.gates.admits(it));
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

@@ -67,9 +67,7 @@ impl Round<'_> {
 
     /// If only the own authority signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
-        let gates = &w.host.gates;
-        let has_signed = !gates.are_used() || gates.record.trust.contains(&Anchor::SignerOfClients);
-        w.has_clients() && (self.load == Load::Authority || has_signed)
+        w.has_clients() && (self.load == Load::Authority || w.host.gates.admits(&Anchor::SignerOfClients))
     }
 
     /// Juju passes nothing on before a hook ends.

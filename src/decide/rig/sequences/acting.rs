@@ -10,7 +10,9 @@ use crate::state::restore::{Journal, Phase};
 use crate::state::upgrade::PendingUpgrade;
 use crate::step::{Removal, Step};
 use crate::world::orphans::may_retire;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents, why_not_restart};
+use crate::world::restart_safety::{
+    Dependents, RestartKind, dependents, has_waited_for_quorum, why_not_restart,
+};
 use crate::world::{ConfigFile, Host, OwnServer, Reading, RestartDue, World};
 
 /// Why a step was not done.
@@ -189,6 +191,7 @@ fn start(model: &mut Model, number: Machine) -> Outcome {
 fn check_others(w: &World, errand: RestartKind) -> Outcome {
     match dependents(w, errand) {
         Dependents::Alone => Ok(()),
+        Dependents::Unknown(why) if has_waited_for_quorum(w) => Err(StepError::Failed(why)),
         Dependents::Unknown(why) => Err(StepError::Retry(why)),
         Dependents::Others => why_not_restart(w).map_or(Ok(()), |why| Err(StepError::Retry(why))),
     }
