@@ -1,6 +1,9 @@
 //! `health`: how every member answers when asked directly, and whether there is a quorum.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
+use futures_util::future::join_all;
 
 use super::report::{Report, Results};
 use super::{alarms, cluster};
@@ -12,13 +15,34 @@ use crate::relations::gates::Anchor;
 use crate::world::backups::Standing;
 use crate::world::{Health, Membership, OwnServer};
 
+/// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
+const CATCH_UP: Duration = Duration::from_secs(10);
+
 pub(super) async fn run() -> Result<Report> {
     let mut look = observe::local().await?;
     if let Membership::Unconfirmed { .. } = look.etcd.membership {
         tokio::time::sleep(cluster::ELECTION).await;
         look = observe::local().await?;
     }
+    find_stuck(&mut look).await;
     report(&look).await
+}
+
+/// Marks the voters that look healthy by their status, but serve no read while others do. Hooks do not ask this: it
+/// takes long, and the status that they set would outlast a member that is only catching up.
+async fn find_stuck(look: &mut Local) {
+    let members = look.etcd.membership.last_known().to_vec();
+    let seems_well = |one: &&Member| !one.learner && look.etcd.health.get(&one.id) == Some(&Health::Healthy);
+    let ask = async |one: &Member| (one.id, observe::serves_reads(one, &look.host, CATCH_UP).await);
+    let answers = join_all(members.iter().filter(seems_well).map(ask)).await;
+    let (serving, stuck): (Vec<_>, Vec<_>) = answers.into_iter().partition(|(_, serves)| *serves);
+    if serving.is_empty() || stuck.is_empty() {
+        return;
+    }
+    let why = Health::Unhealthy("serves no reads; check its disk".to_owned());
+    look.etcd.health.extend(stuck.into_iter().map(|(member, _)| (member, why.clone())));
+    // There is a quorum, even if this unit's own member cannot confirm it.
+    look.etcd.membership = Membership::Confirmed(members);
 }
 
 async fn report(look: &Local) -> Result<Report> {
@@ -56,12 +80,15 @@ async fn report(look: &Local) -> Result<Report> {
     results.extend(access(look).map(|(key, value)| (format!("access.{key}"), value)));
     let alarms = alarms::told(&look.etcd.alarms);
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
+    let has_sick = members.iter().any(is_sick);
+    // A sick member may be why the alarms cannot be listed.
+    let is_explained = has_sick && look.etcd.alarms.known().is_none();
     let failure = if let Some(cause) = without_quorum {
         Some(format!("the cluster has no quorum: {cause}; bring the missing machines back"))
-    } else if !look.etcd.has_no_alarms() {
+    } else if !look.etcd.has_no_alarms() && !is_explained {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))
     } else {
-        members.iter().any(is_sick).then(|| "a member is unhealthy; see the results".to_owned())
+        has_sick.then(|| "a member is unhealthy; see the results".to_owned())
     };
     lines.push(if failure.is_none() { "cluster is healthy" } else { "cluster is unhealthy" }.to_owned());
     results.insert("alarms".to_owned(), alarms);

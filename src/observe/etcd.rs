@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 
 use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
 use crate::juju::UnitName;
+use crate::retry::insist;
 use crate::servers::Servers;
 use crate::world::quorum::quorum;
 use crate::world::{
@@ -122,6 +123,15 @@ async fn ask_status(
 ) -> Result<(MemberStatus, Client), etcd::Error> {
     let client = client(endpoint, credentials)?;
     Ok((client.status().await?, client))
+}
+
+/// Whether a member serves a read through the quorum within this time. One whose disk hangs still reports its status,
+/// with the raft leader that it heard of last.
+pub async fn serves_reads(member: &Member, host: &Host, limit: Duration) -> bool {
+    let Some((url, credentials)) = member.client_urls.first().zip(host.client_credentials()) else {
+        return false;
+    };
+    insist(limit, async || client(url, &credentials)?.prove_quorum().await).await.is_ok()
 }
 
 /// A member's own status, if it answers.
