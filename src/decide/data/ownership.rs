@@ -115,8 +115,10 @@ fn is_own(w: &World) -> bool {
         let others = w.peers.all().filter_map(|peer| peer.record.cluster);
         // The record names an earlier cluster than the databag if the whole machine was set back.
         let recorded = claim.and_then(|claim| claim.cluster);
-        // A second restore may replace a cluster that this unit has joined before it could record that.
-        let agreed = agreed.into_iter().chain(w.peers.cluster.replaced.iter().copied());
+        // A second restore may replace a cluster that this unit has joined before it could record that. The id
+        // alone proves nothing: a restored v2 backup keeps that of its source, which may be another application.
+        let replaced = w.peers.cluster.replaced.iter().copied().filter(|_| claim.is_some());
+        let agreed = agreed.into_iter().chain(replaced);
         if known.into_iter().chain(recorded).chain(agreed).chain(others).any(|cluster| cluster == found) {
             return true;
         }
@@ -289,6 +291,9 @@ mod tests {
         (w.peers.cluster.cluster, w.peers.cluster.replaced) = (Some(second), [CLUSTER, first].into());
         assert_eq!(foreign(&w), None);
         assert_eq!(next(&w), Next::Do(Step::StopService));
+        let mut w = redeployed();
+        w.peers.cluster.replaced = [FOREIGN].into();
+        assert!(foreign(&w).is_some(), "the source of a v2 backup has the same id");
     }
 
     /// Two applications on one machine, the first with its data on storage.
