@@ -8,41 +8,50 @@ use futures_util::future::join_all;
 use super::report::{Report, Results};
 use super::{alarms, cluster};
 use crate::clock;
-use crate::etcd::{self, Member};
+use crate::etcd::{self, Member, MemberId};
 use crate::host;
 use crate::observe::{self, Local};
 use crate::relations::gates::Anchor;
 use crate::world::backups::Standing;
-use crate::world::{Health, Membership, OwnServer};
+use crate::world::{Etcd, Health, Membership, OwnServer};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 pub(super) async fn run() -> Result<Report> {
     let mut look = observe::local().await?;
+    let reads = reads(&look).await;
     if let Membership::Unconfirmed { .. } = look.etcd.membership {
         tokio::time::sleep(cluster::ELECTION).await;
         look = observe::local().await?;
     }
-    find_stuck(&mut look).await;
+    weigh(&mut look.etcd, &reads);
     report(&look).await
 }
 
-/// Marks the voters that look healthy by their status, but serve no read while others do. Hooks do not ask this: it
-/// takes long, and the status that they set would outlast a member that is only catching up.
-async fn find_stuck(look: &mut Local) {
-    let members = look.etcd.membership.last_known().to_vec();
+/// Whether each voter that looks healthy by its status serves a read. Hooks do not ask this: it takes long, and the
+/// status that they set would outlast a member that is only catching up.
+async fn reads(look: &Local) -> Vec<(MemberId, bool)> {
     let seems_well = |one: &&Member| !one.learner && look.etcd.health.get(&one.id) == Some(&Health::Healthy);
     let ask = async |one: &Member| (one.id, observe::serves_reads(one, &look.host, CATCH_UP).await);
-    let answers = join_all(members.iter().filter(seems_well).map(ask)).await;
-    let (serving, stuck): (Vec<_>, Vec<_>) = answers.into_iter().partition(|(_, serves)| *serves);
-    if serving.is_empty() || stuck.is_empty() {
+    join_all(look.etcd.membership.last_known().iter().filter(seems_well).map(ask)).await
+}
+
+/// One read proves a quorum, even if this unit's own member cannot confirm it. Then it is a member's own fault if it
+/// serves none.
+fn weigh(etcd: &mut Etcd, reads: &[(MemberId, bool)]) {
+    let last_known = etcd.membership.last_known().to_vec();
+    if reads.is_empty() || last_known.is_empty() {
         return;
     }
-    let why = Health::Unhealthy("serves no reads; check its disk".to_owned());
-    look.etcd.health.extend(stuck.into_iter().map(|(member, _)| (member, why.clone())));
-    // There is a quorum, even if this unit's own member cannot confirm it.
-    look.etcd.membership = Membership::Confirmed(members);
+    if reads.iter().any(|(_, serves)| *serves) {
+        let why = Health::Unhealthy("serves no reads; check its disk and its log".to_owned());
+        etcd.health
+            .extend(reads.iter().filter(|(_, serves)| !serves).map(|(member, _)| (*member, why.clone())));
+        etcd.membership = Membership::Confirmed(last_known);
+    } else if matches!(etcd.membership, Membership::Confirmed(_)) {
+        etcd.membership = Membership::Unconfirmed { cause: "no member serves a read".to_owned(), last_known };
+    }
 }
 
 async fn report(look: &Local) -> Result<Report> {
@@ -194,6 +203,20 @@ async fn describe(member: &Member, health: Option<&Health>, look: &Local) -> Res
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{member, settled, three};
+
+    #[test]
+    fn the_quorum_is_judged_by_the_reads_of_all_members() {
+        let ids = three().iter().map(|one| one.id).collect::<Vec<_>>();
+        let unconfirmed = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
+        let weighed = |membership: &Membership, serves: [bool; 3]| {
+            let mut etcd = Etcd { membership: membership.clone(), ..settled(0, &three()).etcd };
+            weigh(&mut etcd, &ids.iter().copied().zip(serves).collect::<Vec<_>>());
+            (matches!(etcd.membership, Membership::Confirmed(_)), etcd.health[&ids[0]] == Health::Healthy)
+        };
+        assert_eq!(weighed(&unconfirmed, [true; 3]), (true, true));
+        assert_eq!(weighed(&unconfirmed, [false, true, true]), (true, false));
+        assert_eq!(weighed(&Membership::Confirmed(three()), [false; 3]), (false, true));
+    }
 
     #[tokio::test]
     async fn a_joining_member_does_not_report_a_lost_quorum() {
