@@ -62,23 +62,27 @@ reasons! {
         remedy: "follow the status: bring the unit named there back, or if it is lost for good, remove it \
             and run `recover-quorum` here";
     PredatesLostRecovery
-        Blocked: "This unit's data predates the recovery of the quorum on units that are gone: if you have a \
-            newer snapshot, run the action restore, otherwise run the action recover-quorum here",
+        Blocked: "This unit's data predates the recovery of the quorum on units that are gone: if the action \
+            list-backups shows newer data, or you have a newer snapshot, run the action restore, otherwise run \
+            the action recover-quorum here",
         meaning: "this member came back after the quorum was recovered without it, and the units of the \
             recovered cluster have since been removed. etcd stays stopped, since its data lacks their \
             writes",
-        remedy: "[restore](../how-to/restore.md) a newer snapshot, or [recover the \
+        remedy: "restore newer data [from the store](../how-to/restore-from-the-store.md) or [from a \
+            snapshot](../how-to/restore.md), or [recover the \
             quorum](../how-to/recover-lost-quorum.md) from this unit's data";
     AllDataLost {
         unit: UnitName = "etcd/0", application: String = "etcd", here: &'static str = "on the leader"
     }
-        Blocked: "All data of the cluster is lost: juju attach-storage {unit} ID if detached storage has it \
-            (see juju storage), otherwise juju attach-resource {application} snapshot=FILE.gz, then run the \
-            action restore {here}; without a snapshot remove the application and deploy it again",
+        Blocked: "All data of the cluster is lost: if there are backups, run the action list-backups, then \
+            restore revision=latest {here}; if detached storage has the data (see juju storage), juju \
+            attach-storage {unit} ID; with a snapshot, juju attach-resource {application} snapshot=FILE.gz, \
+            then run the action restore {here}",
         meaning: "a cluster was started, but neither this unit nor any other has its data",
-        remedy: "if `juju storage` lists detached storage with it, [attach that](../how-to/use-storage.md); \
-            otherwise [restore a snapshot](../how-to/restore.md#when-all-data-is-lost); without one, remove \
-            the application and deploy it again";
+        remedy: "[restore from the store or from a snapshot](../how-to/restore.md#when-all-data-is-lost). If \
+            `juju storage` lists detached storage with the data, [attach that](../how-to/use-storage.md) \
+            instead: it also has the last writes. Only if there is none of these, remove the application and \
+            deploy it again";
     RestoreUnderWay { unit: UnitName = "etcd/0" }
         Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until it has ended; if that \
             unit cannot finish it, run the action alarm-disarm here",
@@ -105,5 +109,6 @@ reasons! {
         remedy: "stop the writers and save a snapshot of each unit. Most versions of etcd do not say which \
             member is wrong: compare with `juju exec --unit etcd/0 -- bash -lc 'etcdctl endpoint hashkv \
             --cluster -w table'`. If exactly one differs, remove that unit, run `alarm-disarm`, and add \
-            another; otherwise [restore](../how-to/restore.md) the correct snapshot";
+            another; otherwise restore the time before the alarm [from the \
+            store](../how-to/restore-from-the-store.md), or [the correct snapshot](../how-to/restore.md)";
 }

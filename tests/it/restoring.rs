@@ -257,18 +257,30 @@ fn a_backup_of_v2_keys_comes_back(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
-/// The only unit with data loses its disk: only a snapshot is left.
+/// The only unit with data loses it, twice: first the store is left, then only a snapshot.
 #[test]
-fn a_cluster_that_lost_all_data_starts_from_a_snapshot() {
+fn a_cluster_that_lost_all_data_starts_from_the_store_or_a_snapshot() {
     let home = tempfile::tempdir().unwrap();
     let model = Model::with_cluster(PRESENT, 1);
     let written = Writer::deploy(&model).pause();
     assert!(keys(&model, "etcd/0", "put", 500, "v"));
     let snapshot = fetched_snapshot(&model, "etcd/0", &home, "v3");
-    model.shell("etcd/0", "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd/current/member");
-    model.check("etcd/0");
-    let told = model.shown("etcd/0");
-    assert!(told.contains("blocked All data of the cluster is lost"), "{told}");
+    let lose_all = || {
+        model.shell("etcd/0", "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd/current/member");
+        let told = model.check("etcd/0").shown("etcd/0");
+        assert!(told.starts_with("blocked All data of the cluster is lost"), "{told}");
+        assert!(told.contains("list-backups, then restore revision=latest here"), "{told}");
+    };
+    model.shell("etcd/0", "mkdir /srv/backups");
+    model.configure("backup_directory=/srv/backups").settle(1);
+    model.run_action("etcd/0", &["create-backup"]);
+    lose_all();
+    assert!(model.run_action("etcd/0", &["list-backups"])["output"].to_string().contains("restorable"));
+    model.run_action("etcd/0", &["restore", "revision=latest"]);
+    model.reset("backup_directory").settle(1);
+    assert!(keys(&model, "etcd/0", "compare", 500, "v"));
+
+    lose_all();
     model.add_units(1);
     model.attach(&format!("snapshot={snapshot}"));
     model.wait_all_idle();

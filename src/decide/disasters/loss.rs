@@ -83,10 +83,12 @@ mod tests {
         let mut w = lost(1);
         let told = done(next(&w));
         assert_eq!(told.kind, StatusKind::Blocked);
-        assert!(told.message.starts_with("All data of the cluster is lost: juju attach"));
-        assert!(told.message.contains("run the action restore on the leader;"), "{told}");
+        let store_first = "All data of the cluster is lost: if there are backups, run the action list-backups, \
+                           then restore revision=latest on the leader;";
+        assert!(told.message.starts_with(store_first), "{told}");
+        assert!(told.message.ends_with("run the action restore on the leader"), "{told}");
         w.leadership = Leadership::Leader;
-        assert!(done(next(&w)).message.contains("run the action restore here;"));
+        assert!(done(next(&w)).message.ends_with("run the action restore here"));
         assert!(own_file(&w).is_some_and(|file| file.contains("initial-cluster-state: existing")));
     }
 
@@ -150,7 +152,7 @@ mod tests {
     #[test]
     fn data_on_detached_storage_is_not_lost() {
         let told = done(next(&lost(1))).message;
-        assert!(told.contains("juju attach-storage etcd/1 ID if detached storage has it"), "{told}");
+        assert!(told.contains("(see juju storage), juju attach-storage etcd/1 ID"), "{told}");
     }
 
     /// The whole site was lost, and all machines were created again.
