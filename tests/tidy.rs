@@ -124,7 +124,7 @@ impl Source {
 }
 
 fn project() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
 fn collect(folder: &Path, found: &mut Vec<PathBuf>) {

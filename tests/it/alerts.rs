@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::sim::{given, run_script};
 
-const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/templates/alert-rules.yaml");
+const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../templates/alert-rules.yaml");
 const RUNBOOK: &str = include_str!("../../docs/reference/alerts.md");
 
 /// An alert, the minute at which it is looked at, series in promtool's notation with one sample a minute, and

@@ -7,7 +7,6 @@ mod options;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcd_charm::yaml;
 use serde_json::Value;
 
 use crate::PRESENT;
@@ -240,7 +239,7 @@ fn resources(model: &Model) {
 fn every_option_and_parameter_has_its_row() {
     let rows = || OPTIONS.iter().chain(OPTIONS_OF_JUJU);
     let settings: Vec<&str> = rows().flat_map(|(settings, _)| *settings).copied().collect();
-    let config: Value = yaml::from_str(include_str!("../../config.yaml")).unwrap();
+    let config: Value = yaml_serde::from_str(include_str!("../../config.yaml")).unwrap();
     for name in config["options"].as_object().unwrap().keys() {
         let is_set = settings.iter().any(|setting| setting.split('=').next() == Some(name));
         assert_ne!(is_set, FREE.contains(&name.as_str()), "{name}");

@@ -4,9 +4,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::PROJECT;
 use crate::sim::{given, run_script};
-
-const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// A program with the charm's names and with what makes its build hard: a procedural macro, a feature of a
 /// dependency, and protoc. It prints how it was built.

@@ -37,7 +37,7 @@ const RELEASES: [(&str, &str); 2] = [("v3.5.33", "3.5/candidate"), ("v3.6.16", "
 
 /// What `make` would build first already exists.
 const MAKE: &str =
-    concat!("#!/bin/sh\n[ \"$*\" = demo ] && exec ", env!("CARGO_MANIFEST_DIR"), "/scripts/demo\n");
+    concat!("#!/bin/sh\n[ \"$*\" = demo ] && exec ", env!("CARGO_MANIFEST_DIR"), "/../scripts/demo\n");
 
 /// Pages read one after the other on the same model: each one except the last leaves it as the next one needs
 /// it.
@@ -155,7 +155,7 @@ fn anchors(text: &str) -> Vec<String> {
 /// No link is broken, and every page is linked.
 #[test]
 fn pages_are_linked_and_links_lead_somewhere() {
-    let project = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let project = Path::new(crate::PROJECT);
     let mut linked = BTreeSet::new();
     for page in pages::all() {
         let text = fs::read_to_string(project.join(&page.path)).unwrap();

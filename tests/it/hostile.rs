@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use etcd_charm::yaml;
 use serde_json::Value;
 
 use crate::PRESENT;
@@ -252,7 +251,7 @@ fn every_action_answers_on_a_cluster_in_trouble() {
 
 #[test]
 fn the_tables_are_those_of_actions_yaml() {
-    let declared: Value = yaml::from_str(include_str!("../../actions.yaml")).unwrap();
+    let declared: Value = yaml_serde::from_str(include_str!("../../actions.yaml")).unwrap();
     let declared: BTreeSet<&str> = declared.as_object().unwrap().keys().map(String::as_str).collect();
     for rows in [NOTHING_INSTALLED, STOPPED, DISK_FULL] {
         let asked: BTreeSet<&str> = rows.iter().map(|(words, _)| words[0]).collect();

@@ -47,6 +47,7 @@ mod migrating;
 mod monitoring;
 mod options;
 mod owners;
+mod packing;
 mod pages;
 mod patches;
 mod quorum;
@@ -62,12 +63,17 @@ mod starting;
 mod storage;
 mod surroundings;
 mod taking_over;
+#[cfg(target_arch = "x86_64")]
+mod terraform;
 mod unreadable;
 mod upgrading;
 mod users;
 mod walking;
 
 use sim::Kind;
+
+/// The project's top directory.
+pub const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Juju 2.9 with etcd 3.4.
 pub const OLD: Kind = Kind { juju: "2.9", channel: "3.4/stable", machines: None };

@@ -132,8 +132,7 @@ fn name(option: &str) -> &str {
 
 #[test]
 fn every_option_is_changed_once() {
-    let declared: Value =
-        etcd_charm::yaml::from_str(&std::fs::read_to_string("config.yaml").unwrap()).unwrap();
+    let declared: Value = yaml_serde::from_str(include_str!("../../config.yaml")).unwrap();
     let mut declared: Vec<&str> =
         declared["options"].as_object().unwrap().keys().map(String::as_str).collect();
     let mut changed: Vec<&str> =

@@ -115,7 +115,7 @@ pub fn line_matches(expected: &str, actual: &str) -> bool {
 
 /// All pages: README.md and everything below docs/, sorted by path.
 pub fn all() -> Vec<Page> {
-    let project = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let project = Path::new(crate::PROJECT);
     let mut paths = vec!["README.md".to_owned()];
     collect(project, "docs", &mut paths);
     paths.sort();

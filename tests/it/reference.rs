@@ -5,12 +5,11 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use etcd_charm::yaml;
 use serde_json::{Map, Value};
 
 /// Compares a page of docs/reference with the expected text, or writes it for `scripts/reference`.
 pub fn check(name: &str, wanted: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference").join(name);
+    let path = Path::new(crate::PROJECT).join("docs/reference").join(name);
     if std::env::var_os("WRITE_REFERENCE").is_some() {
         fs::write(&path, wanted).unwrap();
     }
@@ -20,7 +19,7 @@ pub fn check(name: &str, wanted: &str) {
 
 #[test]
 fn options_are_those_of_config_yaml() {
-    let config: Value = yaml::from_str(include_str!("../../config.yaml")).unwrap();
+    let config: Value = yaml_serde::from_str(include_str!("../../config.yaml")).unwrap();
     let mut page = "# Options\n\nGenerated from `config.yaml` by `scripts/reference`. See [how to change \
                     them](../how-to/change-options.md) and [the error messages for invalid values](bad-input.md).\n\n\
                     | option | type | default | meaning |\n| --- | --- | --- | --- |\n"
@@ -39,7 +38,7 @@ fn options_are_those_of_config_yaml() {
 
 #[test]
 fn actions_are_those_of_actions_yaml() {
-    let actions: Map<String, Value> = yaml::from_str(include_str!("../../actions.yaml")).unwrap();
+    let actions: Map<String, Value> = yaml_serde::from_str(include_str!("../../actions.yaml")).unwrap();
     let mut page = "# Actions\n\nGenerated from `actions.yaml` by `scripts/reference`. Run an action with `juju run UNIT ACTION \
                     [PARAMETER=VALUE…]`. If it fails, it says why and what to do, but `juju run` still exits with \
                     0: see [actions in scripts](../index.md#actions-in-scripts).\n"

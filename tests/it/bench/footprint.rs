@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 
-use etcd_charm::yaml;
 use serde_json::Value;
 
 use super::{figure, median, tell, verdict};
@@ -38,7 +37,7 @@ fn peak_memory_of_hooks_and_actions_is_measured() {
     model.deploy_consumer("consumer");
     model.configure("port=3379").settle(3);
     model.check_all();
-    let actions: Value = yaml::from_str(include_str!("../../../actions.yaml")).unwrap();
+    let actions: Value = yaml_serde::from_str(include_str!("../../../actions.yaml")).unwrap();
     // An action that has nothing to do here still uses the memory that it takes to find out.
     for action in actions.as_object().unwrap().keys() {
         model.action("etcd/0", &[action]);

@@ -33,7 +33,7 @@ fn idle_hooks_are_timed_beside_their_floor() {
     model.deploy_consumer("consumer");
     model.wait_all_idle();
     model.shell("etcd/0", &format!("mkdir {HOME}"));
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/bench/pairs.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/it/bench/pairs.py");
     for file in [given("BENCH_FLOOR").to_str().unwrap(), script] {
         model.run(&["scp", file, &format!("etcd/0:{HOME}/")]);
     }

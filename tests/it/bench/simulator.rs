@@ -35,7 +35,7 @@ fn boot_ms(model: &Model, unit: &str) -> f64 {
 #[test]
 fn the_simulator_is_timed() {
     let charm = tempfile::tempdir().unwrap();
-    run_script(charm.path(), EMPTY_CHARM, &[env!("CARGO_MANIFEST_DIR")]);
+    run_script(charm.path(), EMPTY_CHARM, &[crate::PROJECT]);
     let model = Model::new(PRESENT);
     for kind in ["light", "full"] {
         model.run(&["deploy", charm.path().to_str().unwrap(), kind, "--machines", kind]);

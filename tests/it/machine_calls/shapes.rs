@@ -95,7 +95,7 @@ fn fits(shape: &Shape, call: &[&str]) -> bool {
 }
 
 fn shapes() -> Vec<Shape> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(crate::PROJECT);
     let mut shapes = Vec::new();
     for path in files(&root.join("src")) {
         let text = std::fs::read_to_string(&path).unwrap();

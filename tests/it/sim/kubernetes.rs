@@ -18,7 +18,7 @@ use super::wait::{patience, wait_until};
 use judge::{Keys, Span, Write};
 
 const UNIT: &str = "consumer/0";
-const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/sim/kubernetes/clients.py");
+const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/sim/kubernetes/clients.py");
 /// Shell, in the consumer's directory.
 const PREPARE: &str = r#"mkdir kubernetes && touch kubernetes/acknowledged &&
 openssl genrsa -out kubernetes/accounts.key 2048 &&

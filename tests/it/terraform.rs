@@ -1,13 +1,4 @@
 //! The Terraform module, as far as OpenTofu can judge it without the Juju provider.
-//!
-//! Needs `TOFU`, a path set by `make test`. OpenTofu is pinned only for x86-64.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::disallowed_methods,
-    reason = "a helper that panics has failed its test"
-)]
-#![cfg(target_arch = "x86_64")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,7 +13,7 @@ const RESOURCES: &str = r#"locals {
 }"#;
 
 fn project(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+    Path::new(crate::PROJECT).join(name)
 }
 
 fn read(name: &str) -> String {
@@ -30,7 +21,7 @@ fn read(name: &str) -> String {
 }
 
 fn tofu(folder: &Path, arguments: &[&str]) -> String {
-    let program = std::env::var_os("TOFU").expect("TOFU is not set: run `make test`");
+    let program = crate::sim::given("TOFU");
     let output = Command::new(program).args(arguments).current_dir(folder).env_clear().output().unwrap();
     let answer = String::from_utf8(output.stdout).unwrap();
     assert!(
@@ -55,7 +46,7 @@ fn its_outputs_are_the_endpoints_in_the_metadata() {
     tofu(folder.path(), &[&["apply", "-auto-approve", "-input=false", "-no-color"], &inputs[..]].concat());
     let outputs: Value = serde_json::from_str(&tofu(folder.path(), &["output", "-json"])).unwrap();
 
-    let metadata: Value = etcd_charm::yaml::from_str(&read("metadata.yaml")).unwrap();
+    let metadata: Value = yaml_serde::from_str(&read("metadata.yaml")).unwrap();
     for role in ["provides", "requires"] {
         let names = metadata[role].as_object().unwrap().keys();
         let entry = |name: &str| json!({"kind": "endpoint", "name": "store", "endpoint": name});

@@ -1,23 +1,16 @@
 //! The packed charm as a controller and an operator get it: its content, its modes, and that it runs
 //! anywhere.
-//!
-//! Needs `ETCD_CHARM` and `CHARMCRAFT`, paths set by `make test`; without them these tests fail and say so.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::disallowed_methods,
-    reason = "a helper that panics has failed its test"
-)]
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use zip::ZipArchive;
+
+use crate::sim::given;
 
 /// What a controller needs and what the store shows; nothing else except for the links.
 const FILES: [&str; 9] = [
@@ -41,14 +34,8 @@ const LINK_MODE: u32 = 0o120_777;
 /// Exit codes of `charmcraft analyse`: no findings, or only warnings.
 const CHARMCRAFT_FINE: [i32; 2] = [0, 3];
 
-fn from_environment(variable: &str) -> PathBuf {
-    let path = std::env::var(variable).unwrap_or_else(|_| panic!("{variable} is not set: run `make test`"));
-    assert!(Path::new(&path).exists(), "{variable} names {path}, which is missing: run `make test`");
-    path.into()
-}
-
 fn charm() -> ZipArchive<File> {
-    ZipArchive::new(File::open(from_environment("ETCD_CHARM")).unwrap()).unwrap()
+    ZipArchive::new(File::open(given("ETCD_CHARM")).unwrap()).unwrap()
 }
 
 fn read(name: &str) -> Vec<u8> {
@@ -74,7 +61,7 @@ fn entries() -> Vec<(String, Option<u32>, Option<u16>)> {
 fn links() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for folder in LINKS {
-        for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
+        for entry in fs::read_dir(Path::new(crate::PROJECT).join(folder)).unwrap() {
             found.insert(format!("{folder}/{}", entry.unwrap().file_name().into_string().unwrap()));
         }
     }
@@ -114,7 +101,7 @@ fn it_carries_no_times_of_its_build() {
 #[test]
 fn its_surface_is_the_one_in_the_sources() {
     for name in ["metadata.yaml", "config.yaml", "actions.yaml"] {
-        let source = fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).unwrap();
+        let source = fs::read(Path::new(crate::PROJECT).join(name)).unwrap();
         assert!(read(name) == source, "{name} in the charm differs from the sources: run `make charm`");
     }
 }
@@ -134,11 +121,11 @@ fn it_names_every_ubuntu_it_runs_on() {
 }
 
 fn parse(yaml: &[u8]) -> serde_json::Value {
-    etcd_charm::yaml::from_str(str::from_utf8(yaml).unwrap()).unwrap()
+    yaml_serde::from_str(str::from_utf8(yaml).unwrap()).unwrap()
 }
 
 fn charmcraft_yaml() -> serde_json::Value {
-    parse(include_bytes!("../charmcraft.yaml"))
+    parse(include_bytes!("../../charmcraft.yaml"))
 }
 
 /// charmcraft packs `metadata.yaml` as it is, and does not compare the two.
@@ -217,9 +204,9 @@ fn a_link_does_what_its_name_says() {
 #[test]
 fn charmcraft_finds_no_error_in_it() {
     let home = tempfile::tempdir().unwrap();
-    let output = Command::new(from_environment("CHARMCRAFT"))
+    let output = Command::new(given("CHARMCRAFT"))
         .args(["analyse", "--format", "json"])
-        .arg(from_environment("ETCD_CHARM"))
+        .arg(given("ETCD_CHARM"))
         .env("HOME", home.path())
         .output()
         .unwrap();
