@@ -7,12 +7,11 @@ use serde_json::Value;
 
 use super::{figure, median, tell, verdict};
 use crate::PRESENT;
+use crate::packing::LIMIT_MIB;
 use crate::sim::{Model, given};
 
 /// Every run except a restore should need less memory than this, in MiB.
 const MEMORY_MIB: f64 = 24.0;
-/// The package should be smaller than this, in MiB.
-const PACKAGE_MIB: f64 = 6.0;
 
 /// The peak memory of each hook and action (`action NAME`) of a model so far, in MiB. Each run reports it in
 /// its last log line.
@@ -69,9 +68,9 @@ fn the_size_of_the_package_is_measured() {
     let binary = mib(zip::ZipArchive::new(package).unwrap().by_name("dispatch").unwrap().size());
     let text = format!("{packed:.2}");
     let rows = [
-        vec!["package".to_owned(), text.clone(), verdict(packed < PACKAGE_MIB, &text)],
+        vec!["package".to_owned(), text.clone(), verdict(packed < f64::from(LIMIT_MIB), &text)],
         vec!["`dispatch`, the static binary in it".to_owned(), format!("{binary:.2}"), String::new()],
     ];
-    tell("size", &["file", "MiB", &format!("target: under {PACKAGE_MIB}")], &rows);
+    tell("size", &["file", "MiB", &format!("target: under {LIMIT_MIB}")], &rows);
     figure("package", &format!("{packed:.1} MiB"));
 }
