@@ -69,8 +69,7 @@ lint: basics ## check formatting and run clippy; warnings are errors
 	@cargo fmt --all --check
 	@cargo clippy --locked --workspace --all-targets -- -D warnings
 
-# Needs neither root nor etcd. Runs fewer generated cases than `make test`, always from the same seed.
-unit: export PROPTEST_RNG_SEED := 1
+# Needs neither root nor etcd. Runs fewer generated cases than `make test`.
 unit: export PROPTEST_CASES := 30
 unit: basics ## run unit tests and house rules
 	@cargo test --locked --quiet --workspace --lib --test tidy -- --skip against_etcd

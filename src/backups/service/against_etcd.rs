@@ -9,6 +9,9 @@ use std::time::Instant;
 use age::secrecy::ExposeSecret as _;
 use etcd_client::{DeleteOptions, PutOptions, Txn, TxnOp};
 use futures_util::future::join_all;
+use proptest::sample::select;
+use proptest::strategy::{Strategy as _, ValueTree as _};
+use proptest::test_runner::TestRunner;
 use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 
@@ -245,7 +248,8 @@ impl Stage {
         let mut hashes = self.hashes.take();
         hashes.retain(|(revision, _)| *revision > timeline.fulls[0].id.revision);
         // One from each tenth of the history.
-        let any = |part: &[(i64, Hash)]| part[uuid::Uuid::new_v4().as_u128() as usize % part.len()];
+        let mut seeded = TestRunner::default();
+        let any = |part: &[(i64, Hash)]| select(part.to_vec()).new_tree(&mut seeded).unwrap().current();
         let chosen: Vec<_> = hashes.rchunks(hashes.len() / 10).take(10).map(any).collect();
         for some in chosen.chunks(5) {
             join_all(some.iter().map(async |&(revision, wanted)| {

@@ -28,7 +28,6 @@ mod set_back;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
@@ -292,14 +291,9 @@ pub(crate) fn play(units: usize, ops: &[Op]) -> Result<(), String> {
     verdict(&model)
 }
 
-/// The same cases every time, unless `PROPTEST_RNG_SEED` selects others; `PROPTEST_CASES` sets their number.
+/// `PROPTEST_RNG_SEED` selects the cases, and `PROPTEST_CASES` overrides their number.
 pub(crate) fn config(cases: u32) -> ProptestConfig {
-    let asked = ProptestConfig::default();
-    let plain = ProptestConfig { failure_persistence: None, max_shrink_iters: 4000, ..asked.clone() };
-    match asked.rng_seed {
-        RngSeed::Random => ProptestConfig { rng_seed: RngSeed::Fixed(1), cases, ..plain },
-        RngSeed::Fixed(_) => plain,
-    }
+    ProptestConfig { cases, failure_persistence: None, max_shrink_iters: 4000, ..ProptestConfig::default() }
 }
 
 proptest! {
