@@ -349,7 +349,7 @@ mod tests {
             panic!("not timed out")
         };
         let grandchild: u32 = stderr.trim().parse().unwrap();
-        for _ in 0..100 {
+        for _ in 0..3000 {
             // A killed process may remain as a zombie if nothing reaps orphans; what matters is that it does
             // not run.
             let stat = std::fs::read_to_string(format!("/proc/{grandchild}/stat")).unwrap_or_default();
@@ -363,10 +363,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_background_child_does_not_block_the_caller() {
-        let started = Instant::now();
-        let output = shell("sleep 3 & echo done").output().await.unwrap();
-        assert_eq!(output.text(), "done\n");
-        assert!(started.elapsed() < Duration::from_millis(2500));
+        let child = shell("sleep 300 & echo $!").output().await.unwrap().text().trim().to_owned();
+        shell(&format!("kill {child}"))
+            .output()
+            .await
+            .expect("the child has ended before its caller went on");
     }
 
     #[tokio::test]

@@ -8,7 +8,7 @@
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 fn juju_sim(home: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_juju-sim"));
@@ -181,7 +181,13 @@ fn a_program_that_is_still_open_for_writing_is_retried() {
     let writer = std::fs::OpenOptions::new().write(true).open(&program).unwrap();
     let mut entering = juju_sim(home.path());
     let running = entering.args(["machine-enter", "/"]).arg(&program).stderr(Stdio::piped()).spawn().unwrap();
-    std::thread::sleep(Duration::from_millis(300));
+    // juju-sim sleeps only after the kernel has refused the program.
+    let call = || std::fs::read_to_string(format!("/proc/{}/syscall", running.id())).unwrap();
+    let end = Instant::now() + Duration::from_secs(120);
+    while !call().starts_with(&format!("{} ", nix::libc::SYS_clock_nanosleep)) {
+        assert!(Instant::now() < end, "it never waited for the program");
+        std::thread::sleep(Duration::from_millis(5));
+    }
     drop(writer);
     assert_eq!(said(running.wait_with_output().unwrap()), (0, String::new(), String::new()));
 }

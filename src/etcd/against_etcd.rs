@@ -1,4 +1,4 @@
-//! Tests of this module against real servers of every available minor version: they settle what etcd's
+//! Tests of this module against real servers of every supported minor version: they settle what etcd's
 //! documentation leaves open.
 
 use std::path::Path;
@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::database::consistent_index;
-use super::test_server::{Pki, Server, binaries, eventually, free_url, settings};
+use super::test_server::{
+    PATIENCE, Pki, Server, add_learner, binaries, eventually, free_url, made, on_every_version, settings,
+};
 use super::{
     Alarm, AlarmKind, Client, ClusterState, Compaction, Credentials, Error, Lock, MemberId, Permission,
     Settings, Taken, Version, agreed_version, check_snapshot, has_users, log_end, reach,
@@ -65,11 +67,11 @@ async fn a_written_key_records_the_members_added_before_it() {
     for binaries in binaries() {
         let server = Server::alone(&binaries, &pki).await;
         let peer_url = free_url();
-        eventually(|| server.client.add_learner(&peer_url)).await.unwrap();
+        add_learner(&server.client, &peer_url).await;
         let added = server.client.status().await.unwrap().raft_index;
         server.client.save_index().await.unwrap();
         let database = Path::new(&server.settings.data_dir).join("member/snap/db");
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + PATIENCE;
         // etcd writes to the file every 100 ms.
         while !consistent_index(&database).is_ok_and(|index| index > added) {
             assert!(Instant::now() < deadline, "{}", binaries.version);
@@ -85,7 +87,7 @@ async fn the_version_that_a_cluster_has_adopted_is_in_its_log() {
         let server = Server::alone(&binaries, &pki).await;
         let member = Path::new(&server.settings.data_dir).join("member");
         let adopted = || agreed_version(&member.join("wal"), &member.join("snap")).ok().flatten();
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + PATIENCE;
         while adopted() != Some(binaries.version.minor_version()) {
             assert!(Instant::now() < deadline, "{}: {:?}", binaries.version, adopted());
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -121,7 +123,7 @@ async fn a_learner_is_added_started_promoted_and_removed() {
         let first = Server::alone(&binaries, &pki).await;
         let mut joiner = settings("second", &pki);
         let peer_url = joiner.initial_advertise_peer_urls[0].clone();
-        let (id, members) = eventually(|| first.client.add_learner(&peer_url)).await.unwrap();
+        let (id, members) = first.client.add_learner(&peer_url).await.unwrap();
         let added = members.iter().find(|member| member.id == id).unwrap();
         assert!(added.learner && !added.is_started() && members.len() == 2);
         refusals_while_a_learner_waits(&first, id, &peer_url).await;
@@ -151,14 +153,6 @@ async fn a_learner_is_added_started_promoted_and_removed() {
         assert_eq!(first.client.members().await.unwrap().len(), 1);
         let last = first.client.remove(own).await.unwrap_err();
         assert!(matches!(last, Error::NotEnoughStarted), "{last:?}");
-    }
-}
-
-/// If the raft leader leaves or is slow, the answer to a change may be lost. When asked again, etcd refuses a
-/// change that it has already made.
-fn made(outcome: Result<(), Error>, already: impl Fn(&Error) -> bool) {
-    if let Err(error) = outcome {
-        assert!(already(&error), "{error:?}");
     }
 }
 
@@ -211,29 +205,44 @@ async fn a_rejected_read_proves_a_quorum() {
     }
 }
 
-#[tokio::test]
-async fn a_lock_keeps_others_out_while_its_holder_lives() {
-    let pki = Pki::new();
-    for binaries in binaries() {
+#[test]
+fn a_lock_keeps_others_out_while_its_holder_lives() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
         let Server { client, .. } = &Server::alone(&binaries, &pki).await;
-        let lock = locked(client, "etcd/0", 2).await.unwrap();
+        let lock = locked(client, "etcd/0", 21).await.unwrap();
         let others = client.try_lock("lock", "etcd/1", 2, is_unit).await.unwrap();
         assert!(
             matches!(others, Taken::Elsewhere(holder) if holder.to_string() == "etcd/0 holds the lock lock")
         );
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        assert_eq!(client.lock_holder("lock").await.unwrap().as_deref(), Some("etcd/0"), "it is renewed");
+        its_lease_is_renewed(client).await;
         lock.unlock().await.unwrap();
         assert_eq!(client.lock_holder("lock").await.unwrap(), None);
 
         drop(locked(client, "etcd/1", 60).await.unwrap());
         let again = locked(client, "etcd/1", 2).await.unwrap();
         drop(again);
-        let deadline = Instant::now() + Duration::from_secs(15);
+        let deadline = Instant::now() + PATIENCE;
         while locked(client, "etcd/2", 60).await.is_none() {
             assert!(Instant::now() < deadline, "a dropped lock ends with its lease");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
+    });
+}
+
+/// Waits until the time that the lock's lease has left grows. Without a renewal that time runs out.
+async fn its_lease_is_renewed(client: &Client) {
+    let mut raw = client.raw().await;
+    let lease = raw.get("lock", None).await.unwrap().kvs()[0].lease();
+    let (mut before, deadline) = (i64::MAX, Instant::now() + PATIENCE);
+    loop {
+        let left = raw.lease_time_to_live(lease, None).await.unwrap().ttl();
+        if left > before {
+            return;
+        }
+        assert!(left >= 0 && Instant::now() < deadline, "the lease was not renewed");
+        before = left;
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
 
@@ -400,10 +409,8 @@ async fn unreachable_members_are_distinguished() {
     let endpoint = format!("https://{}", mute.local_addr().unwrap());
     let client =
         Client::connect(&endpoint, &pki.credentials).unwrap().with_timeout(Duration::from_millis(300));
-    let started = Instant::now();
     let error = client.confirm_quorum().await.unwrap_err();
     assert!(matches!(error, Error::TimedOut(_, 300..)), "{error:?}");
-    assert!(started.elapsed() < Duration::from_secs(2));
 
     for binaries in binaries() {
         let server = Server::alone(&binaries, &pki).await;

@@ -4,19 +4,27 @@
 //! `3.4/etcd`, `3.5/etcd`, ….
 
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use super::{Client, ClientTls, ClusterState, Credentials, Error, Result, Settings, Version, cipher_suites};
+use super::{
+    Client, ClientTls, ClusterState, Credentials, Error, MemberId, Result, Settings, Version, cipher_suites,
+};
 
 /// Where the servers of tests listen.
 const PORTS: std::ops::Range<u16> = 20_000..30_000;
+
+/// How long a test waits for a condition. It is far more than any load explains.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+/// The limit for one call. With the charm's own, a busy machine would fail calls that etcd still carries out.
+const CALL_MAX: Duration = Duration::from_secs(15);
 
 /// Programs of one minor version.
 pub(crate) struct Binaries {
@@ -30,19 +38,13 @@ impl Binaries {
     }
 }
 
-/// All available minor versions.
+/// All supported minor versions.
 pub(crate) fn binaries() -> Vec<Binaries> {
     let Some(root) = std::env::var_os("ETCD_BINARIES") else {
         panic!("set ETCD_BINARIES to a directory with 3.4/etcd, 3.5/etcd, … (the Makefile does)");
     };
-    let mut tracks: Vec<PathBuf> = std::fs::read_dir(&root)
-        .unwrap_or_else(|error| panic!("ETCD_BINARIES={}: {error}", root.display()))
-        .map(|entry| entry.unwrap().path().join("etcd"))
-        .filter(|etcd| etcd.exists())
-        .collect();
-    tracks.sort();
-    assert!(!tracks.is_empty(), "ETCD_BINARIES={} contains no etcd", root.display());
-    tracks.into_iter().map(|etcd| Binaries { version: version(&etcd), etcd }).collect()
+    let programs = ["3.4", "3.5", "3.6", "3.7"].map(|track| Path::new(&root).join(track).join("etcd"));
+    programs.into_iter().map(|etcd| Binaries { version: version(&etcd), etcd }).collect()
 }
 
 /// Runs a test that mostly waits for etcd's timers on all versions at once.
@@ -56,7 +58,8 @@ pub(crate) fn on_every_version(test: impl AsyncFn(Binaries) + Sync) {
 }
 
 fn version(etcd: &PathBuf) -> Version {
-    let output = std::process::Command::new(etcd).arg("--version").output().unwrap();
+    let output = std::process::Command::new(etcd).arg("--version").output();
+    let output = output.unwrap_or_else(|error| panic!("{}: {error}; run `make setup`", etcd.display()));
     let text = String::from_utf8(output.stdout).unwrap();
     text.lines().find_map(|line| line.strip_prefix("etcd Version: ")).unwrap().parse().unwrap()
 }
@@ -97,15 +100,16 @@ impl Pki {
     }
 }
 
-/// A free port that is never given out twice. It is below the range from which the kernel picks ports for
-/// outgoing connections, which could otherwise take it before the server does.
+/// A free port that no other test gets while this process lives. It is below the range from which the kernel
+/// picks ports for outgoing connections, which could otherwise take it before the server does.
 pub(crate) fn free_url() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = std::process::id() as u16 % 400 * 25;
-    for _ in 0..PORTS.len() {
-        let place = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u16;
-        let port = PORTS.start + place;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+    for port in PORTS {
+        // Only one socket on the machine can have this name, and the kernel frees it when its process ends.
+        let name = SocketAddr::from_abstract_name(format!("etcd-charm-test-port-{port}")).unwrap();
+        if let Ok(claim) = UnixListener::bind_addr(&name)
+            && TcpListener::bind(("127.0.0.1", port)).is_ok()
+        {
+            std::mem::forget(claim);
             return format!("https://127.0.0.1:{port}");
         }
     }
@@ -171,7 +175,7 @@ impl Server {
         std::fs::write(dir.path().join("etcd.conf.yml"), settings.render(&binaries.version)).unwrap();
         let child = run(binaries, &dir);
         let client_url = settings.advertise_client_urls[0].clone();
-        let client = Client::connect(&client_url, &pki.credentials).unwrap();
+        let client = Client::connect(&client_url, &pki.credentials).unwrap().with_timeout(CALL_MAX);
         Server { client_url, client, settings, dir, child }
     }
 
@@ -260,6 +264,23 @@ impl Server {
     }
 }
 
+/// If the raft leader leaves or is slow, the answer to a change may be lost. When asked again, etcd refuses a
+/// change that it has already made.
+pub(crate) fn made<T>(outcome: Result<T>, already: impl Fn(&Error) -> bool) {
+    if let Err(error) = outcome {
+        assert!(already(&error), "{error:?}");
+    }
+}
+
+/// Returns the id of the new learner, also if the answer to its addition is lost.
+pub(crate) async fn add_learner(client: &Client, peer_url: &str) -> MemberId {
+    made(eventually(|| client.add_learner(peer_url)).await, |error| {
+        matches!(error, Error::PeerUrlExists | Error::MemberIdExists | Error::TooManyLearners)
+    });
+    let members = eventually(|| client.members()).await.unwrap();
+    members.iter().find(|member| member.peer_urls == [peer_url]).expect("the learner was not added").id
+}
+
 /// Adds a voter or a learner.
 pub(crate) async fn join(
     binaries: &Binaries,
@@ -270,7 +291,7 @@ pub(crate) async fn join(
 ) -> Server {
     let first = &servers[0].client;
     let peer_url = wanted.initial_advertise_peer_urls[0].clone();
-    let (id, _) = eventually(|| first.add_learner(&peer_url)).await.unwrap();
+    let id = add_learner(first, &peer_url).await;
     // A new server exits if the member that it asks has not applied its addition yet.
     for server in servers {
         eventually(|| server.client.confirm_quorum()).await.unwrap();
@@ -281,7 +302,7 @@ pub(crate) async fn join(
     let server = Server::start(binaries, wanted, pki);
     eventually(|| server.client.status()).await.unwrap();
     if vote {
-        eventually(|| first.promote(id)).await.unwrap();
+        made(eventually(|| first.promote(id)).await, |error| matches!(error, Error::NotALearner));
         eventually(|| server.client.confirm_quorum()).await.unwrap();
     }
     server
@@ -319,9 +340,9 @@ impl Client {
     }
 }
 
-/// Retries temporary errors, for at most 30 s.
+/// Retries temporary errors, for a limited time.
 pub(crate) async fn eventually<T, F: Future<Output = Result<T>>>(mut ask: impl FnMut() -> F) -> Result<T> {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         match ask().await {
             Err(error) if Instant::now() < deadline && passing(&error) => {

@@ -73,7 +73,7 @@ impl Lab {
     /// Waits until a hook of the unit has set this workload message, and has therefore done everything before
     /// it in its script. The agent's "running" does not show that.
     pub fn await_message(&self, unit: &str, message: &str) {
-        let end = std::time::Instant::now() + std::time::Duration::from_secs(20);
+        let end = std::time::Instant::now() + std::time::Duration::from_secs(120);
         while self.workload(unit) != format!("maintenance {message}") {
             assert!(
                 std::time::Instant::now() < end,

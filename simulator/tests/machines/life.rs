@@ -36,12 +36,13 @@ async fn two_machines_have_their_own_files_and_processes_and_reach_each_other(ki
     let before = interfaces();
     let begin = Instant::now();
     let (first, second) = tokio::join!(model.machine(0), model.machine(1));
-    let took = begin.elapsed();
     let (limit, first_program) = match kind {
         MachineKind::Light => (Duration::from_secs(3), "juju-sim"),
         MachineKind::Full => (Duration::from_secs(30), "systemd"),
     };
-    assert!(took < limit, "booting took {took:?}");
+    // Only the long targets set this variable: they leave the processors time for each test.
+    let took = begin.elapsed();
+    assert!(took < limit || std::env::var_os("TEST_TIMED").is_none(), "booting took {took:?}");
     assert_eq!(said(&first, "hostname; cat /etc/hostname").await, "machine-0\nmachine-0");
     assert_eq!(said(&first, "cat /proc/1/comm").await, first_program);
     said(&first, "echo one > /etc/only-here; test ! -e /etc/only-there").await;
@@ -177,7 +178,7 @@ async fn a_machine_with_a_stopped_program_can_still_be_killed(kind: MachineKind)
         // Waking the process outside wakes the program too, which must not end by itself then.
         let mut outside = command.args(["-c", "while :; do kill -STOP $$; done"]).spawn().unwrap();
         let stat = format!("/proc/{}/stat", outside.id().unwrap());
-        let end = Instant::now() + Duration::from_secs(20);
+        let end = Instant::now() + Duration::from_secs(120);
         while !std::fs::read_to_string(&stat).unwrap().contains(") T ") {
             assert!(Instant::now() < end, "the program was never stopped");
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -205,7 +206,7 @@ async fn a_model_whose_processes_were_killed_can_still_be_removed(kind: MachineK
     let killed =
         std::process::Command::new("kill").args(["-9", &holder["pid"].to_string()]).status().unwrap();
     assert!(killed.success());
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + Duration::from_secs(120);
     while first.is_running() || second.is_running() {
         assert!(Instant::now() < end, "the machines outlive their holder");
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -240,7 +241,7 @@ async fn a_model_whose_directory_was_removed_by_hand_ends_by_itself(kind: Machin
     let machine = model.machine(0).await;
     let groups = machine.init_pid().map(control_groups).unwrap();
     std::fs::remove_dir_all(model.place.path().join("model")).unwrap();
-    let end = Instant::now() + Duration::from_secs(15);
+    let end = Instant::now() + Duration::from_secs(120);
     while machine.is_running() || groups.iter().any(|group| group.exists()) {
         assert!(Instant::now() < end, "the machine outlives its model");
         tokio::time::sleep(Duration::from_millis(50)).await;

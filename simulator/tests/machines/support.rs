@@ -95,7 +95,7 @@ pub async fn ended(machine: &Machine, script: &str) -> (i32, String) {
 
 /// Repeats a script until it prints the wanted text.
 pub async fn until(machine: &Machine, script: &str, wanted: &str) {
-    let end = Instant::now() + Duration::from_secs(20);
+    let end = Instant::now() + Duration::from_secs(120);
     loop {
         let (_, text) = ended(machine, script).await;
         if text == wanted {

@@ -173,9 +173,9 @@ mod tests {
     #[tokio::test]
     async fn long_work_reports_its_progress() {
         let fake = FakeTools::new().tool("action-log", "exit 0");
-        let work = tokio::time::sleep(TELL_EVERY + Duration::from_millis(800));
-        telling(work, "saved 7 of 9 MiB", &fake.tools()).await;
-        assert_eq!(fake.calls(), ["action-log|--|saved 7 of 9 MiB"]);
+        let work = crate::retry::insist(20 * TELL_EVERY, async || fake.calls().pop().ok_or("no call"));
+        let told = telling(work, "saved 7 of 9 MiB", &fake.tools()).await;
+        assert_eq!(told.as_deref(), Ok("action-log|--|saved 7 of 9 MiB"));
     }
 
     #[test]

@@ -112,7 +112,7 @@ fn neither_a_learner_nor_alarms_nor_users_prevent_a_recovery() {
         let [mut survivor, mut lost] = pair(&binaries, &pki, 2).await;
         let (client, learner) = (survivor.client.clone(), free_url());
         let data = PathBuf::from(&survivor.settings.data_dir);
-        eventually(|| client.add_learner(&learner)).await.unwrap();
+        crate::etcd::test_server::add_learner(&client, &learner).await;
         let added = client.status().await.unwrap().raft_index;
         let alarms =
             [AlarmKind::NoSpace, AlarmKind::Corrupt].map(|kind| Alarm { member: Some(MemberId(7)), kind });

@@ -109,7 +109,7 @@ mod tests {
         /// An upgrade waits for this. From 3.6 on the snapshot's database may be the only place that says so.
         async fn adopts(version: &Version, member: &Path) {
             let adopted = || etcd::agreed_version(&member.join("wal"), &member.join("snap")).ok().flatten();
-            let deadline = Instant::now() + Duration::from_secs(20);
+            let deadline = Instant::now() + etcd::test_server::PATIENCE;
             while adopted() != Some(version.minor_version()) {
                 assert!(Instant::now() < deadline, "{version}: {:?}", adopted());
                 tokio::time::sleep(Duration::from_millis(100)).await;
