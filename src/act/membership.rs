@@ -146,10 +146,12 @@ pub(super) async fn move_peer_url(world: &World, member: MemberId, peer_url: &st
 /// Only the raft leader itself can transfer leadership.
 pub(super) async fn move_leadership(world: &World, to: MemberId) -> Result<(), StepError> {
     match own(world).await?.move_leader(to).await {
+        Ok(()) => tracing::info!("handed raft leadership over to member {to}"),
         // An election got there first: another member leads, as intended.
-        Ok(()) | Err(etcd::Error::NotLeader) => Ok(()),
-        Err(error) => Err(error.into()),
+        Err(etcd::Error::NotLeader) => {}
+        Err(error) => return Err(error.into()),
     }
+    Ok(())
 }
 
 /// This unit's own server, with or without a quorum.

@@ -3,7 +3,7 @@
 mod table;
 
 use crate::certificates::{SHORT_DELAY, pids};
-use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, patience, test_charm, wait_until};
+use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, test_charm, wait_until};
 use crate::{COMING, OLD, PRESENT};
 use table::{COMMON, carry, etcdctl, pack};
 
@@ -88,7 +88,7 @@ fn access_ends(model: &Model) {
         model.etcdctl("etcd/0", &format!("put news {value}"));
         seen(name).contains(value)
     };
-    wait_until("all watches to be open", patience(), || names.iter().all(|name| is_seen("before", name)));
+    wait_until("all watches to be open", || names.iter().all(|name| is_seen("before", name)));
 
     assert!(
         model.failing_action("etcd/1", &["revoke-client", "name=revoked"]).starts_with("only the leader")
@@ -98,7 +98,7 @@ fn access_ends(model: &Model) {
     model.wait_all_idle();
     model.remove_units(&["etcd/1"], 1);
     model.check_all().settle(1);
-    wait_until("the watch of a person to go on", patience(), || is_seen("after", "person"));
+    wait_until("the watch of a person to go on", || is_seen("after", "person"));
     assert!(!seen("removed").contains("after") && !seen("revoked").contains("after"));
     for watch in &mut watches {
         watch.kill().and_then(|()| watch.wait()).unwrap();
@@ -154,7 +154,7 @@ mod long {
         model.integrate("proxy:proxy", "etcd:proxy").wait_all_idle();
         assert!(old_pair_gets_in("2379/version") && old_pair_gets_in("2380/members"));
         let until = |what: &str, holds: &dyn Fn() -> bool| {
-            wait_until(what, patience(), || {
+            wait_until(what, || {
                 model.check_all().settle(3);
                 holds()
             });
@@ -192,7 +192,7 @@ mod long {
             );
             let put: serde_json::Value =
                 serde_json::from_str(&model.etcdctl("etcd/0", "put a b -w json")).unwrap();
-            wait_until("the write to be in the store", patience(), || {
+            wait_until("the write to be in the store", || {
                 let listed = model.await_backups("etcd/0", "restorable");
                 let ends =
                     listed.split(" to ").filter_map(|rest| rest.split(',').next()?.parse::<u64>().ok());
@@ -229,7 +229,7 @@ mod long {
         };
         carry(&model, "calico/0", DATA, "calico");
         pack(&model, "person");
-        wait_until("a compaction", patience(), || {
+        wait_until("a compaction", || {
             is_refused("person", &format!("get a --rev {revision}"), "has been compacted")
         });
         model.shell("etcd/0", &etcdctl("calico", "put /calico/key value"));

@@ -165,7 +165,7 @@ fn the_runbook_has_one_entry_for_each_rule_with_its_severity_and_a_command() {
 mod long {
     use super::*;
     use crate::PRESENT;
-    use crate::sim::{Cos, Model, patience, wait_until};
+    use crate::sim::{Cos, Model, wait_until};
 
     /// The published rules, with every minute and hour shortened to a tenth.
     fn in_quick_time(rules: &str) -> String {
@@ -195,9 +195,7 @@ mod long {
         model.wait_active("grafana");
         let cos = Cos::relate(&model);
         cos.start(&in_quick_time(&cos.collected("etcd/0", "rules.json")));
-        wait_until("a drill to be seen", patience(), || {
-            !cos.query(&["etcd_charm_drill_passed == 1"])[0].is_empty()
-        });
+        wait_until("a drill to be seen", || !cos.query(&["etcd_charm_drill_passed == 1"])[0].is_empty());
         assert_eq!((fired(&cos, "warning"), fired(&cos, "critical")), Default::default());
 
         // The file grows in leaps, so the quota is made to fit it.
@@ -209,8 +207,8 @@ mod long {
         model.configure(&format!("quota_backend_bytes={quota}")).wait_all_idle();
         model.shell("etcd/0", "ln -sf /bin/false /var/lib/juju/agents/unit-etcd-0/charm/dispatch");
         model.harm("etcd/0", "systemctl stop etcd-backup");
-        wait_until("a warning", patience(), || fired(&cos, "warning").contains("EtcdDatabaseFilling"));
-        wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdBackupsStopped"));
+        wait_until("a warning", || fired(&cos, "warning").contains("EtcdDatabaseFilling"));
+        wait_until("a page", || fired(&cos, "critical").contains("EtcdBackupsStopped"));
     }
 
     #[test]
@@ -228,23 +226,23 @@ mod long {
             let found = cos.query(&[query, "ALERTS"]);
             found[0].len() == 3 && found[1].is_empty()
         };
-        wait_until("three members to report", patience(), || is_quiet("etcd_charm_member_healthy == 1"));
+        wait_until("three members to report", || is_quiet("etcd_charm_member_healthy == 1"));
 
         model.configure("heartbeat_interval=120").settle(3);
         let restarted = "changes(process_start_time_seconds[1h]) == 1";
-        wait_until("three restarts to be seen, and nothing pending", patience(), || is_quiet(restarted));
+        wait_until("three restarts to be seen, and nothing pending", || is_quiet(restarted));
         assert_eq!((fired(&cos, "warning"), fired(&cos, "critical")), Default::default());
 
         // A follower, since an election could fill a minute of this quick time.
         let leader = model.raft_leader(&model.units("etcd"));
         let follower = model.units("etcd").into_iter().find(|unit| *unit != leader).unwrap();
         model.kill_machines([follower]);
-        wait_until("a warning", patience(), || fired(&cos, "warning").contains("EtcdMembersMissing"));
+        wait_until("a warning", || fired(&cos, "warning").contains("EtcdMembersMissing"));
         assert_eq!(fired(&cos, "critical"), BTreeSet::new());
 
         model.kill_machines([leader]);
-        wait_until("a page", patience(), || fired(&cos, "critical").contains("EtcdNoQuorum"));
+        wait_until("a page", || fired(&cos, "critical").contains("EtcdNoQuorum"));
         assert!(fired(&cos, "critical").contains("EtcdNoLeader"));
-        wait_until("its health", patience(), || fired(&cos, "warning").contains("EtcdMemberUnhealthy"));
+        wait_until("its health", || fired(&cos, "warning").contains("EtcdMemberUnhealthy"));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, patience, run_script, wait_until};
+use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const NAGIOS: &str = "/usr/local/lib/nagios/plugins/check_etcd_backups /run/etcd-backup/nagios; echo $?";
@@ -65,7 +65,7 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     assert_eq!(old(&now), old(&listed));
     model.remove_relation("etcd", "s3-integrator");
     let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service 2>/dev/null; true";
-    wait_until("the service and its keys to go", patience(), || model.shell("etcd/0", left).is_empty());
+    wait_until("the service and its keys to go", || model.shell("etcd/0", left).is_empty());
     assert!(
         text(&model.run_action("etcd/0", &["health"])["backups"]["state"]).contains("there are no backups")
     );
@@ -87,12 +87,12 @@ fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
     let unit = model.raft_leader(&model.units("etcd"));
     // Earlier warnings may be about the store's restart.
     let is_refused = |told: String| told.contains("SignatureDoesNotMatch") && told.ends_with("\n1\n");
-    wait_until("a warning", patience(), || is_refused(model.shell(&unit, NAGIOS)));
+    wait_until("a warning", || is_refused(model.shell(&unit, NAGIOS)));
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
     model.run(&["config", "s3-integrator", "secret-key=another-key"]);
     model.await_backups(&unit, &format!("to {revision},"));
     model.check_all().settle(3);
-    wait_until("a good report", patience(), || model.shell(&unit, NAGIOS).starts_with("OK: last backup: "));
+    wait_until("a good report", || model.shell(&unit, NAGIOS).starts_with("OK: last backup: "));
     model.assert_no_hook_failed();
 
     let lease = model.etcdctl("etcd/0", "lease grant 3000").split(' ').nth(1).unwrap().to_owned();
@@ -114,7 +114,7 @@ mod long {
         model.settle(1);
         model.configure("backup_directory=/home/ubuntu/my backups").settle(1);
         let report = || model.run_action("etcd/0", &["health"])["backups"]["state"].to_string();
-        wait_until("a complaint", patience(), || report().contains("there is no directory"));
+        wait_until("a complaint", || report().contains("there is no directory"));
         model.shell("etcd/0", "install -d -o ubuntu -m 700 '/home/ubuntu/my backups'");
         model.await_backups("etcd/0", "last drill passed");
         let inside = "nsenter -m -t $(systemctl show -p MainPID --value etcd-backup) sh -c \

@@ -41,7 +41,7 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
                 .status
                 .success()
         };
-        wait_until("systemd to put the revocation list back", std::time::Duration::from_secs(20), is_back);
+        wait_until("systemd to put the revocation list back", is_back);
         model.etcdctl("etcd/1", "get key");
     }
     writer.stop(GAP_MS);

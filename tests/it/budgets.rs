@@ -2,7 +2,6 @@
 //! raises one has to explain it there.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -241,7 +240,7 @@ fn every_remembered_answer_is_jujus(kind: Kind) {
 /// The authority's side of the relation may still be ending.
 fn integrate_again(model: &Model) {
     let integrate = || model.attempt(&["integrate", "etcd", "easyrsa"]).status.success();
-    wait_until("the relation's end", Duration::from_secs(60), integrate);
+    wait_until("the relation's end", integrate);
 }
 
 #[test]

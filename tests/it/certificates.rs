@@ -1,9 +1,8 @@
 //! The relation to the certificate authority comes and goes; etcd keeps serving.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use crate::sim::{Kind, Model, RESTART_MS, Writer, patience, wait_until};
+use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
 use crate::{PRESENT, on_both_etcds, on_every_kind};
 
 on_every_kind!(the_authority_can_be_removed_and_related_again);
@@ -60,7 +59,7 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     model.run(&["config", "easyrsa", "client_requests=true"]);
     model.assert_known_by_their_own(&["consumer", "other"]);
     let started = pids(&model);
-    wait_until("the renewal of every certificate", patience(), || {
+    wait_until("the renewal of every certificate", || {
         model.check_all();
         in_use(&model, &["consumer", "other"]).iter().all(|one| one.contains("DNS:renewal-"))
     });
@@ -183,7 +182,7 @@ fn another_authority_takes_over_even_if_every_phase_is_killed() {
     }
     known_under_it(&model);
     // Nothing remains of the authority that nobody trusts, and the next one is new.
-    wait_until("the old authority to be forgotten", Duration::from_secs(60), || {
+    wait_until("the old authority to be forgotten", || {
         let agreed = model.agreed();
         !agreed.contains("authority-certificate") && !agreed.contains("certificate-etcd_")
     });
@@ -203,7 +202,7 @@ when '[[ $(<ca.crt) = *BEGIN*BEGIN* ]]' && when '[[ $(<server.crt) != "$old" ]]'
 
 /// Waits until all members use the same new authority.
 pub fn changed(model: &Model, before: &str) {
-    wait_until("another authority", patience(), || authorities(model) != before);
+    wait_until("another authority", || authorities(model) != before);
     model.settle(3);
     let now = authorities(model);
     assert_ne!(now, before);

@@ -2,10 +2,9 @@
 //! one that creates keys.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, shared};
-use crate::sim::{Kind, Model, Writer, patience, wait_until};
+use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const COMMON: &str = "/var/snap/etcd/common";
@@ -80,7 +79,7 @@ fn short_lived_certificates_are_renewed_without_a_restart() {
     model.assert_known_by_their_own(&["consumer"]);
     model.run(&["config", "csr-provider", &format!("validity={SHORT_S}")]);
     // The long-lived certificates, their replacements, and two renewals of each.
-    wait_until("two renewals of each certificate", Duration::from_secs(180), || {
+    wait_until("two renewals of each certificate", || {
         for (seen, one) in seen.iter_mut().zip(in_use(&model, &["consumer"])) {
             seen.insert(one);
         }
@@ -118,7 +117,7 @@ fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
     let (first, started) = (in_use(&model, &["consumer"]), model.server_pid("etcd/0"));
     model.run(&["config", "vault", "--reset", "validity"]);
     let writer = Writer::start(&model, "consumer/0");
-    wait_until("the renewal of every certificate", patience(), || {
+    wait_until("the renewal of every certificate", || {
         model.check_all();
         in_use(&model, &["consumer"]).iter().all(|one| !first.contains(one))
     });
@@ -166,9 +165,9 @@ fn it_can_replace_an_authority_that_creates_keys() {
     model.wait_all_blocked(missing);
     model.wait_all_idle();
     model.integrate("etcd", "csr-provider");
-    wait_until("another authority", Duration::from_secs(90), || file(&model, "etcd/0", "ca.crt") != before);
+    wait_until("another authority", || file(&model, "etcd/0", "ca.crt") != before);
     model.settle(3);
-    wait_until("the old authority to be dropped", Duration::from_secs(60), || {
+    wait_until("the old authority to be dropped", || {
         model.units("etcd").iter().all(|unit| file(&model, unit, "ca.crt").matches("BEGIN").count() == 1)
     });
     model.assert_known_by_their_own(&["consumer"]);

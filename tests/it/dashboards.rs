@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::sim::{Active, Cos, Kind, Model, patience, wait_until};
+use crate::sim::{Active, Cos, Kind, Model, wait_until};
 use crate::{COMING, OLD};
 
 #[test]
@@ -148,14 +148,14 @@ fn every_query_finds_data(model: &Model, cos: &Cos<'_>) {
         [queries(&of_cos), queries(&model.shell("grafana/0", "cat /var/lib/grafana/etcd.json"))].concat();
     assert!(all.len() > 50, "{all:?}");
     let mut open = [all, metrics_of_rules(&cos.collected("etcd/0", "rules.json"))].concat();
-    wait_until("every query to find one to eight series", patience(), || {
+    wait_until("every query to find one to eight series", || {
         let mut found = cos.query(&open).into_iter();
         open.retain(|_| !(1..=8).contains(&found.next().unwrap().len()));
         eprintln!("without data, or with too much: {open:?}");
         open.is_empty()
     });
     // The rules select the same series: none of them misses a member.
-    wait_until("no alert about members", patience(), || {
+    wait_until("no alert about members", || {
         cos.query(&["ALERTS{alertname=~'EtcdMembersMissing|EtcdNoQuorum'}"])[0].is_empty()
     });
 }
@@ -166,7 +166,7 @@ fn the_metrics_of_the_charm_and_the_log_are_there(model: &Model) {
     let stranger = "curl -sk --noproxy '*' https://127.0.0.1:2383/metrics || echo refused";
     assert_eq!(model.shell("etcd/0", stranger), "refused\n");
     let journal = "journalctl -u snap.etcd.etcd -o cat | cmp - /var/log/etcd-charm/etcd.log || true";
-    wait_until("the copy to have each line of the log once", patience(), || {
+    wait_until("the copy to have each line of the log once", || {
         model.shell("etcd/1", &format!("({journal}) 2>&1")).is_empty()
     });
 }

@@ -289,7 +289,7 @@ impl Reader {
         let shown = self.home.path().join("shown");
         let mut child = shell.process_group(0).stdout(fs::File::create(&shown).unwrap()).spawn().unwrap();
         let text = || String::from_utf8_lossy(&fs::read(&shown).unwrap()).into_owned();
-        wait_until(place, Duration::from_secs(60), || !text().is_empty() && step.promises(&text()));
+        wait_until(place, || !text().is_empty() && step.promises(&text()));
         assert_eq!(child.try_wait().unwrap(), None, "{place}: it ended too early:\n{}", text());
         let group = format!("-{}", child.id());
         assert!(Command::new("kill").args(["-TERM", "--", &group]).status().unwrap().success(), "{place}");

@@ -1,7 +1,7 @@
 //! The action `downgrade`: back by one minor version at a time, and up again, while clients write.
 
 use crate::OLD;
-use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, patience, wait_until};
+use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, wait_until};
 use crate::upgrading::version;
 use crate::walking::move_to;
 
@@ -35,7 +35,7 @@ fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
 
     // The raft leader looks every 5 s whether a downgrade is complete. Before that, it would have to be cancelled.
     let ended = "journalctl -u snap.etcd.etcd -o cat | grep 'has been downgraded.*\"3[.]5' || true";
-    wait_until("the end of the downgrade", patience(), || {
+    wait_until("the end of the downgrade", || {
         model.units("etcd").iter().any(|unit| !model.shell(unit, ended).is_empty())
     });
     // Nothing is left behind that would prevent another upgrade.

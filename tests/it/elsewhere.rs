@@ -2,7 +2,6 @@
 
 use crate::sim::{Active, Model, Writer, wait_until};
 use crate::{OLD, PRESENT, taking_over};
-use std::time::Duration;
 
 const HOME: &str = "/var/snap/etcd/current";
 const FILE: &str = "/var/snap/etcd/common/etcd.conf.yml";
@@ -37,7 +36,7 @@ fn places(model: &Model, unit: &str) -> String {
 
 /// Waits until etcd answers after an operator has started it.
 fn answers(model: &Model, unit: &str) {
-    wait_until("etcd to answer", Duration::from_secs(60), || {
+    wait_until("etcd to answer", || {
         let line = ". /etc/profile.d/etcd.sh; etcdctl endpoint health";
         model.attempt(&["ssh", unit, line]).status.success()
     });
@@ -178,9 +177,7 @@ fn the_python_charms_data_in_another_directory_is_moved_back() {
          --cert {COMMON}/client.crt --key {COMMON}/client.key put kept yes",
         COMMON = "/var/snap/etcd/common"
     );
-    wait_until("etcd to answer", Duration::from_secs(60), || {
-        model.attempt(&["ssh", "etcd/0", &put]).status.success()
-    });
+    wait_until("etcd to answer", || model.attempt(&["ssh", "etcd/0", &put]).status.success());
     taking_over::take_over(&model);
     model.settle(1);
     assert_eq!(model.get("etcd/0", "kept"), "yes");

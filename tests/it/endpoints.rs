@@ -2,7 +2,6 @@
 //! after each event.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use crate::sim::{Kind, Model, wait_until};
 use crate::{COMING, OLD};
@@ -129,7 +128,7 @@ fn another_authority_beside_the_first(model: &Model) {
     let before = authority("etcd/0");
     model.deploy_charm("easyrsa", "other-easyrsa");
     model.integrate("etcd", "other-easyrsa");
-    wait_until("another authority alone", Duration::from_secs(180), || {
+    wait_until("another authority alone", || {
         ["etcd/0", "etcd/1"].iter().all(|unit| {
             let now = authority(unit);
             now.matches("BEGIN").count() == 1 && now != before

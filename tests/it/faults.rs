@@ -1,8 +1,6 @@
 //! Faults of networks, machines and disks while a client writes. Scenarios that take minutes are in `long`,
 //! which only `make faults` runs.
 
-use std::time::Duration;
-
 use crate::PRESENT;
 use crate::sim::{Model, Writer, wait_until};
 
@@ -87,7 +85,7 @@ fn the_raft_leaders_machine_dies_during_a_rolling_restart() {
     let leader = model.raft_leader(&units);
     let writer = Writer::start(&model, "consumer/0");
     model.configure("heartbeat_interval=150");
-    wait_until("the first restart", Duration::from_secs(60), || {
+    wait_until("the first restart", || {
         units.iter().zip(&before).any(|(unit, before)| model.server_pid(unit) != *before)
     });
     model.kill_machines([&leader]);
@@ -112,14 +110,14 @@ fn disks_are_full(model: &Model, full: &[String]) {
     for unit in full {
         model.run(&["lab", "fill-disk", unit]);
     }
-    wait_until("a server to exit twice", Duration::from_secs(120), || {
+    wait_until("a server to exit twice", || {
         full.iter().any(|unit| model.shell(unit, GROW).trim().parse::<u32>().unwrap() >= 2)
     });
     for unit in full {
         model.run(&["lab", "free-disk", unit]);
     }
     // systemd starts the servers by itself; the next regular check reports it.
-    wait_until("all members", Duration::from_secs(60), || {
+    wait_until("all members", || {
         model.check_all();
         model.units("etcd").iter().all(|unit| model.shown(unit) == "active Healthy with 3 known peers")
     });

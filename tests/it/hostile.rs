@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::PRESENT;
-use crate::sim::Model;
+use crate::sim::{Model, assert_at_most};
 
-/// Maximum time for an answer while two models run.
+/// Maximum time for an answer.
 const BOUND: Duration = Duration::from_secs(30);
 
 /// The result of an action.
@@ -263,8 +263,7 @@ fn all_end(model: &Model, unit: &str, rows: Rows) {
     for (words, end) in rows {
         let begun = Instant::now();
         let (results, failure) = model.action(unit, words);
-        let took = begun.elapsed();
-        assert!(took < BOUND, "{words:?} took {took:?}");
+        assert_at_most(BOUND, begun.elapsed(), &words.join(" "));
         match (end, failure) {
             (Well, failure) => assert_eq!(failure, None, "{words:?}: {results}"),
             (Failed(_), None) => panic!("{words:?} succeeded: {results}"),

@@ -1,7 +1,5 @@
 //! Machines that die without warning.
 
-use std::time::Duration;
-
 use crate::sim::{Active, Blocked, Kind, Model, Writer, wait_until};
 use crate::walking::assert_on;
 use crate::{NEXT, PRESENT, on_every_kind};
@@ -95,7 +93,7 @@ fn a_unit_whose_etcd_cannot_start_does_not_block_others() {
     model.wait(&["etcd/1", "--message", "address already in use"]);
     model.shell("etcd/1", "pkill -f 'http.server 2380'");
     // systemd starts the server, and a later hook promotes its member.
-    wait_until("etcd/1 to become a member", Duration::from_secs(120), || {
+    wait_until("etcd/1 to become a member", || {
         model.check_all();
         model.shown("etcd/1").starts_with("active")
     });

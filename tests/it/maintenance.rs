@@ -228,7 +228,7 @@ fn a_support_bundle_has_no_secrets(kind: Kind) {
 mod long {
     use super::*;
     use crate::PRESENT;
-    use crate::sim::{patience, wait_until};
+    use crate::sim::wait_until;
 
     /// An election is called after at most twice `election_timeout`.
     const ELECTION_MS: u64 = 2000;
@@ -254,7 +254,7 @@ mod long {
         let leader = model.raft_leader(&units);
 
         model.configure("defrag_window=hourly").settle(3);
-        wait_until("all files to shrink", patience(), || {
+        wait_until("all files to shrink", || {
             model.check_all();
             units.iter().all(|unit| mib(unit) < 150)
         });

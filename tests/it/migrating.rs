@@ -1,7 +1,5 @@
 //! From Debian's real etcd package to the snap.
 
-use std::time::Duration;
-
 use crate::sim::{Active, Kind, Model, given, ids_in, wait_until};
 use crate::sources::{broken_snap, folder};
 use crate::{OLD, PRESENT, on_older_etcds};
@@ -201,9 +199,7 @@ fn with_package_cluster() -> Model {
         let name = unit.replace('/', "");
         model.run(&["exec", "--unit", unit, &format!("name={name} cluster={cluster}\n{WITH_TLS}")]);
     }
-    wait_until("the package's cluster", Duration::from_secs(60), || {
-        package_etcdctl(&model, "etcd/0", "put kept here").is_some()
-    });
+    wait_until("the package's cluster", || package_etcdctl(&model, "etcd/0", "put kept here").is_some());
     model
 }
 

@@ -1,9 +1,7 @@
 //! Monitoring gets what it needs, and nothing remains when it is removed.
 
-use std::time::Duration;
-
 use crate::on_both_etcds;
-use crate::sim::{Kind, Model, patience, wait_until};
+use crate::sim::{Kind, Model, wait_until};
 
 on_both_etcds!(nagios_reports_problems_and_also_when_it_cannot_check);
 
@@ -111,7 +109,7 @@ fn silence_is_never_ok(model: &Model) {
     check(model, ALARMS, 3, "UNKNOWN: ");
     check(model, SERVICE, 2, "CRITICAL: ");
     model.shell("etcd/0", "systemctl start snap.etcd.etcd");
-    wait_until("etcd to answer again", Duration::from_secs(30), || {
+    wait_until("etcd to answer again", || {
         model.shell("etcd/0", &format!("check_nrpe {ALARMS} || true")).starts_with("OK: ")
     });
 }
@@ -133,7 +131,7 @@ fn no_raft_leader_is_critical(model: &Model) {
     let etcdctl = |words: &str| {
         let line = format!("env -i {etcd}ctl --endpoints http://127.0.0.1:4001 {words} 2>&1");
         let mut said = String::new();
-        wait_until(words, patience(), || {
+        wait_until(words, || {
             said = model.shell("etcd/0", &format!("{line} && echo done; true"));
             said.ends_with("done\n")
         });
@@ -141,7 +139,7 @@ fn no_raft_leader_is_critical(model: &Model) {
     };
     let says = |code: u8, begins: &str| {
         let line = "/usr/local/lib/nagios/plugins/check_etcd_alarms http://127.0.0.1:4003; echo \"exit $?\"";
-        wait_until(begins, Duration::from_secs(60), || {
+        wait_until(begins, || {
             let said = model.shell("etcd/0", line);
             said.starts_with(begins) && said.ends_with(&format!("exit {code}\n"))
         });

@@ -4,16 +4,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
+use crate::sim::{Kind, Model, RESTART_MS, Writer, assert_at_most, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const CONFIG: &str = "/var/snap/etcd/common/etcd.conf.yml";
-
-/// How often the charm has restarted the unit's etcd so far.
-pub fn restarts(model: &Model, unit: &str) -> usize {
-    let log = model.run(&["debug-log", "--replay", "--include", unit]);
-    log.lines().filter(|line| line.contains("run=systemctl restart")).count()
-}
 
 fn ports_of_members(model: &Model, unit: &str, urls: &str) -> Vec<String> {
     let members = model.etcdctl(unit, "member list --write-out=json");
@@ -38,10 +32,10 @@ fn both_ports_move_under_load() {
     let units = model.units("etcd");
     let begun = Instant::now();
     model.configure("port=3379").settle(3);
-    assert!(begun.elapsed() < Duration::from_secs(150), "six restarts took {:?}", begun.elapsed());
+    assert_at_most(Duration::from_secs(150), begun.elapsed(), "six restarts");
     for unit in &units {
         assert_eq!(listens(&model, unit), ["2380", "3379"], "{unit}");
-        let count = restarts(&model, unit);
+        let count = model.restarts(unit);
         assert!((1..=2).contains(&count), "one call to open, one to close: {unit} {count}");
     }
     model.wait_idle("consumer");
@@ -49,15 +43,16 @@ fn both_ports_move_under_load() {
     assert_eq!(told.matches(":3379").count(), 3, "{told}");
     assert_eq!(model.etcdctl("etcd/1", "put root shell").trim(), "OK", "root's etcdctl follows");
 
-    let before = [&units[0], &units[2]].map(|unit| restarts(&model, unit));
+    let before = [&units[0], &units[2]].map(|unit| model.restarts(unit));
     killed_between_the_clusters_word_and_the_restart(&model);
     model.add_units(1).settle(4);
     assert_eq!(ports_of_members(&model, "etcd/3", "peerURLs"), ["3380"; 4]);
     for unit in model.units("etcd") {
         assert_eq!(listens(&model, &unit), ["3379", "3380"], "{unit}");
     }
-    let after = [&units[0], &units[2]].map(|unit| restarts(&model, unit));
+    let after = [&units[0], &units[2]].map(|unit| model.restarts(unit));
     assert_eq!(after, before.map(|count| count + 2), "one to open, one to close");
+    assert!(model.has_handed_over(&units), "no raft leader handed over before its restart");
     writer.stop(RESTART_MS);
 }
 
@@ -182,7 +177,7 @@ fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     );
     model.integrate("etcd", "easyrsa").settle(1);
     let (at_start, at_once) = options_of(kind);
-    let restarts = |before: usize| restarts(&model, "etcd/0") - before;
+    let restarts = |before: usize| model.restarts("etcd/0") - before;
     let settle = |arguments: &[&str]| {
         model.run(&[&["config", "etcd"], arguments].concat());
         model.settle(1);
@@ -235,9 +230,7 @@ fn a_store_proxy(model: &Model) {
                  setsid python3 -m http.server 8000 --directory /srv/store >/dev/null 2>&1 </dev/null &";
     model.shell("etcd/0", serve);
     model.shell("etcd/0", "snap set system refresh.retain=3");
-    wait_until("the store proxy", Duration::from_secs(20), || {
-        !model.shell("etcd/0", "ss -Hltn sport = :8000").is_empty()
-    });
+    wait_until("the store proxy", || !model.shell("etcd/0", "ss -Hltn sport = :8000").is_empty());
 }
 
 fn a_slip_elsewhere_takes_no_name_from_the_certificate(model: &Model) {

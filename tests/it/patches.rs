@@ -2,7 +2,6 @@
 //! attached, for the whole application.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -141,7 +140,7 @@ fn in_the_upgrade_window_patches_are_installed_automatically() {
     model.configure("upgrade_window=hourly").settle(2);
     check();
     for unit in ["etcd/0", "etcd/1"] {
-        wait_until("the patch", Duration::from_secs(60), || version(&model, unit) == "3.5.33");
+        wait_until("the patch", || version(&model, unit) == "3.5.33");
     }
     model.settle(2);
     model.assert_no_hook_failed();

@@ -1,7 +1,5 @@
 //! Units that leave while others join, as when people replace machines.
 
-use std::time::Duration;
-
 use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::walking::move_to;
 use crate::{COMING, NEXT, OLD, PRESENT};
@@ -67,7 +65,7 @@ fn a_departing_member_serves_as_long_as_the_others_need_it() {
     let writer = Writer::start(&model, "consumer/0");
     model.kill_machines(["etcd/2"]);
     model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
-    wait_until("a hook that refuses to end", Duration::from_secs(120), || {
+    wait_until("a hook that refuses to end", || {
         model.log().contains("cannot leave yet: Leaving: only 1 of the other 2 voters")
     });
     assert!(model.etcdctl("etcd/1", "member list").contains(", started, etcd1, "));
@@ -85,7 +83,7 @@ fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
     let writer = Writer::start(&model, "consumer/0");
     model.kill_machines(["etcd/2"]);
     model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
-    wait_until("two healthy members", Duration::from_secs(120), || {
+    wait_until("two healthy members", || {
         ["etcd/0", "etcd/1"].iter().all(|unit| model.shown(unit) == "active Healthy with 2 known peers")
     });
     assert!(!model.etcdctl("etcd/0", "member list").contains("etcd2"));
@@ -122,7 +120,7 @@ mod long {
         assert_eq!(model.member_ids("etcd/0").len(), 1);
 
         model.check("etcd/1").check("etcd/2").check("etcd/0");
-        wait_until("a new member", Duration::from_secs(180), || {
+        wait_until("a new member", || {
             let now = model.member_ids("etcd/2");
             now.len() == 3 && now != before
         });
@@ -141,7 +139,7 @@ mod long {
             &format!(". /etc/profile.d/etcd.sh; for n in $(seq 60); do {remove}; sleep 1; done; exit 1"),
         );
         model.check_all();
-        wait_until("three members", Duration::from_secs(180), || model.member_ids("etcd/0").len() == 3);
+        wait_until("three members", || model.member_ids("etcd/0").len() == 3);
         model.check_all().settle(3);
         model.assert_no_hook_failed();
     }

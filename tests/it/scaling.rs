@@ -18,13 +18,14 @@ fn three_to_five_to_three_to_one_to_three_to_one(kind: Kind) {
     for (unit, remaining) in [("etcd/0", 4), ("etcd/3", 3)] {
         model.remove_units(&[unit], remaining);
     }
-    let (leader, others) = raft_leader_and_others(&model);
-    model.remove_units(&[&leader, &others[0]], 1);
+    let (first_leader, others) = raft_leader_and_others(&model);
+    model.remove_units(&[&first_leader, &others[0]], 1);
     assert_eq!(model.units("etcd"), others[1..]);
     model.add_units(2).settle(3);
     let (leader, others) = raft_leader_and_others(&model);
     model.remove_units(&[&leader], 2);
     model.remove_units(&[&others[0]], 1);
+    assert!(model.has_handed_over(&[first_leader, leader]), "the raft leaders left without handing over");
     writer.stop(GAP_MS);
     nothing_contradictory_was_ever_told(&model);
     model.assert_no_hook_failed();

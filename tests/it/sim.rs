@@ -32,7 +32,7 @@ pub use driver::Model;
 pub use kubernetes::Kubernetes;
 pub use rotation::Rotation;
 pub use wait::Status::{Active, Blocked};
-pub use wait::{patience, wait_until};
+pub use wait::{assert_at_most, wait_until, wait_within};
 pub use writer::{RESTART_MS, Writer};
 
 /// The versions that make up a model.

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -116,7 +115,7 @@ fn a_release_runs_instead_of_the_snap() {
     assert_eq!(pid(&model, "etcd/0"), before, "etcd was restarted");
 
     set(&model, &other);
-    wait_until("the other build", Duration::from_secs(60), || pid(&model, "etcd/0") != before);
+    wait_until("the other build", || pid(&model, "etcd/0") != before);
     model.settle(1);
 
     set(&model, &broken);
@@ -154,7 +153,7 @@ fn releases_are_switched_one_member_at_a_time() {
     model.wait_all_idle();
     let writer = Writer::start(&model, "consumer/0");
     set(&model, &new);
-    wait_until("the new release on all units", Duration::from_secs(180), || {
+    wait_until("the new release on all units", || {
         model.units("etcd").iter().all(|unit| running(&model, unit).contains("etcd Version: 3.5."))
     });
     model.settle(3);

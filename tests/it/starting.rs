@@ -1,7 +1,5 @@
 //! A server that does not start, a snap that is mounted late, and settings that others change in snapd.
 
-use std::time::Duration;
-
 use crate::PRESENT;
 use crate::sim::{Model, Writer, wait_until};
 
@@ -42,18 +40,18 @@ fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
     model.wait_all_blocked("panic: the moon is missing");
 
     replace_program(&model, Some("sleep 4; echo error: the sun is late; exit 1"));
-    wait_until("its end", Duration::from_secs(60), || {
+    wait_until("its end", || {
         model.shell("etcd/0", "journalctl -u snap.etcd.etcd -n 20 -o cat").contains("the sun is late")
     });
     assert!(check(&model).starts_with("blocked etcd does not start: error: the sun is late; see "));
     // As the published snap's launcher exits without its configuration.
     replace_program(&model, Some("exit 0"));
-    wait_until("its end", Duration::from_secs(60), || {
+    wait_until("its end", || {
         check(&model).contains("etcd does not start: snap.etcd.etcd.service: Deactivated successfully.")
     });
 
     replace_program(&model, None);
-    wait_until("etcd", Duration::from_secs(60), || {
+    wait_until("etcd", || {
         model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl get kept 2>&1 || true").contains("here")
     });
     assert_eq!(check(&model), "active Healthy with 1 known peer");
@@ -68,7 +66,7 @@ fn a_server_that_hangs_in_its_start_is_reported() {
     let told = check(&model);
     assert!(!told.starts_with("active") && told.contains("waiting for the tide"), "{told}");
     replace_program(&model, None);
-    wait_until("etcd", Duration::from_secs(60), || check(&model) == "active Healthy with 1 known peer");
+    wait_until("etcd", || check(&model) == "active Healthy with 1 known peer");
     model.assert_no_hook_failed();
 }
 
@@ -83,7 +81,7 @@ fn a_snap_that_is_mounted_late_is_waited_for() {
                 printf '[Unit]\\nRequires=late.service\\nAfter=late.service\\n' > $d/$m.d/late.conf";
     model.shell("etcd/0", late);
     model.reboot("etcd/0");
-    wait_until("a hook to miss the snap", Duration::from_secs(60), || model.log().contains("is not mounted"));
+    wait_until("a hook to miss the snap", || model.log().contains("is not mounted"));
     model.shell("etcd/0", "touch /run/go");
     model.settle(1);
     let log = model.log();

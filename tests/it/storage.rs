@@ -2,7 +2,6 @@
 //! units.
 
 use std::process::Command;
-use std::time::Duration;
 
 use crate::sim::{Blocked, Kind, Model, Writer, wait_until};
 use crate::{PRESENT, on_both_etcds};
@@ -16,7 +15,7 @@ const GAP_MS: u64 = 6000;
 /// The device of an attached storage, which this host sees too.
 fn device(model: &Model, storage: &str) -> String {
     let mut found = None;
-    wait_until("a device", Duration::from_secs(60), || {
+    wait_until("a device", || {
         let listed = model.run(&["storage"]);
         let line = listed.lines().find(|line| line.contains(storage)).unwrap();
         found = line.split_whitespace().find(|word| word.starts_with("/dev/loop")).map(str::to_owned);
@@ -276,9 +275,7 @@ fn a_file_system_that_was_mounted_before_is_adopted() {
     on_host(&format!("truncate -s 0 {image}; truncate -s 1G {image}; mkfs.ext4 -q {image} >&2"));
     let held = "touch /run/held; until test -e /run/go; do sleep 0.1; done";
     let mut holder = model.start(&["exec", "--unit", "etcd/0", "--wait=5m", "--", held]);
-    wait_until("a unit that is held", Duration::from_secs(60), || {
-        model.shell("etcd/0", "ls /run").contains("held")
-    });
+    wait_until("a unit that is held", || model.shell("etcd/0", "ls /run").contains("held"));
     model.run(&["attach-storage", "etcd/0", "data/0"]);
     let device = device(&model, "data/0");
     let line = format!("{device} /media/etcd ext4 defaults 0 0");
@@ -316,14 +313,12 @@ fn storage_of(model: &Model, unit: &str) -> String {
 fn it_is_taken_away_though_hooks_are_killed_and_it_is_in_use(model: &Model, unit: &str) {
     let uses = "cd /media/etcd; touch /run/uses-it; until test -e /run/enough; do sleep 0.2; done";
     let mut user = model.start(&["ssh", unit, uses]);
-    wait_until("the storage to be in use", Duration::from_secs(60), || {
-        model.shell(unit, "ls /run").contains("uses-it")
-    });
+    wait_until("the storage to be in use", || model.shell(unit, "ls /run").contains("uses-it"));
     let home = COPYING.replace("/media/etcd/data", "/var/snap/etcd/current");
     let mut copying = model.kill_when(unit, &home);
     model.run(&["detach-storage", &storage_of(model, unit)]);
     assert!(copying.wait().unwrap().success(), "{unit} was not killed while it copied");
-    wait_until("the hook to fail", Duration::from_secs(200), || {
+    wait_until("the hook to fail", || {
         let log = model.log();
         log.contains("cannot detach the storage at /media/etcd yet: Storage cannot be unmounted")
     });

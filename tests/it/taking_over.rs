@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Child;
-use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::options::restarts;
 use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, wait_until};
 use crate::{OLD, PRESENT, on_older_etcds};
 
@@ -131,7 +129,7 @@ pub fn take_over(model: &Model) {
 /// Blocks all hooks of the unit until released.
 fn hold(model: &Model, unit: &str) -> Child {
     let child = model.start(&["exec", "--unit", unit, "--wait=5m", "--", HELD]);
-    wait_until("a unit that is held", Duration::from_secs(60), || {
+    wait_until("a unit that is held", || {
         model.shell(unit, "ls /tmp/held 2>/dev/null || true") == "/tmp/held\n"
     });
     child
@@ -193,7 +191,7 @@ fn assert_taken(model: &Model, unit: &str, kind: Kind) {
     let file = model.shell(unit, &format!("cat {COMMON}/etcd.conf.yml"));
     assert!(file.contains("initial-cluster-state: existing"), "{unit}: {file}");
     assert_eq!(file.contains("0.0.0.0"), is_old(kind), "{unit}: {file}");
-    assert!((2..=3).contains(&restarts(model, unit)), "{unit}");
+    assert!((2..=3).contains(&model.restarts(unit)), "{unit}");
     assert_eq!(model.run_action(unit, &["health"])["access"]["peer-port"], "own authority");
     assert_nothing_is_left(model, unit);
 }

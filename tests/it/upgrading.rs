@@ -92,6 +92,7 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
     assert_eq!(saved.lines().count(), 2, "one before each try: {saved}");
 
     follows_within_its_minor(&model);
+    assert!(model.has_handed_over(&model.units("etcd")), "no raft leader handed over before its upgrade");
     writer.stop(RESTART_MS);
     model.assert_no_hook_failed();
 }
@@ -213,7 +214,7 @@ fn a_refresh_that_leaves_no_revision_in_use(model: &Model) {
 
 mod long {
     use super::*;
-    use crate::sim::{patience, wait_until};
+    use crate::sim::wait_until;
 
     /// Until `/run/go` exists, a refresh does not begin, and snapd says that it is at work.
     const SLOW_STORE: &str = r#"cat > /run/snap <<END
@@ -240,7 +241,7 @@ install /run/snap /usr/local/sbin/snap"#;
         model.wait(&["etcd/0", "--message", "Switching etcd to 3.5/stable: snapd is still changing"]);
         // Together these waits last longer than an ordinary lease.
         let refusal = "cannot leave yet: Leaving: etcd/0 holds the lock";
-        wait_until("a refusal to leave", patience(), || model.log().contains(refusal));
+        wait_until("a refusal to leave", || model.log().contains(refusal));
         assert_eq!(model.member_ids("etcd/1").len(), 3);
 
         model.shell("etcd/0", "touch /run/go");

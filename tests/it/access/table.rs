@@ -1,6 +1,6 @@
 //! Tries everybody's credentials against everything, from the machine of `etcd/0`.
 
-use crate::sim::{DATA, Model, patience, wait_until};
+use crate::sim::{DATA, Model, wait_until};
 
 pub const COMMON: &str = "/var/snap/etcd/common";
 /// Each holder has a directory there.
@@ -108,7 +108,7 @@ pub fn compare(model: &Model) {
     let mut cells = [["no"; 5]; ROWS.len()];
     let line = |at: usize, cells: &[&str; 5]| format!("| {} | {} |\n", ROWS[at].0, cells.join(" | "));
     let mut open: Vec<usize> = (0..ROWS.len()).collect();
-    wait_until("the table of SECURITY.md", patience(), || {
+    wait_until("the table of SECURITY.md", || {
         for some in open.chunks(5) {
             let script: String = some.iter().map(|at| row(*at, ROWS[*at], &revision)).collect();
             for said in

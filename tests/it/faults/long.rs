@@ -7,7 +7,7 @@ use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
 use crate::PRESENT;
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
-use crate::sim::{Model, Writer, patience, wait_until};
+use crate::sim::{Model, Writer, wait_until, wait_within};
 
 /// How long each fault of a series lasts: much longer than an election takes.
 const FAULT: Duration = Duration::from_secs(8);
@@ -63,7 +63,7 @@ fn the_disk_of_one_member_hangs() {
     let freeze =
         "fsfreeze -f /media/etcd && touch /tmp/frozen; within 'test -e /tmp/thaw'; fsfreeze -u /media/etcd";
     let mut frozen = model.watch(&units[0], freeze);
-    wait_until("a frozen disk", patience(), || model.shell(&units[0], "ls /tmp").contains("frozen"));
+    wait_until("a frozen disk", || model.shell(&units[0], "ls /tmp").contains("frozen"));
     let writer = Writer::start(&model, "consumer/0");
     let answers = units.iter().map(|unit| model.action(unit, &["health"])).collect::<Vec<_>>();
     model.shell(&units[0], "touch /tmp/thaw");
@@ -219,13 +219,13 @@ fn a_rolling_restart_goes_on_at_once_after_a_very_slow_member() {
     units.iter().for_each(|unit| drop(model.shell(unit, HOLD_STARTS)));
     model.configure("heartbeat_interval=150");
     let is_held = |unit: &String| model.attempt(&["ssh", unit, "test -e /run/held"]).status.success();
-    wait_until("the first restart", Duration::from_secs(60), || units.iter().any(is_held));
+    wait_until("the first restart", || units.iter().any(is_held));
     for other in units.iter().filter(|unit| !is_held(unit)) {
         model.wait_idle(other);
     }
     units.iter().for_each(|unit| drop(model.shell(unit, "touch /run/go")));
     // The next `update-status` is minutes away.
-    wait_until("the other restarts", Duration::from_secs(60), || units.iter().all(is_held));
+    wait_within("the other restarts", Duration::from_secs(60), || units.iter().all(is_held));
     model.settle(3);
     writer.pause().verify();
     model.assert_no_hook_failed();
@@ -341,7 +341,7 @@ fn two_machines_come_back_with_each_others_addresses() {
     model.start_machines(["etcd/1", "etcd/2"]);
     let listed = [("etcd1", two), ("etcd2", one)]
         .map(|(name, address)| format!("{name}, https://{address}:2380, https://{address}:2379"));
-    wait_until("their new URLs", patience(), || {
+    wait_until("their new URLs", || {
         let members = model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl member list || true");
         listed.iter().all(|line| members.contains(line))
     });

@@ -60,7 +60,7 @@ impl Model {
     #[track_caller]
     pub fn await_backups(&self, unit: &str, text: &str) -> String {
         let mut output = String::new();
-        super::wait_until(&format!("{text:?} among the backups"), super::patience(), || {
+        super::wait_until(&format!("{text:?} among the backups"), || {
             output = self.action(unit, &["list-backups"]).0["output"].as_str().unwrap_or_default().to_owned();
             output.contains(text) || {
                 std::thread::sleep(std::time::Duration::from_secs(2));

@@ -1,7 +1,6 @@
 //! What operators do with etcd, and what they can see of it.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -172,7 +171,7 @@ impl Model {
     /// Schedules killing a unit's hooks. A machine that is still being created has no agent to tell.
     pub fn kill_hooks(&self, unit: &str, which: &[&str]) {
         let order = [&["lab", "kill-hook", unit], which].concat();
-        wait_until("an agent", Duration::from_secs(30), || self.attempt(&order).status.success());
+        wait_until("an agent", || self.attempt(&order).status.success());
     }
 }
 
@@ -235,6 +234,21 @@ impl Model {
     /// The process id of a unit's server, as systemd knows it.
     pub fn server_pid(&self, unit: &str) -> String {
         self.shell(unit, "systemctl show -p MainPID --value snap.etcd.etcd")
+    }
+
+    /// How often the charm has restarted a unit's etcd so far.
+    pub fn restarts(&self, unit: &str) -> usize {
+        self.log_of(unit).matches("run=systemctl restart").count()
+    }
+
+    /// Whether the charm on any of these units has handed raft leadership over. An election may take it from a single
+    /// unit just before, so tests ask about all that have led.
+    pub fn has_handed_over(&self, units: &[String]) -> bool {
+        units.iter().any(|unit| self.log_of(unit).contains("handed raft leadership over"))
+    }
+
+    fn log_of(&self, unit: &str) -> String {
+        self.run(&["debug-log", "--replay", "--include", unit])
     }
 
     /// A unit's etcd configuration file.

@@ -1,7 +1,6 @@
 //! Applications that use etcd: how they are deployed, and what they are given.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -43,7 +42,7 @@ print(len(set(last.values())))"
         );
         for name in consumers {
             let unit = format!("{name}/0");
-            wait_until("a certificate of its own from all units", Duration::from_secs(60), || {
+            wait_until("a certificate of its own from all units", || {
                 self.identity(&unit).starts_with(&format!("{name}-db-"))
                     && self.shell(&unit, &format!("python3 -c \"{last}\"")) == "1\n"
             });

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Model, given, patience, test_charm, wait_until};
+use super::{Model, given, test_charm, wait_until};
 
 /// Prometheus runs on the machine of this unit, which the model must have.
 const UNIT: &str = "grafana/0";
@@ -47,7 +47,7 @@ impl Cos<'_> {
         );
         self.model.shell(UNIT, &script);
         let ready = format!("curl -sf --noproxy '*' http://{address}/-/ready || true");
-        wait_until("Prometheus to be ready", patience(), || self.model.shell(UNIT, &ready).contains("Ready"));
+        wait_until("Prometheus to be ready", || self.model.shell(UNIT, &ready).contains("Ready"));
     }
 
     /// The series that each query finds now.

@@ -3,7 +3,7 @@
 
 use super::driver::Model;
 use super::rotation::Rotation;
-use super::wait::{patience, wait_until};
+use super::wait::wait_until;
 
 /// What a hook logs before each step.
 const NEXT_STEP: &str = "next step: ";
@@ -34,7 +34,7 @@ impl Model {
     /// already done.
     pub fn insist(&self, unit: &str, words: &[&str], is_done: impl Fn(&str) -> bool) {
         let mut tries = 0;
-        wait_until(&format!("{words:?} to come through"), patience(), || {
+        wait_until(&format!("{words:?} to come through"), || {
             let Some(told) = self.action(unit, words).1 else { return true };
             eprintln!("{words:?} on {unit}: {told}");
             tries += 1;

@@ -14,7 +14,7 @@ use super::consumer::DATA;
 use super::driver::Model;
 use super::given;
 use super::ledger::Writes;
-use super::wait::{patience, wait_until};
+use super::wait::wait_until;
 use judge::{Keys, Span, Write};
 
 const UNIT: &str = "consumer/0";
@@ -86,7 +86,7 @@ impl<'a> Kubernetes<'a> {
     fn wait_for_writes(&self, members: usize) -> Vec<Write> {
         let mut writes = self.writes();
         let before = writes.len();
-        wait_until("writes through the API server and at each member", patience(), || {
+        wait_until("writes through the API server and at each member", || {
             writes = self.writes();
             let mut counts = BTreeMap::<_, usize>::new();
             for write in &writes[before..] {
@@ -108,7 +108,7 @@ impl<'a> Kubernetes<'a> {
         let has_changed = || !model.shell(UNIT, &format!("cd {DATA} && {differ}")).is_empty();
         for restarts in 0..RESTARTS_MAX {
             let before = self.refusals();
-            wait_until("other credentials, or the end", patience(), || has_changed() || is_over());
+            wait_until("other credentials, or the end", || has_changed() || is_over());
             let is_due = has_changed();
             if is_due {
                 std::thread::sleep(lag);
@@ -154,7 +154,7 @@ impl<'a> Kubernetes<'a> {
         // This one promises to be current, so its first answer counts.
         faults.extend(self.faults_of_list("ordinary", "", &held));
         let (begun, mut cached) = (Instant::now(), Vec::new());
-        wait_until("a verdict on the cached list", CACHE_LAG_MAX + patience(), || {
+        wait_until("a verdict on the cached list", || {
             cached = self.faults_of_list("cached", "?resourceVersion=0", &held);
             cached.is_empty() || begun.elapsed() > CACHE_LAG_MAX
         });
@@ -209,7 +209,7 @@ impl<'a> Kubernetes<'a> {
     fn ask(&self, words: &str) -> Keys {
         let line = format!("cd {DATA} && python3 kubernetes/clients.py {words} 2>> kubernetes/refused");
         let mut answer = Vec::new();
-        wait_until(&format!("an answer to {words}"), patience(), || {
+        wait_until(&format!("an answer to {words}"), || {
             let output = self.model.attempt(&["ssh", UNIT, &line]);
             answer = output.stdout;
             output.status.success()

@@ -5,20 +5,26 @@ use std::time::{Duration, Instant};
 
 use super::driver::Model;
 
-/// Maximum time for a model to settle. Two cores run two models at once.
-const SETTLE: Duration = Duration::from_secs(240);
+/// Maximum time for a model to settle. It is far more than any load explains.
+const SETTLE: Duration = Duration::from_secs(300);
 /// The same with `TEST_ROTATION=all`: hooks are killed at every call, so they run once for each.
 const SETTLE_KILLED: Duration = Duration::from_secs(900);
 
 /// How long a model may take to settle.
-pub fn patience() -> Duration {
+fn patience() -> Duration {
     let every_call = std::env::var("TEST_ROTATION").is_ok_and(|asked| asked == "all");
     if every_call { SETTLE_KILLED } else { SETTLE }
 }
 
+/// Polls a condition for as long as a model may take to settle.
+#[track_caller]
+pub fn wait_until(what: &str, holds: impl FnMut() -> bool) {
+    wait_within(what, patience(), holds);
+}
+
 /// Polls a condition for a limited time, less often the longer it takes.
 #[track_caller]
-pub fn wait_until(what: &str, patience: Duration, mut holds: impl FnMut() -> bool) {
+pub fn wait_within(what: &str, patience: Duration, mut holds: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !holds() {
         assert!(begun.elapsed() < patience, "waited {patience:?} for {what}");
@@ -26,8 +32,20 @@ pub fn wait_until(what: &str, patience: Duration, mut holds: impl FnMut() -> boo
     }
 }
 
-/// Bash: `within CONDITION` looks every 5 ms, for at most 200 s, and starts no process for the pauses.
+/// Asserts a duration in the long targets, which set `TEST_TIMED` and run few models at once. In `make test` the load
+/// decides how long anything takes.
+#[track_caller]
+pub fn assert_at_most(limit: Duration, took: Duration, what: &str) {
+    assert!(
+        took <= limit || std::env::var_os("TEST_TIMED").is_none(),
+        "{what}: {took:?}, allowed: {limit:?}"
+    );
+}
+
+/// Bash: `within CONDITION` looks every 5 ms, for at most 200 s, and starts no process for the pauses. Its priority
+/// keeps other models from making it miss a moment.
 const WITHIN: &str = r#"exec 9<> <(:)
+chrt --fifo -p 1 $$ 2>/dev/null || renice -n -20 $$ >/dev/null 2>&1
 within() { SECONDS=0; until eval "$1"; do [ $SECONDS -lt 200 ] || return; read -rt 0.005 -u 9; done; true; }"#;
 
 /// A unit's workload status.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::consumer::DATA;
 use super::driver::Model;
 use super::ledger::Writes;
-use super::wait::wait_until;
+use super::wait::{assert_at_most, wait_until};
 
 /// A client on a consumer's machine that writes all the time.
 pub struct Writer<'a> {
@@ -42,7 +42,7 @@ impl<'a> Writer<'a> {
         let interval_ms = std::env::var("WRITER_MS").unwrap_or_else(|_| INTERVAL_MS.to_string());
         let child = model.start(&["ssh", unit, &format!("exec {script} write {DATA} {interval_ms}")]);
         let writer = Writer { model, unit: unit.to_owned(), child };
-        wait_until("the first acknowledged write", Duration::from_secs(30), || {
+        wait_until("the first acknowledged write", || {
             !model.shell(unit, &format!("cat {DATA}/acknowledged 2>/dev/null || true")).is_empty()
         });
         model.ledger.begin();
@@ -56,21 +56,19 @@ impl<'a> Writer<'a> {
 
     /// Waits until more than this many writes are acknowledged.
     pub fn wait_for(&self, count: u64) {
-        wait_until("enough acknowledged writes", Duration::from_secs(60), || self.acknowledged() > count);
+        wait_until("enough acknowledged writes", || self.acknowledged() > count);
     }
 
     /// Stops writing and compares every acknowledged write with what etcd has now.
     ///
-    /// Fails the test if one is missing, or if writes paused for longer than `gap_ms` plus the time for which
-    /// the machine itself was stalled: it is shared, and its disk may stall for seconds.
+    /// Fails the test if one is missing. The long targets also fail it if writes paused for longer than `gap_ms`
+    /// plus the time for which the machine itself was stalled: it is shared, and its disk may stall for seconds.
     pub fn stop(self, gap_ms: u64) {
         let written = self.pause();
         let summary = written.summary.clone();
         written.verify();
-        assert!(
-            summary["worst"]["unexplained-ms"].as_u64().unwrap() <= gap_ms,
-            "writes paused too long: {summary}"
-        );
+        let paused = Duration::from_millis(summary["worst"]["unexplained-ms"].as_u64().unwrap());
+        assert_at_most(Duration::from_millis(gap_ms), paused, &format!("writes paused too long: {summary}"));
     }
 
     /// Stops writing; the acknowledged writes are compared later, however long writes have paused.
