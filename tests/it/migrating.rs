@@ -224,8 +224,7 @@ fn a_cluster_of_the_package_is_migrated_one_unit_at_a_time() {
     for unit in UNITS {
         if unit == "etcd/1" {
             // Its data has already been moved when the action is killed.
-            let moved = "timeout 120 sh -c 'until test -e /var/snap/etcd/current/member; do sleep 0.02; done; pkill -9 -x dispatch'";
-            let mut moved = model.start(&["ssh", unit, moved]);
+            let mut moved = model.kill_when(unit, "test -e /var/snap/etcd/current/member");
             model.action(unit, &order);
             assert!(moved.wait().unwrap().success(), "the data never moved");
         }

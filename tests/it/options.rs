@@ -59,13 +59,10 @@ fn both_ports_move_under_load() {
 /// The members already use the new port, the configuration has only that one, and the server has not read it
 /// yet.
 fn killed_between_the_clusters_word_and_the_restart(model: &Model) {
-    let seen = format!(
-        "timeout 60 sh -c 'until grep -q ^initial-advertise-peer-urls.*:3380 {CONFIG}; do sleep 0.02; done'"
-    );
-    let mut watch = model.start(&["ssh", "etcd/1", &seen]);
+    let mut killer =
+        model.kill_when("etcd/1", &format!("grep -q ^initial-advertise-peer-urls.*:3380 {CONFIG}"));
     model.configure("management_port=3380");
-    assert!(watch.wait().unwrap().success(), "etcd/1 never moved");
-    model.run(&["lab", "kill-running", "etcd/1"]);
+    assert!(killer.wait().unwrap().success(), "etcd/1 was not killed while it moved");
 }
 
 /// Options that etcd reads at its start: changing all at once causes one restart. The option, and the

@@ -89,13 +89,9 @@ fn a_lost_quorum_is_rebuilt_from_a_survivor(kind: Kind) {
 /// Kills the action at the worst moment, when the configuration still removes all other members.
 fn killed_while_etcd_runs_alone(model: &Model) {
     let config = "/var/snap/etcd/common/etcd.conf.yml";
-    // Watched on the unit itself, since the moment lasts only a second or two.
-    let seen = format!("timeout 60 sh -c 'until grep -q ^force-new-cluster {config}; do sleep 0.02; done'");
-    let mut watch = model.start(&["ssh", "etcd/0", &seen]);
-    let mut action = model.start(&[&["run", "etcd/0"], &ALONE[..]].concat());
-    assert!(watch.wait().unwrap().success(), "etcd was never started alone");
-    model.run(&["lab", "kill-running", "etcd/0"]);
-    assert!(!action.wait().unwrap().success(), "it was killed");
+    let mut killer = model.kill_when("etcd/0", &format!("grep -q ^force-new-cluster {config}"));
+    assert!(model.action("etcd/0", &ALONE).1.is_some_and(|told| told.contains("killed")));
+    assert!(killer.wait().unwrap().success(), "etcd was never started alone");
     let listens = model.shell("etcd/0", &format!("grep ^listen- {config}"));
     assert_eq!(listens.matches("https://127.0.0.1:").count(), 2, "nobody else can connect: {listens}");
 }

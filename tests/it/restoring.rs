@@ -110,43 +110,24 @@ fn whatever_ends_it_old_or_new_data_is_whole(model: &Model, count: usize) {
     }
 }
 
-/// The database is unpacked, and its new data directory no longer fits. On a busy machine the restore may be
-/// past that point before the disk is full.
-fn the_disk_fills_in_the_middle(model: &Model) {
-    let told = (0..5).find_map(|_| restored_while_the_disk_fills(model));
-    let told = told.expect("the disk was never full in time");
-    // Either etcd's tool or the charm is the first to notice.
-    assert!(told.to_lowercase().contains("no space left on device"), "{told}");
-    assert!(keys(model, "fresh/0", "compare", 500, "old-"));
-}
+const TOOL: &str = "/snap/etcd/current/bin/etcdutl";
+const FILLER: &str = "/var/snap/etcd/common/more";
 
-/// Why it failed, if it did.
-fn restored_while_the_disk_fills(model: &Model) -> Option<String> {
-    let common = "/var/snap/etcd/common";
-    assert!(keys(model, "fresh/0", "put", 500, "old-"));
+/// The database is unpacked, and its new data directory no longer fits: the disk fills just before etcd's tool runs.
+fn the_disk_fills_in_the_middle(model: &Model) {
+    let filling =
+        format!("cat /dev/zero >{FILLER} 2>/dev/null; truncate -s -16M {FILLER}; exec /root/tool \"$@\"");
+    model
+        .shell("fresh/0", &format!("cp {TOOL} /root/tool && printf '#!/bin/sh\n{filling}\n' >/root/filling"));
+    model.shell("fresh/0", &format!("chmod 755 /root/filling && mount --bind /root/filling {TOOL}"));
     model.run(&["lab", "fill-disk", "fresh/0", "--free", "240000"]);
-    let fill = format!(
-        "timeout 60 sh -c 'until {UNPACKED}; do :; done' && fallocate -l 200000K {common}/more || true"
-    );
-    let mut fill = model.start(&["ssh", "fresh/0", &fill]);
-    let (_, failure) = model.action("fresh/0", &["restore"]);
-    fill.wait().unwrap();
+    let told = model.failing_action("fresh/0", &["restore"]);
+    assert!(told.to_lowercase().contains("no space left on device"), "{told}");
     model.run(&["lab", "free-disk", "fresh/0"]);
-    let tidy = format!("rm -f {common}/more; ls /var/snap/etcd/current {common}");
+    let tidy = format!("umount {TOOL} && rm {FILLER} && ls /var/snap/etcd/current /var/snap/etcd/common");
     let left = model.shell("fresh/0", &tidy);
-    match &failure {
-        Some(_) => {
-            assert!(
-                !left.contains("restore") && !left.contains("before"),
-                "something was left behind: {left}"
-            );
-        }
-        None => {
-            model.check("fresh").wait_active("fresh");
-            model.run_action("fresh/0", &["remove-old-data", "confirm=true"]);
-        }
-    }
-    failure
+    assert!(!left.contains("restore") && !left.contains("before"), "something was left behind: {left}");
+    assert!(keys(model, "fresh/0", "compare", 500, "old-"));
 }
 
 /// The leader is not the unit that started the cluster, and the restore is killed half-way.
@@ -204,10 +185,9 @@ fn told_by_the_databag_alone(model: &Model) {
 
 /// Watched on the unit itself, since the moments are short.
 fn killed_when(model: &Model, unit: &str, moment: &str) {
-    let watch = format!("timeout 60 sh -c 'until {moment}; do :; done; pkill -9 -x dispatch || true'");
-    let mut watch = model.start(&["ssh", unit, &watch]);
+    let mut watch = model.kill_when(unit, moment);
     let mut action = model.start(&["run", unit, "restore"]);
-    assert!(watch.wait().unwrap().success(), "this moment never came: {moment}");
+    assert!(watch.wait().unwrap().success(), "the action was not killed at this moment: {moment}");
     action.wait().unwrap();
 }
 

@@ -1,5 +1,6 @@
 //! Waits for a condition, never longer than a limit.
 
+use std::io::Read as _;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
@@ -57,8 +58,11 @@ pub enum Status {
 
 impl Model {
     /// Starts a shell line on a unit that waits for moments too short to see from here; see [`WITHIN`].
+    /// Returns once it watches.
     pub fn watch(&self, unit: &str, line: &str) -> Child {
-        self.start(&["ssh", unit, &format!("{WITHIN}\n{line}")])
+        let mut child = self.start(&["ssh", unit, &format!("{WITHIN}\necho\n{line}")]);
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).expect("the watch did not start");
+        child
     }
 
     /// Kills the unit's hook or action once a shell condition holds. Fails if it never does, or if none runs.
