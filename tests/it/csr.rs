@@ -54,6 +54,7 @@ fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
         model.kill_hooks(unit, &["--call", "3", "--step", step, "--after"]);
     }
     model.integrate("etcd", "csr-provider").settle(3);
+    model.assert_hooks_were_killed();
     let writer = Writer::deploy(&model);
     assert_each_has_its_own(&model);
     model.assert_known_by_their_own(&["consumer"]);

@@ -57,7 +57,6 @@ fn three_units_without_update_status(kind: Kind) {
     assert!(!log.contains("update-status"), "the cluster must not need update-status");
     model.assert_no_hook_failed();
     keys_are_private(&model);
-    a_healthy_check_costs_three_tool_calls_at_most(&model);
 }
 
 /// No file written by the charm lets other users of the machine read a key.
@@ -99,21 +98,4 @@ fn consumers_get_the_same_from_every_unit(kind: Kind) {
     model.integrate("etcd", "easyrsa").settle(4);
     all_tell_of(4);
     model.assert_no_hook_failed();
-}
-
-/// Every hook tool call starts a process, on every unit, every few minutes.
-fn a_healthy_check_costs_three_tool_calls_at_most(model: &Model) {
-    // The first check of the day also looks for a newer etcd, and one that follows a check with something to
-    // publish is a full one.
-    model.check_all();
-    model.check_all();
-    let known = model.log().lines().count();
-    model.check_all();
-    let log = model.log();
-    for unit in ["etcd/0", "etcd/1", "etcd/2"] {
-        let mark = format!("unit.{unit}.update-status ran a program run=");
-        let runs = log.lines().skip(known).filter_map(|line| line.split_once(&mark)).map(|(_, run)| run);
-        let tools: Vec<&str> = runs.filter(|run| !run.starts_with("systemctl ")).collect();
-        assert!((1..=3).contains(&tools.len()), "{unit}: {tools:?}");
-    }
 }

@@ -9,12 +9,13 @@ const COMMON: &str = "/var/snap/etcd/common";
 
 fn certificates_come_from_the_application_itself(kind: Kind) {
     let model = Model::with_quick_retries(kind);
-    model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
+    model.deploy_etcd(1);
+    model.wait_all_blocked("Missing relation");
     // The hook is killed repeatedly while it creates the authority and passes it to Juju: the result must
     // still be one authority.
-    let often = ["--hook", "cluster-relation-created", "--call", "14", "--step", "7", "--after"];
-    model.kill_hooks("etcd/0", &often);
-    model.settle(1);
+    model.kill_hooks("etcd/0", &["--hook", "config-changed", "--call", "7", "--step", "7", "--after"]);
+    model.configure("certificate_authority=internal").settle(1);
+    model.assert_hooks_were_killed();
     let authority = || model.shell("etcd/1", &format!("cat {COMMON}/ca.crt"));
     model.add_units(1);
     model.deploy_consumer("consumer");

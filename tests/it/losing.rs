@@ -10,7 +10,7 @@ on_every_kind!(a_dead_machine_is_healed_by_the_leader);
 pub const GAP_MS: u64 = 8000;
 /// Every member disconnects from a removed one while it applies the removal, and waits until its connection
 /// attempts to a silent machine have timed out: twice 5 s at most.
-const REMOVAL_GAP_MS: u64 = GAP_MS + 10_000;
+pub const REMOVAL_GAP_MS: u64 = GAP_MS + 10_000;
 
 fn a_dead_machine_is_healed_by_the_leader(kind: Kind) {
     let model = Model::with_cluster(kind, 3);

@@ -56,7 +56,10 @@ fn the_only_unit_is_replaced_without_a_related_authority() {
     model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
     model.settle(1);
     model.configure("channel=auto").settle(1);
+    model.etcdctl("etcd/0", "put kept yes");
     model.add_units(1).remove_units(&["etcd/0"], 1);
+    assert_eq!(model.get("etcd/1", "kept"), "yes");
+    model.assert_hooks_only_refused_to_leave();
 }
 
 #[test]
@@ -87,7 +90,7 @@ fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
         ["etcd/0", "etcd/1"].iter().all(|unit| model.shown(unit) == "active Healthy with 2 known peers")
     });
     assert!(!model.etcdctl("etcd/0", "member list").contains("etcd2"));
-    writer.stop(GAP_MS);
+    writer.stop(crate::losing::REMOVAL_GAP_MS);
     model.assert_no_hook_failed();
     model.run(&["remove-unit", "etcd/2", "--force", "--no-prompt"]);
     model.settle(2);
