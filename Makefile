@@ -26,7 +26,7 @@ export LC_ALL := C.UTF-8
 # Machines for the demo: light (namespaces) or full (booted, with systemd and snapd).
 MACHINES ?= light
 
-.PHONY: help setup basics charm sim image demo format lint unit check doc test test-one test-versions test-full faults bench clean
+.PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults bench clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.* ## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
@@ -49,14 +49,18 @@ sim: basics ## build juju-sim, the small local Juju, and the charms that etcd is
 image: sim ## build the image for booted machines (about 4 minutes, once)
 	@scripts/as-root $(JUJU_SIM) image
 
-# The demo needs no test charms, and a simulator without optimization is fast enough for it. The snaps and the simulator are
-# made beside the charm. Nothing goes through the pipe; the second attempt fails if the first one has.
-QUICK_SIM := cargo build --locked --package juju-sim --config 'profile.dev.package."*".opt-level=0' \
-	--config profile.dev.package.juju-sim.opt-level=0 --config profile.dev.package.juju-sim.debug=false
+# The charm without optimization, compiled incrementally. It is for the demo and for single tests, never for deployment.
+QUICK := cargo build --locked --workspace --bin dispatch --bin juju-sim
+demo test-one: export ETCD_CHARM := $(CURDIR)/.cache/quick.charm
+quick: basics
+	@$(QUICK)
+	@scripts/pack quick
+
+# The snaps are made beside the build. Nothing goes through the pipe; `quick` fails if they have.
 demo: ## start a three-unit TLS cluster on this machine (MACHINES=full: on booted machines)
 	@scripts/setup build
-	@(scripts/setup && $(QUICK_SIM) --quiet) >&2 | scripts/pack $(ARCHITECTURE)
-	@scripts/setup >/dev/null && $(QUICK_SIM)
+	@scripts/setup >&2 | $(QUICK)
+	@$(MAKE) --no-print-directory quick
 	$(if $(filter full,$(MACHINES)),@scripts/as-root $(JUJU_SIM) image)
 	@scripts/demo $(MACHINES)
 
@@ -97,8 +101,7 @@ integration: setup sim ## run the integration tests on juju-sim as Juju 3.6 and 
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
 	@scripts/integration -v
 
-test-one: setup sim ## run one whole-model test: make test-one TEST=health_tells_the_truth
-	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+test-one: setup sim quick ## run whole-model tests by a part of their name, on an unoptimized charm: make test-one TEST=one_unit_related
 	@scripts/test --test it -- $(TEST)
 
 test-versions: setup sim ## run the scenarios on those versions of etcd that `make test` leaves out
