@@ -116,10 +116,10 @@ async fn only_the_known_clusters_answers_count() {
     assert!(nobody.contains("it belongs to cluster "), "{nobody}");
 }
 
-#[tokio::test]
-async fn a_learner_is_added_started_promoted_and_removed() {
-    let pki = Pki::new();
-    for binaries in binaries() {
+#[test]
+fn a_learner_is_added_started_promoted_and_removed() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
         let first = Server::alone(&binaries, &pki).await;
         let mut joiner = settings("second", &pki);
         let peer_url = joiner.initial_advertise_peer_urls[0].clone();
@@ -153,7 +153,7 @@ async fn a_learner_is_added_started_promoted_and_removed() {
         assert_eq!(first.client.members().await.unwrap().len(), 1);
         let last = first.client.remove(own).await.unwrap_err();
         assert!(matches!(last, Error::NotEnoughStarted), "{last:?}");
-    }
+    });
 }
 
 async fn refusals_while_a_learner_waits(first: &Server, learner: MemberId, peer_url: &str) {

@@ -3,19 +3,11 @@
 mod table;
 
 use crate::certificates::{SHORT_DELAY, pids};
+use crate::on_kinds;
 use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, test_charm, wait_until};
-use crate::{COMING, OLD, PRESENT};
 use table::{COMMON, carry, etcdctl, pack};
 
-#[test]
-fn who_can_do_what_on_etcd_3_4() {
-    who_can_do_what(Kind { juju: PRESENT.juju, ..OLD });
-}
-
-#[test]
-fn who_can_do_what_on_etcd_3_7() {
-    who_can_do_what(COMING);
-}
+on_kinds!(who_can_do_what: OLD_ETCD; COMING);
 
 fn who_can_do_what(kind: Kind) {
     let model = Model::new(kind);
@@ -115,11 +107,11 @@ fn a_lost_list_is_written_again(model: &Model) {
     assert_eq!(pids(model), before);
 }
 
-/// `make faults` runs these.
 mod long {
     use super::*;
     use crate::sim::given;
     use crate::taking_over::{take_over, with_earlier_charm};
+    use crate::{COMING, PRESENT};
 
     #[test]
     fn a_cluster_of_the_python_charm_moves_to_all_of_it_under_load() {

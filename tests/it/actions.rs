@@ -1,13 +1,10 @@
 //! The actions as an operator runs them.
 
+use crate::OLD;
 use crate::sim::{Kind, Model};
-use crate::{OLD, on_every_kind};
 
-on_every_kind!(health_tells_the_truth);
-
-fn health_tells_the_truth(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
-    credentials_are_packed_privately_and_work(&model);
+/// Takes four healthy units, and kills two of their machines.
+pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let results = model.run_action("etcd/1", &["health"]);
     for stream in ["stdout", "Stdout", "stderr", "Stderr"] {
         assert!(results[stream].is_null(), "{results}");
@@ -17,7 +14,7 @@ fn health_tells_the_truth(kind: Kind) {
     assert_eq!(results.to_string().contains("2026-06-01"), kind.channel == OLD.channel, "{results}");
     let days = results["certificates"]["days-left"].as_str().and_then(|days| days.parse::<u32>().ok());
     assert!(days.is_some_and(|days| days > 30), "{results}");
-    assert_eq!(output.matches(" is healthy: got healthy result from https://").count(), 3, "{output}");
+    assert_eq!(output.matches(" is healthy: got healthy result from https://").count(), 4, "{output}");
     model.kill_machines(["etcd/2"]);
     let (results, failure) = model.action("etcd/1", &["health"]);
     let output = results["output"].as_str().unwrap();
@@ -28,7 +25,7 @@ fn health_tells_the_truth(kind: Kind) {
     assert!(failure.as_deref().unwrap_or_default().starts_with("the cluster has no quorum: "), "{failure:?}");
 }
 
-fn credentials_are_packed_privately_and_work(model: &Model) {
+pub fn credentials_are_packed_privately_and_work(model: &Model) {
     for name in ["package-client-credentials", "package-client-certificates", "generate-client-certificates"]
     {
         let results = model.run_action("etcd/0", &[name]);

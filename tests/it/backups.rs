@@ -104,8 +104,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
     (source, lease)
 }
 
-/// `make test-full` runs the test on a booted machine, and `make faults` the one with Kubernetes.
-mod long {
+mod full {
     use super::*;
 
     #[test]
@@ -125,6 +124,10 @@ mod long {
         assert!(!model.await_backups("etcd/0", &format!("to {revision},")).contains("hole"));
         model.assert_no_hook_failed();
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn kubernetes_gets_back_the_second_before_its_objects_were_deleted() {

@@ -1,5 +1,5 @@
 //! The most important scenarios on booted machines with real systemd and real snapd, to cover what stand-ins
-//! cannot. `scripts/test-full` has the long list of tests that also run there.
+//! cannot. `.config/nextest.toml` has the long list of tests that also run there.
 
 use crate::OLD;
 use crate::sim::{Kind, Model, Writer, wait_until};
@@ -100,8 +100,7 @@ fn assert_confined(model: &Model, unit: &str) {
     }
 }
 
-/// `make test-full` runs this.
-mod long {
+mod full {
     use super::*;
 
     /// The charm creates the service of a release, and so has to confine it. Units of an earlier charm are

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::sim::{Kind, Model, given, wait_until};
-use crate::{COMING, OLD, PRESENT};
+use crate::{PRESENT, on_kinds};
 
 /// The number of calls by hook.
 const BUDGETS: &str = include_str!("budgets.txt");
@@ -169,24 +169,6 @@ fn changes_cost_little_more(model: &Model) {
     }
 }
 
-#[test]
-fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
-    let model = Model::with_cluster(PRESENT, 1);
-    model.make_consumer("consumer");
-    let with_one = costs(&model, "one");
-    for number in 1..50 {
-        model.deploy_consumer(&format!("c{number}"));
-    }
-    for ((hook, one), (_, fifty)) in with_one.iter().zip(&costs(&model, "fifty")) {
-        let more = match *hook {
-            "config-changed" => budget("more for fifty applications in config-changed"),
-            "update-status" => budget("more for fifty applications in a full update-status"),
-            _ => budget("more for fifty applications"),
-        };
-        assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
-    }
-}
-
 /// Hooks that have nothing to do. `word` must be new, or Juju runs none.
 fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
     let check_in_full = || {
@@ -204,6 +186,8 @@ fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
         ("config-changed", runs_of(model, || model.configure(&option).wait_all_idle())),
     ]
 }
+
+on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, COMING);
 
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
 fn every_remembered_answer_is_jujus(kind: Kind) {
@@ -243,11 +227,6 @@ fn integrate_again(model: &Model) {
     wait_until("the relation's end", integrate);
 }
 
-#[test]
-fn every_remembered_answer_is_jujus_3_6() {
-    every_remembered_answer_is_jujus(PRESENT);
-}
-
 /// While hooks are pending an answer may be older than Juju's; once all have run, none is. `word` must be new,
 /// or Juju runs no hook that would show it.
 fn assert_at_rest(model: &Model, word: &str) {
@@ -273,17 +252,24 @@ fn verifying_charm() -> tempfile::TempDir {
     directory
 }
 
-/// `make test-versions` runs these.
-mod other_versions {
+mod long {
     use super::*;
 
     #[test]
-    fn every_remembered_answer_is_jujus_2_9() {
-        every_remembered_answer_is_jujus(OLD);
-    }
-
-    #[test]
-    fn every_remembered_answer_is_jujus_4_0() {
-        every_remembered_answer_is_jujus(COMING);
+    fn fifty_related_applications_cost_a_hook_hardly_more_than_one() {
+        let model = Model::with_cluster(PRESENT, 1);
+        model.make_consumer("consumer");
+        let with_one = costs(&model, "one");
+        for number in 1..50 {
+            model.deploy_consumer(&format!("c{number}"));
+        }
+        for ((hook, one), (_, fifty)) in with_one.iter().zip(&costs(&model, "fifty")) {
+            let more = match *hook {
+                "config-changed" => budget("more for fifty applications in config-changed"),
+                "update-status" => budget("more for fifty applications in a full update-status"),
+                _ => budget("more for fifty applications"),
+            };
+            assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
+        }
     }
 }

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
-use crate::{PRESENT, on_both_etcds, on_every_kind};
+use crate::{PRESENT, on_kinds};
 
-on_every_kind!(the_authority_can_be_removed_and_related_again);
-on_both_etcds!(another_authority_takes_over_under_load);
+on_kinds!(another_authority_takes_over_under_load: OLD; PRESENT, NEXT, COMING_ETCD);
 
 /// Enough for a consumer that reads its files whenever they change, and short enough for a hook to wait for it.
 pub const SHORT_DELAY: &str = "ca_change_delay=10s";
@@ -15,21 +14,20 @@ pub const SIGNERS_CLIENTS: &[&str] = &["--config", "client_authority=relation"];
 /// A consumer's certificate with its key.
 const PAIR: &str = "cat /var/lib/consumer/client.crt /var/lib/consumer/client.key";
 
-fn the_authority_can_be_removed_and_related_again(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+/// Takes three units, and adds a consumer.
+pub fn the_authority_can_be_removed_and_related_again(model: &Model) {
     model.make_consumer("consumer");
-    let pids = pids(&model);
-    let writer = Writer::start(&model, "consumer/0");
+    let pids = pids(model);
+    let writer = Writer::start(model, "consumer/0");
     model.remove_relation("etcd", "easyrsa");
     model.wait_all_blocked("Missing relation to certificate authority.");
     // The authority's side must have ended too before the two can be related again.
     model.wait_all_idle();
     model.integrate("etcd", "easyrsa").settle(3);
     writer.stop(1000);
-    assert_eq!(pids, self::pids(&model), "leaf certificates never need a restart");
+    assert_eq!(pids, self::pids(model), "leaf certificates never need a restart");
     let host_trusts = model.shell("etcd/0", "openssl verify /var/snap/etcd/common/server.crt");
     assert!(host_trusts.contains(": OK"), "{host_trusts}");
-    model.assert_no_hook_failed();
 }
 
 /// At first the authority does not know about clients: nobody waits for it. It never renews anything by itself,
@@ -153,48 +151,6 @@ fn known_under_it(model: &Model) {
     assert!(model.shell("consumer/0", verify).contains(": OK"));
 }
 
-/// From the application's own authority to a related one that signs requests, and back. On every unit the
-/// hook is killed in each phase: when the file with both authorities is written, when the new certificate is,
-/// and when the old authority is dropped.
-#[test]
-fn another_authority_takes_over_even_if_every_phase_is_killed() {
-    let model = Model::with_quick_retries(PRESENT);
-    model.deploy_etcd_with(
-        3,
-        &[&["--config", "certificate_authority=internal", "--config", SHORT_DELAY], SIGNERS_CLIENTS].concat(),
-    );
-    model.deploy_charm("csr-provider", "csr-provider");
-    model.deploy_consumer("consumer");
-    model.settle(3);
-    model.wait_active("consumer");
-    let writer = Writer::start(&model, "consumer/0");
-    let before = authorities(&model);
-    // The other one seals the keys in the peer databag.
-    let secrets = || model.exec("etcd/0", "secret-ids --format json").split(',').count();
-    assert!(secrets() == 2 && model.agreed().contains("authority-certificate"));
-    let mut killers: Vec<_> =
-        model.units("etcd").iter().map(|unit| model.watch(unit, KILL_IN_EACH_PHASE)).collect();
-    model.integrate("etcd", "csr-provider");
-    model.configure("certificate_authority=relation");
-    changed(&model, &before);
-    for killer in &mut killers {
-        assert!(killer.wait().unwrap().success(), "a phase was not killed");
-    }
-    known_under_it(&model);
-    // Nothing remains of the authority that nobody trusts, and the next one is new.
-    wait_until("the old authority to be forgotten", || {
-        let agreed = model.agreed();
-        !agreed.contains("authority-certificate") && !agreed.contains("certificate-etcd_")
-    });
-    assert_eq!(secrets(), 1);
-    let related = authorities(&model);
-    model.configure("certificate_authority=internal");
-    changed(&model, &related);
-    assert_ne!(authorities(&model), before);
-    known_under_it(&model);
-    writer.stop(RESTART_MS);
-}
-
 /// Succeeds only if a hook was killed in each phase.
 const KILL_IN_EACH_PHASE: &str = r#"cd /var/snap/etcd/common; old=$(<server.crt)
 when() { within "$1" && within 'pkill -9 -x dispatch'; }
@@ -219,4 +175,51 @@ const CA: &str = "cat /var/snap/etcd/common/ca.crt";
 
 pub fn authorities(model: &Model) -> String {
     model.shell("etcd/0", CA)
+}
+
+mod long {
+    use super::*;
+
+    /// From the application's own authority to a related one that signs requests, and back. On every unit the
+    /// hook is killed in each phase: when the file with both authorities is written, when the new certificate is,
+    /// and when the old authority is dropped.
+    #[test]
+    fn another_authority_takes_over_even_if_every_phase_is_killed() {
+        let model = Model::with_quick_retries(PRESENT);
+        model.deploy_etcd_with(
+            3,
+            &[&["--config", "certificate_authority=internal", "--config", SHORT_DELAY], SIGNERS_CLIENTS]
+                .concat(),
+        );
+        model.deploy_charm("csr-provider", "csr-provider");
+        model.deploy_consumer("consumer");
+        model.settle(3);
+        model.wait_active("consumer");
+        let writer = Writer::start(&model, "consumer/0");
+        let before = authorities(&model);
+        // The other one seals the keys in the peer databag.
+        let secrets = || model.exec("etcd/0", "secret-ids --format json").split(',').count();
+        assert!(secrets() == 2 && model.agreed().contains("authority-certificate"));
+        let mut killers: Vec<_> =
+            model.units("etcd").iter().map(|unit| model.watch(unit, KILL_IN_EACH_PHASE)).collect();
+        model.integrate("etcd", "csr-provider");
+        model.configure("certificate_authority=relation");
+        changed(&model, &before);
+        for killer in &mut killers {
+            assert!(killer.wait().unwrap().success(), "a phase was not killed");
+        }
+        known_under_it(&model);
+        // Nothing remains of the authority that nobody trusts, and the next one is new.
+        wait_until("the old authority to be forgotten", || {
+            let agreed = model.agreed();
+            !agreed.contains("authority-certificate") && !agreed.contains("certificate-etcd_")
+        });
+        assert_eq!(secrets(), 1);
+        let related = authorities(&model);
+        model.configure("certificate_authority=internal");
+        changed(&model, &related);
+        assert_ne!(authorities(&model), before);
+        known_under_it(&model);
+        writer.stop(RESTART_MS);
+    }
 }

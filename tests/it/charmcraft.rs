@@ -138,7 +138,7 @@ fn the_protoc_of_the_oldest_base_reads_the_files_of_etcd_client() {
     assert!(String::from_utf8_lossy(&descriptors).contains("MemberPromoteRequest"));
 }
 
-mod long {
+mod full {
     use super::{copy_of_the_project, pack_with_charmcraft};
     use crate::PRESENT;
     use crate::sim::Model;

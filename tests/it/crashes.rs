@@ -3,9 +3,9 @@
 //! calls.
 
 use crate::sim::{Kind, Model, Writer};
-use crate::{COMING, OLD, PRESENT, certificates, on_every_kind, restoring, upgrading};
+use crate::{COMING, OLD, PRESENT, certificates, on_kinds, restoring, upgrading};
 
-on_every_kind!(killed_at_every_call_while_a_cluster_forms_and_grows);
+on_kinds!(killed_at_every_call_while_a_cluster_forms_and_grows: COMING; OLD, PRESENT, NEXT);
 
 /// The longest interruption that a client may see while servers restart or leave; a hook that is killed
 /// repeatedly takes longer.
@@ -50,61 +50,6 @@ fn all_came_right(model: &Model) {
     model.assert_no_hook_failed();
 }
 
-#[test]
-fn killed_at_every_call_while_a_unit_is_removed() {
-    killed_while(PRESENT, |model| model.remove_units(&["etcd/1"], 2));
-}
-
-#[test]
-fn killed_at_every_call_while_the_only_unit_is_replaced() {
-    let model = Model::with_cluster(COMING, 1);
-    let writer = Writer::deploy(&model);
-    model.kill_every_hook(&["etcd/0"], STEP);
-    model.add_units(1).kill_every_hook(&["etcd/1"], STEP);
-    model.run(&["remove-unit", "etcd/0", "--no-prompt"]);
-    model.settle(1);
-    assert_eq!(model.units("etcd"), ["etcd/1"]);
-    model.spare_hooks();
-    model.assert_one_cluster();
-    model.assert_hooks_were_killed();
-    model.assert_hooks_only_refused_to_leave();
-    writer.stop(GAP_MS);
-}
-
-#[test]
-fn killed_at_every_call_while_a_cluster_upgrades() {
-    killed_while(OLD, |model| {
-        model.configure("channel=3.5/stable").settle(3);
-        for unit in model.units("etcd") {
-            assert!(upgrading::version(model, &unit).starts_with("3.5."), "{unit}");
-        }
-    });
-}
-
-#[test]
-fn killed_at_every_call_while_another_authority_takes_over() {
-    killed_while(PRESENT, |model| {
-        let before = certificates::authorities(model);
-        model.run(&["config", "etcd", certificates::SHORT_DELAY, "certificate_authority=internal"]);
-        certificates::changed(model, &before);
-        model.assert_known_by_their_own(&["consumer"]);
-    });
-}
-
-#[test]
-fn killed_at_every_call_while_an_option_restarts_all_members() {
-    killed_while(PRESENT, |model| {
-        model.configure("heartbeat_interval=150").settle(3);
-        for unit in model.units("etcd") {
-            let runs = model.shell(&unit, "cat /var/snap/etcd/common/etcd.conf.yml; ls /var/lib/etcd-charm");
-            assert!(
-                runs.contains("heartbeat-interval: 150") && !runs.contains("restart-due"),
-                "{unit}: {runs}"
-            );
-        }
-    });
-}
-
 /// The action is killed too; the operator runs it again.
 #[test]
 fn killed_at_every_call_while_a_snapshot_is_restored() {
@@ -127,20 +72,80 @@ fn killed_at_every_call_while_a_snapshot_is_restored() {
     model.note_keys(500);
 }
 
-/// The action is killed too, and so are the hooks of the earlier members, which join the recovered one.
-#[test]
-fn killed_at_every_call_while_a_lost_quorum_is_rebuilt() {
-    let model = Model::with_cluster(PRESENT, 3);
-    assert!(restoring::keys(&model, "etcd/0", "put", 500, "kept-"));
-    model.kill_machines(["etcd/1", "etcd/2"]);
-    model.kill_every_hook(&model.units("etcd"), LONG_STEP);
-    let finished_by_a_hook = |told: &str| told.starts_with("a quorum of the 1 member answers");
-    let words = ["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"];
-    model.insist("etcd/0", &words, finished_by_a_hook);
-    model.start_machines(["etcd/1", "etcd/2"]).settle(3);
-    all_came_right(&model);
-    for unit in model.units("etcd") {
-        assert!(restoring::keys(&model, &unit, "compare", 500, "kept-"), "{unit}");
+mod long {
+    use super::*;
+
+    #[test]
+    fn killed_at_every_call_while_a_unit_is_removed() {
+        killed_while(PRESENT, |model| model.remove_units(&["etcd/1"], 2));
     }
-    model.note_keys(500);
+
+    #[test]
+    fn killed_at_every_call_while_the_only_unit_is_replaced() {
+        let model = Model::with_cluster(COMING, 1);
+        let writer = Writer::deploy(&model);
+        model.kill_every_hook(&["etcd/0"], STEP);
+        model.add_units(1).kill_every_hook(&["etcd/1"], STEP);
+        model.run(&["remove-unit", "etcd/0", "--no-prompt"]);
+        model.settle(1);
+        assert_eq!(model.units("etcd"), ["etcd/1"]);
+        model.spare_hooks();
+        model.assert_one_cluster();
+        model.assert_hooks_were_killed();
+        model.assert_hooks_only_refused_to_leave();
+        writer.stop(GAP_MS);
+    }
+
+    #[test]
+    fn killed_at_every_call_while_a_cluster_upgrades() {
+        killed_while(OLD, |model| {
+            model.configure("channel=3.5/stable").settle(3);
+            for unit in model.units("etcd") {
+                assert!(upgrading::version(model, &unit).starts_with("3.5."), "{unit}");
+            }
+        });
+    }
+
+    #[test]
+    fn killed_at_every_call_while_another_authority_takes_over() {
+        killed_while(PRESENT, |model| {
+            let before = certificates::authorities(model);
+            model.run(&["config", "etcd", certificates::SHORT_DELAY, "certificate_authority=internal"]);
+            certificates::changed(model, &before);
+            model.assert_known_by_their_own(&["consumer"]);
+        });
+    }
+
+    #[test]
+    fn killed_at_every_call_while_an_option_restarts_all_members() {
+        killed_while(PRESENT, |model| {
+            model.configure("heartbeat_interval=150").settle(3);
+            for unit in model.units("etcd") {
+                let runs =
+                    model.shell(&unit, "cat /var/snap/etcd/common/etcd.conf.yml; ls /var/lib/etcd-charm");
+                assert!(
+                    runs.contains("heartbeat-interval: 150") && !runs.contains("restart-due"),
+                    "{unit}: {runs}"
+                );
+            }
+        });
+    }
+
+    /// The action is killed too, and so are the hooks of the earlier members, which join the recovered one.
+    #[test]
+    fn killed_at_every_call_while_a_lost_quorum_is_rebuilt() {
+        let model = Model::with_cluster(PRESENT, 3);
+        assert!(restoring::keys(&model, "etcd/0", "put", 500, "kept-"));
+        model.kill_machines(["etcd/1", "etcd/2"]);
+        model.kill_every_hook(&model.units("etcd"), LONG_STEP);
+        let finished_by_a_hook = |told: &str| told.starts_with("a quorum of the 1 member answers");
+        let words = ["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"];
+        model.insist("etcd/0", &words, finished_by_a_hook);
+        model.start_machines(["etcd/1", "etcd/2"]).settle(3);
+        all_came_right(&model);
+        for unit in model.units("etcd") {
+            assert!(restoring::keys(&model, &unit, "compare", 500, "kept-"), "{unit}");
+        }
+        model.note_keys(500);
+    }
 }

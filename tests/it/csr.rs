@@ -69,35 +69,6 @@ fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
     writer.stop(2500);
 }
 
-#[test]
-fn short_lived_certificates_are_renewed_without_a_restart() {
-    let model = with_authority(PRESENT);
-    model.deploy_etcd_with(1, SIGNERS_CLIENTS);
-    model.integrate("etcd", "csr-provider").settle(1);
-    let writer = Writer::deploy(&model);
-    let started = model.server_pid("etcd/0");
-    let mut seen = [BTreeSet::new(), BTreeSet::new(), BTreeSet::new()];
-    model.assert_known_by_their_own(&["consumer"]);
-    model.run(&["config", "csr-provider", &format!("validity={SHORT_S}")]);
-    // The long-lived certificates, their replacements, and two renewals of each.
-    wait_until("two renewals of each certificate", || {
-        for (seen, one) in seen.iter_mut().zip(in_use(&model, &["consumer"])) {
-            seen.insert(one);
-        }
-        model.check_all();
-        seen.iter().all(|certificates| certificates.len() >= 4)
-    });
-    assert_eq!(model.server_pid("etcd/0"), started);
-    writer.stop(2000);
-    model.run(&["config", "csr-provider", "--reset", "validity"]);
-    model.wait_all_idle();
-    model.settle(1);
-    nonsense_is_refused_until_it_is_taken_back(&model);
-    what_is_withdrawn_is_used_until_it_is_given_again(&model);
-    assert_each_has_its_own(&model);
-    model.assert_no_hook_failed();
-}
-
 /// Like the Vault charms, it signs with an intermediate CA, and ignores other keys without a word.
 #[test]
 fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
@@ -174,4 +145,37 @@ fn it_can_replace_an_authority_that_creates_keys() {
     model.assert_known_by_their_own(&["consumer"]);
     writer.stop(2000);
     assert_each_has_its_own(&model);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn short_lived_certificates_are_renewed_without_a_restart() {
+        let model = with_authority(PRESENT);
+        model.deploy_etcd_with(1, SIGNERS_CLIENTS);
+        model.integrate("etcd", "csr-provider").settle(1);
+        let writer = Writer::deploy(&model);
+        let started = model.server_pid("etcd/0");
+        let mut seen = [BTreeSet::new(), BTreeSet::new(), BTreeSet::new()];
+        model.assert_known_by_their_own(&["consumer"]);
+        model.run(&["config", "csr-provider", &format!("validity={SHORT_S}")]);
+        // The long-lived certificates, their replacements, and two renewals of each.
+        wait_until("two renewals of each certificate", || {
+            for (seen, one) in seen.iter_mut().zip(in_use(&model, &["consumer"])) {
+                seen.insert(one);
+            }
+            model.check_all();
+            seen.iter().all(|certificates| certificates.len() >= 4)
+        });
+        assert_eq!(model.server_pid("etcd/0"), started);
+        writer.stop(2000);
+        model.run(&["config", "csr-provider", "--reset", "validity"]);
+        model.wait_all_idle();
+        model.settle(1);
+        nonsense_is_refused_until_it_is_taken_back(&model);
+        what_is_withdrawn_is_used_until_it_is_given_again(&model);
+        assert_each_has_its_own(&model);
+        model.assert_no_hook_failed();
+    }
 }

@@ -5,19 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::on_kinds;
 use crate::sim::{Active, Cos, Kind, Model, wait_until};
-use crate::{COMING, OLD};
 
-#[test]
-fn prometheus_and_grafana_follow_etcd_3_4() {
-    prometheus_and_grafana_follow_the_cluster(OLD);
-}
-
-/// On this Juju no hook tells a unit that it is no longer leader.
-#[test]
-fn prometheus_and_grafana_follow_etcd_3_7_on_juju_4_0() {
-    prometheus_and_grafana_follow_the_cluster(COMING);
-}
+// On Juju 4.0 no hook tells a unit that it is no longer leader.
+on_kinds!(prometheus_and_grafana_follow_the_cluster: OLD; COMING);
 
 /// Related before there is an etcd; then another unit, another leader, another Prometheus, a rejection, one
 /// unit fewer, another port, and the end.

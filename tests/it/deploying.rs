@@ -1,21 +1,20 @@
 //! From nothing to a serving cluster, in any order of the operator's commands.
 
-use crate::on_every_kind;
 use crate::sim::{Kind, Model};
+use crate::{actions, certificates, echoes, on_kinds, patches};
 
-on_every_kind!(
-    one_unit_related_before_it_is_up,
-    three_units_without_update_status,
-    five_units_related_late,
-    consumers_get_the_same_from_every_unit,
-);
+on_kinds!(one_unit_related_before_it_is_up: PRESENT; OLD, NEXT, COMING);
+on_kinds!(three_units_without_update_status: COMING; OLD, PRESENT, NEXT);
 
+/// The unit then also gets the wrong input that needs no second unit.
 fn one_unit_related_before_it_is_up(kind: Kind) {
     let model = Model::new(kind);
     model.deploy_etcd(1);
     model.deploy_charm("easyrsa", "easyrsa");
     model.integrate("etcd", "easyrsa").settle(1);
     a_wrong_option_blocks_and_is_mended(&model);
+    patches::an_application_without_a_channel_is_told_how_to_get_patches(&model, kind);
+    echoes::a_value_of_any_size_and_form_is_shown_in_one_short_line(&model);
     model.assert_no_hook_failed();
 }
 
@@ -27,9 +26,20 @@ fn a_wrong_option_blocks_and_is_mended(model: &Model) {
     assert_eq!(pid, model.server_pid("etcd/0"), "etcd was restarted");
 }
 
-/// Also checks ports, version, application status, and that the members know each other by name.
+/// One cluster serves all checks of a new one. The last of them kills its machines.
 fn three_units_without_update_status(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
+    the_members_are_up_and_know_each_other(&model, kind);
+    keys_are_private(&model);
+    actions::credentials_are_packed_privately_and_work(&model);
+    certificates::the_authority_can_be_removed_and_related_again(&model);
+    consumers_get_the_same_from_every_unit(&model);
+    model.assert_no_hook_failed();
+    actions::health_tells_the_truth(&model, kind);
+}
+
+/// Also checks ports, version and application status.
+fn the_members_are_up_and_know_each_other(model: &Model, kind: Kind) {
     let status = model.status();
     let etcd = &status["applications"]["etcd"];
     assert_eq!(etcd["application-status"]["current"], "active", "{etcd}");
@@ -55,8 +65,6 @@ fn three_units_without_update_status(kind: Kind) {
     assert!(log.contains("end event=install peak_memory="), "each run logs its end");
     assert!(!log.contains("Restarting etcd"), "a new member needs no restart");
     assert!(!log.contains("update-status"), "the cluster must not need update-status");
-    model.assert_no_hook_failed();
-    keys_are_private(&model);
 }
 
 /// No file written by the charm lets other users of the machine read a key.
@@ -65,22 +73,12 @@ fn keys_are_private(model: &Model) {
     assert_eq!(readable, "", "keys that others can read");
 }
 
-fn five_units_related_late(kind: Kind) {
-    let model = Model::new(kind);
-    model.deploy_etcd(5);
-    model.wait_all_blocked("Missing relation to certificate authority.");
-    model.deploy_easyrsa();
-    model.integrate("easyrsa", "etcd").settle(5);
-    model.assert_no_hook_failed();
-}
-
-fn consumers_get_the_same_from_every_unit(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
-    model.deploy_consumer("first");
+/// Takes three units with one consumer, and leaves four.
+fn consumers_get_the_same_from_every_unit(model: &Model) {
     model.deploy_consumer("second");
     model.wait_all_idle();
     let all_tell_of = |members: usize| {
-        for consumer in ["first/0", "second/0"] {
+        for consumer in ["consumer/0", "second/0"] {
             let told = model.told(consumer, "db");
             assert_eq!(told.len(), 4, "{told:?}");
             for one in &told {
@@ -97,5 +95,19 @@ fn consumers_get_the_same_from_every_unit(kind: Kind) {
     all_tell_of(3);
     model.integrate("etcd", "easyrsa").settle(4);
     all_tell_of(4);
-    model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    on_kinds!(five_units_related_late: PRESENT; OLD, NEXT, COMING);
+
+    fn five_units_related_late(kind: Kind) {
+        let model = Model::new(kind);
+        model.deploy_etcd(5);
+        model.wait_all_blocked("Missing relation to certificate authority.");
+        model.deploy_easyrsa();
+        model.integrate("easyrsa", "etcd").settle(5);
+        model.assert_no_hook_failed();
+    }
 }

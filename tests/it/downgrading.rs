@@ -50,22 +50,26 @@ fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
 const NO_STORE: &str = r#"printf '#!/bin/sh\n[ "$1" != refresh ] || { echo error: no store >&2; exit 1; }\nexec /usr/bin/snap "$@"\n' \
     > /usr/local/sbin/snap; chmod 755 /usr/local/sbin/snap"#;
 
-/// The cluster has not adopted the new version, so no preparation is needed.
-#[test]
-fn an_upgrade_that_has_reached_only_one_unit_is_called_off() {
-    let model = Model::with_cluster(OLD, 2);
-    let writer = Writer::deploy(&model);
-    for (old, new) in
-        [("3.4/stable", "3.5/candidate"), ("3.5/candidate", "3.6/stable"), ("3.6/stable", "3.7/stable")]
-    {
-        move_to(&model, old);
-        model.shell("etcd/1", NO_STORE);
-        model.configure(&format!("channel={new}"));
-        model.wait_for("etcd/1", Blocked, "no store");
-        assert!(version(&model, "etcd/0").starts_with(&new[..3]));
-        move_to(&model, old);
-        model.shell("etcd/1", "rm /usr/local/sbin/snap");
+mod long {
+    use super::*;
+
+    /// The cluster has not adopted the new version, so no preparation is needed.
+    #[test]
+    fn an_upgrade_that_has_reached_only_one_unit_is_called_off() {
+        let model = Model::with_cluster(OLD, 2);
+        let writer = Writer::deploy(&model);
+        for (old, new) in
+            [("3.4/stable", "3.5/candidate"), ("3.5/candidate", "3.6/stable"), ("3.6/stable", "3.7/stable")]
+        {
+            move_to(&model, old);
+            model.shell("etcd/1", NO_STORE);
+            model.configure(&format!("channel={new}"));
+            model.wait_for("etcd/1", Blocked, "no store");
+            assert!(version(&model, "etcd/0").starts_with(&new[..3]));
+            move_to(&model, old);
+            model.shell("etcd/1", "rm /usr/local/sbin/snap");
+        }
+        writer.pause().verify();
+        model.assert_no_hook_failed();
     }
-    writer.pause().verify();
-    model.assert_no_hook_failed();
 }

@@ -1,13 +1,11 @@
 //! Text from operators and other charms that comes back in statuses and messages must never be rejected by
 //! Juju.
 
-use crate::PRESENT;
 use crate::sim::{Model, Writer};
 
-#[test]
-fn a_value_of_any_size_and_form_is_shown_in_one_short_line() {
-    let model = Model::with_cluster(PRESENT, 1);
-    let writer = Writer::deploy(&model);
+/// Takes one healthy unit that is related to easyrsa.
+pub fn a_value_of_any_size_and_form_is_shown_in_one_short_line(model: &Model) {
+    let writer = Writer::deploy(model);
     // Together with the words around it, longer than a program's argument can be.
     let value = format!("3.5\n{}", "9".repeat(131_000));
     model.configure(&format!("channel={value}"));
@@ -29,5 +27,4 @@ fn a_value_of_any_size_and_form_is_shown_in_one_short_line() {
     model.exec("easyrsa/0", &format!("relation-set -r {id} --app certificates="));
     model.settle(1);
     writer.pause().verify();
-    model.assert_no_hook_failed();
 }

@@ -135,31 +135,6 @@ fn moves_data_again(model: &Model, unit: &str) {
 /// Holds while a hook copies the data.
 const COPYING: &str = "test -d /var/snap/etcd/current/.member.partial";
 
-#[test]
-fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
-    let model = Model::with_quick_retries(PRESENT);
-    model.make_cluster(3);
-    model.make_consumer("consumer");
-    // A hook would start etcd while it is being moved.
-    model.wait_all_idle();
-    let units = model.units("etcd");
-    for unit in &units {
-        moves_data(&model, unit);
-        answers(&model, unit);
-    }
-    let writer = Writer::start(&model, "consumer/0");
-    let mut copying = model.kill_when("etcd/1", COPYING);
-    model.configure("snapshot_count=20000");
-    assert!(copying.wait().unwrap().success(), "etcd/1 was not killed while it copied");
-    model.settle(3);
-    for unit in &units {
-        assert_eq!(places(&model, unit), format!("data-dir: {HOME}"), "{unit}");
-        let left = model.shell(unit, "ls /srv/etcd");
-        assert!(left.starts_with("member.moved-"), "{unit}: {left}");
-    }
-    writer.stop(GAP_MS);
-}
-
 /// In clusters that were started with etcd 2, the Python charm leaves the data where etcd 2 kept it.
 #[test]
 fn the_python_charms_data_in_another_directory_is_moved_back() {
@@ -183,4 +158,33 @@ fn the_python_charms_data_in_another_directory_is_moved_back() {
     assert_eq!(model.get("etcd/0", "kept"), "yes");
     assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn data_is_moved_back_one_member_at_a_time_even_if_hooks_are_killed() {
+        let model = Model::with_quick_retries(PRESENT);
+        model.make_cluster(3);
+        model.make_consumer("consumer");
+        // A hook would start etcd while it is being moved.
+        model.wait_all_idle();
+        let units = model.units("etcd");
+        for unit in &units {
+            moves_data(&model, unit);
+            answers(&model, unit);
+        }
+        let writer = Writer::start(&model, "consumer/0");
+        let mut copying = model.kill_when("etcd/1", COPYING);
+        model.configure("snapshot_count=20000");
+        assert!(copying.wait().unwrap().success(), "etcd/1 was not killed while it copied");
+        model.settle(3);
+        for unit in &units {
+            assert_eq!(places(&model, unit), format!("data-dir: {HOME}"), "{unit}");
+            let left = model.shell(unit, "ls /srv/etcd");
+            assert!(left.starts_with("member.moved-"), "{unit}: {left}");
+        }
+        writer.stop(GAP_MS);
+    }
 }

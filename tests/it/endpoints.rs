@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::on_kinds;
 use crate::sim::{Kind, Model, wait_until};
-use crate::{COMING, OLD};
 
 /// Who connects to etcd, and how many keys each one gets. Both endpoints are used twice, and both by one unit
 /// at the same time.
@@ -13,15 +13,7 @@ const CLIENTS: [(&str, &str, usize); 4] =
 
 const COMMON: &str = "/var/snap/etcd/common";
 
-#[test]
-fn everyone_is_served_whatever_happens_etcd_3_4() {
-    everyone_is_served_whatever_happens(OLD);
-}
-
-#[test]
-fn everyone_is_served_whatever_happens_etcd_3_7_on_juju_4_0() {
-    everyone_is_served_whatever_happens(COMING);
-}
+on_kinds!(everyone_is_served_whatever_happens: COMING; OLD);
 
 /// All are related before there is an authority, and so before there is a cluster.
 fn everyone_is_served_whatever_happens(kind: Kind) {

@@ -128,7 +128,6 @@ fn a_member_out_of_reach_stops_at_once(model: &Model) {
     assert_eq!(model.get("etcd/2", "after"), "restoring");
 }
 
-/// `make faults` runs these.
 mod long {
     use super::*;
 

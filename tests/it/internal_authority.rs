@@ -1,9 +1,9 @@
 //! The application's own certificate authority: no relation, and no dependence on any single unit.
 
-use crate::on_every_kind;
+use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};
 
-on_every_kind!(certificates_come_from_the_application_itself);
+on_kinds!(certificates_come_from_the_application_itself: OLD; PRESENT, NEXT, COMING);
 
 const COMMON: &str = "/var/snap/etcd/common";
 

@@ -4,29 +4,12 @@
 use serde_json::Value;
 
 use crate::sim::{Kind, Kubernetes, Model};
-use crate::{COMING, OLD, PRESENT};
+use crate::{PRESENT, on_kinds};
 
-#[test]
-fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_7() {
-    a_restart_and_two_restores(COMING);
-}
-
-mod other_versions {
-    use super::*;
-
-    #[test]
-    fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_5() {
-        a_restart_and_two_restores(PRESENT);
-    }
-
-    #[test]
-    fn kubernetes_stays_right_through_a_restart_and_two_restores_on_etcd_3_4() {
-        a_restart_and_two_restores(OLD);
-    }
-}
+on_kinds!(kubernetes_stays_right_through_a_restart_and_two_restores: COMING; OLD, PRESENT);
 
 /// The second restore starts from the same revision as the first, but the API server has seen more by then.
-fn a_restart_and_two_restores(kind: Kind) {
+fn kubernetes_stays_right_through_a_restart_and_two_restores(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     let mut kubernetes = Kubernetes::deploy(&model);
     let kept = attach_a_snapshot(&model);
@@ -59,7 +42,6 @@ fn attach_a_snapshot(model: &Model) -> u64 {
     snapshot["revision"].as_str().unwrap().parse().unwrap()
 }
 
-/// `make faults` runs this.
 mod long {
     use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use crate::sim::{Active, Blocked, Kind, Model, Writer, wait_until};
 use crate::walking::assert_on;
-use crate::{NEXT, PRESENT, on_every_kind};
+use crate::{NEXT, PRESENT, on_kinds};
 
-on_every_kind!(a_dead_machine_is_healed_by_the_leader);
+on_kinds!(a_dead_machine_is_healed_by_the_leader: COMING; OLD, PRESENT, NEXT);
 
 /// A vanished machine costs an election, but no key.
 pub const GAP_MS: u64 = 8000;
@@ -35,45 +35,6 @@ fn a_power_cut_of_all_machines_loses_nothing(model: &Model) {
     model.start_machines(units.iter().rev()).settle(3);
     assert_eq!(model.get(&units[2], "before"), "cut");
     model.note_keys(1);
-}
-
-#[test]
-fn one_machine_is_rebooted_and_one_loses_its_power() {
-    let model = Model::with_cluster(PRESENT, 3);
-    let writer = Writer::deploy(&model);
-    model.reboot("etcd/1").settle(3);
-    let leader = model.raft_leader(&model.units("etcd"));
-    model.kill_machines([&leader]);
-    model.start_machines([&leader]).settle(3);
-    writer.stop(GAP_MS);
-    model.assert_no_hook_failed();
-}
-
-#[test]
-fn a_member_whose_disk_was_emptied_joins_again() {
-    let model = Model::with_cluster(NEXT, 3);
-    let writer = Writer::deploy(&model);
-    model.etcdctl("etcd/0", "put kept yes");
-    let id = |unit: &str| {
-        let members = model.etcdctl(unit, "member list");
-        let line = members.lines().find(|line| line.contains(", etcd1, ")).map(ToOwned::to_owned);
-        line.unwrap_or(members).split(',').next().unwrap_or_default().to_owned()
-    };
-    let before = id("etcd/0");
-    model.harm("etcd/1", "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd/current/member");
-    model.check_all().settle(3);
-    assert_ne!(id("etcd/0"), before, "it is still the old member");
-    assert_eq!(model.get("etcd/1", "kept"), "yes");
-    // As if it had lost its data as the last one on 3.5: it still has that version and a configuration.
-    model.harm(
-        "etcd/2",
-        "systemctl disable --now snap.etcd.etcd && rm -r /var/snap/etcd/current/member && \
-         snap refresh etcd --channel=3.5/stable",
-    );
-    model.check_all().settle(3);
-    assert_on(&model, NEXT.channel);
-    writer.stop(GAP_MS);
-    model.assert_no_hook_failed();
 }
 
 /// Another program takes the peer port, so etcd exits at every start.
@@ -134,4 +95,47 @@ fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     model.add_units(1).settle(3);
     writer.stop(GAP_MS);
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn one_machine_is_rebooted_and_one_loses_its_power() {
+        let model = Model::with_cluster(PRESENT, 3);
+        let writer = Writer::deploy(&model);
+        model.reboot("etcd/1").settle(3);
+        let leader = model.raft_leader(&model.units("etcd"));
+        model.kill_machines([&leader]);
+        model.start_machines([&leader]).settle(3);
+        writer.stop(GAP_MS);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn a_member_whose_disk_was_emptied_joins_again() {
+        let model = Model::with_cluster(NEXT, 3);
+        let writer = Writer::deploy(&model);
+        model.etcdctl("etcd/0", "put kept yes");
+        let id = |unit: &str| {
+            let members = model.etcdctl(unit, "member list");
+            let line = members.lines().find(|line| line.contains(", etcd1, ")).map(ToOwned::to_owned);
+            line.unwrap_or(members).split(',').next().unwrap_or_default().to_owned()
+        };
+        let before = id("etcd/0");
+        model.harm("etcd/1", "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd/current/member");
+        model.check_all().settle(3);
+        assert_ne!(id("etcd/0"), before, "it is still the old member");
+        assert_eq!(model.get("etcd/1", "kept"), "yes");
+        // As if it had lost its data as the last one on 3.5: it still has that version and a configuration.
+        model.harm(
+            "etcd/2",
+            "systemctl disable --now snap.etcd.etcd && rm -r /var/snap/etcd/current/member && \
+             snap refresh etcd --channel=3.5/stable",
+        );
+        model.check_all().settle(3);
+        assert_on(&model, NEXT.channel);
+        writer.stop(GAP_MS);
+        model.assert_no_hook_failed();
+    }
 }

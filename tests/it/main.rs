@@ -1,8 +1,7 @@
 //! Whole models: the packed charm with real etcd and real TLS, on the local Juju.
 //!
-//! What depends on Juju runs on every kind of model: all supported Juju versions, each with a different
-//! version of etcd. What depends only on etcd runs on two versions, one with the old v2 store and one
-//! without. The remaining versions are in modules named `other_versions`, which `make test-versions` runs.
+//! A test's module says which target runs it (`.config/nextest.toml`): `long` is for `make faults`, `other_versions`
+//! for `make test-versions`, `full` for `make test-full`, `bench` for `make bench`, and all others are for `make test`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -52,7 +51,6 @@ mod pages;
 mod patches;
 mod quorum;
 mod reference;
-mod removing;
 mod replacing;
 mod restoring;
 mod scaling;
@@ -83,82 +81,38 @@ pub const PRESENT: Kind = Kind { juju: "3.6", channel: "3.5/stable", machines: N
 pub const NEXT: Kind = Kind { juju: "3.6", channel: "3.6/stable", machines: None };
 /// Juju 4.0 with etcd 3.7.
 pub const COMING: Kind = Kind { juju: "4.0", channel: "3.7/stable", machines: None };
+/// Juju 3.6 with etcd 3.4.
+pub const OLD_ETCD: Kind = Kind { juju: PRESENT.juju, ..OLD };
+/// Juju 3.6 with etcd 3.7.
+pub const COMING_ETCD: Kind = Kind { juju: PRESENT.juju, ..COMING };
 
-/// Creates one test of each scenario (a function of a [`Kind`]) for each kind of model.
+/// Creates the tests of a scenario, which is a function of a [`Kind`]. The kinds after the semicolon are in a module
+/// `other_versions`.
 #[macro_export]
-macro_rules! on_every_kind {
-    ($($scenario:ident),+ $(,)?) => {$(
+macro_rules! on_kinds {
+    ($scenario:ident: $usual:ident; $($other:ident),+) => {
         mod $scenario {
-            #[test]
-            fn juju_2_9_etcd_3_4() {
-                super::$scenario($crate::OLD);
-            }
+            use super::$scenario as scenario;
 
-            #[test]
-            fn juju_3_6_etcd_3_5() {
-                super::$scenario($crate::PRESENT);
-            }
-
-            #[test]
-            fn juju_4_0_etcd_3_7() {
-                super::$scenario($crate::COMING);
-            }
+            $crate::on_kinds!($usual);
 
             mod other_versions {
-                #[test]
-                fn juju_3_6_etcd_3_6() {
-                    super::super::$scenario($crate::NEXT);
-                }
+                use super::scenario;
+
+                $($crate::on_kinds!($other);)+
             }
         }
-    )+};
-}
-
-/// Creates one test of each scenario (a function of a [`Kind`]) for an old and for a new version of etcd.
-#[macro_export]
-macro_rules! on_both_etcds {
-    ($($scenario:ident),+ $(,)?) => {$(
-        mod $scenario {
-            #[test]
-            fn etcd_3_4() {
-                super::$scenario($crate::OLD);
-            }
-
-            #[test]
-            fn etcd_3_6() {
-                super::$scenario($crate::NEXT);
-            }
-
-            mod other_versions {
-                #[test]
-                fn etcd_3_5() {
-                    super::super::$scenario($crate::PRESENT);
-                }
-
-                #[test]
-                fn etcd_3_7() {
-                    super::super::$scenario($crate::sim::Kind { channel: $crate::COMING.channel, ..$crate::NEXT });
-                }
-            }
+    };
+    (OLD) => { $crate::on_kinds!(juju_2_9_etcd_3_4 = OLD); };
+    (OLD_ETCD) => { $crate::on_kinds!(juju_3_6_etcd_3_4 = OLD_ETCD); };
+    (PRESENT) => { $crate::on_kinds!(juju_3_6_etcd_3_5 = PRESENT); };
+    (NEXT) => { $crate::on_kinds!(juju_3_6_etcd_3_6 = NEXT); };
+    (COMING_ETCD) => { $crate::on_kinds!(juju_3_6_etcd_3_7 = COMING_ETCD); };
+    (COMING) => { $crate::on_kinds!(juju_4_0_etcd_3_7 = COMING); };
+    ($name:ident = $kind:ident) => {
+        #[test]
+        fn $name() {
+            scenario($crate::$kind);
         }
-    )+};
-}
-
-/// Creates one test of each scenario (a function of a [`Kind`]) for etcd 3.4 and 3.5, which still have the v2
-/// store: the Python charm ran them, and distributions package them.
-#[macro_export]
-macro_rules! on_older_etcds {
-    ($($scenario:ident),+ $(,)?) => {$(
-        mod $scenario {
-            #[test]
-            fn etcd_3_4() {
-                super::$scenario($crate::OLD);
-            }
-
-            #[test]
-            fn etcd_3_5() {
-                super::$scenario($crate::PRESENT);
-            }
-        }
-    )+};
+    };
 }

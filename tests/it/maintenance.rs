@@ -4,17 +4,12 @@ use std::process::Child;
 
 use serde_json::Value;
 
-use crate::on_both_etcds;
+use crate::on_kinds;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
 
-on_both_etcds!(
-    a_snapshot_holds_the_data_and_is_private,
-    a_full_database_is_cured_by_maintain,
-    defragmenting_does_not_stop_clients,
-    what_cannot_be_done_is_told,
-    a_support_bundle_has_no_secrets,
-    a_full_database_takes_a_larger_quota,
-);
+on_kinds!(a_healthy_cluster_is_maintained: COMING_ETCD; OLD, PRESENT, NEXT);
+on_kinds!(a_full_database_is_cured_by_maintain: NEXT; OLD, PRESENT, COMING_ETCD);
+on_kinds!(a_full_database_takes_a_larger_quota: OLD; PRESENT, NEXT, COMING_ETCD);
 
 /// The longest interruption that a client may see from a busy member.
 const GAP_MS: u64 = 2000;
@@ -28,8 +23,17 @@ const PUT: &str = ". /etc/profile.d/etcd.sh; \
                        tries=$((tries+1)); [ $tries -lt 30 ] || { echo \"$told\" >&2; exit 1; }; sleep 1; \
                      done; }";
 
-fn a_snapshot_holds_the_data_and_is_private(kind: Kind) {
+/// One cluster serves all of these. The last one kills its machines.
+fn a_healthy_cluster_is_maintained(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
+    a_snapshot_holds_the_data_and_is_private(&model, kind);
+    a_support_bundle_has_no_secrets(&model);
+    defragmenting_does_not_stop_clients(&model);
+    model.assert_no_hook_failed();
+    what_cannot_be_done_is_told(&model);
+}
+
+fn a_snapshot_holds_the_data_and_is_private(model: &Model, kind: Kind) {
     for number in 0..20 {
         model.etcdctl("etcd/0", &format!("put key{number} value{number}"));
     }
@@ -160,9 +164,8 @@ fn at_once_is_one_after_the_other(model: &Model) {
     model.shell("etcd/0", &format!("tar tzf {first} >/dev/null && tar tzf {second} >/dev/null"));
 }
 
-fn defragmenting_does_not_stop_clients(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
-    let writer = Writer::deploy(&model);
+fn defragmenting_does_not_stop_clients(model: &Model) {
+    let writer = Writer::deploy(model);
     let leader = model.raft_leader(&model.units("etcd"));
     let compacted = model.run_action("etcd/0", &["compact", "physical=true"]);
     assert_eq!(compacted["already-compacted"], "false");
@@ -171,11 +174,9 @@ fn defragmenting_does_not_stop_clients(kind: Kind) {
     assert_ne!(model.raft_leader(&model.units("etcd")), leader, "leadership was handed over");
     model.run_action(&leader, &["maintain"]);
     writer.stop(GAP_MS);
-    model.assert_no_hook_failed();
 }
 
-fn what_cannot_be_done_is_told(kind: Kind) {
-    let model = Model::with_cluster(kind, 3);
+fn what_cannot_be_done_is_told(model: &Model) {
     let message = model.failing_action("etcd/0", &["snapshot", "target=backups"]);
     assert!(message.starts_with("target: backups is not an absolute path"), "{message}");
     let message = model.failing_action("etcd/0", &["snapshot", "target=/etc/hostname"]);
@@ -197,8 +198,7 @@ fn what_cannot_be_done_is_told(kind: Kind) {
     assert!(warning.starts_with("the cluster has no quorum"), "{results}");
 }
 
-fn a_support_bundle_has_no_secrets(kind: Kind) {
-    let model = Model::with_cluster(kind, 1);
+fn a_support_bundle_has_no_secrets(model: &Model) {
     let results = model.run_action("etcd/0", &["debug"]);
     let path = results["path"].as_str().unwrap();
     let unpack = format!("d=$(mktemp -d) && tar xzf {path} -C $d && cat $d/*");
@@ -224,7 +224,6 @@ fn a_support_bundle_has_no_secrets(kind: Kind) {
     assert_eq!(mode.trim(), "600");
 }
 
-/// `make faults` runs this.
 mod long {
     use super::*;
     use crate::PRESENT;

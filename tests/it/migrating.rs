@@ -2,9 +2,9 @@
 
 use crate::sim::{Active, Kind, Model, given, ids_in, wait_until};
 use crate::sources::{broken_snap, folder};
-use crate::{OLD, PRESENT, on_older_etcds};
+use crate::{OLD, PRESENT, on_kinds};
 
-on_older_etcds!(the_package_becomes_the_snap);
+on_kinds!(the_package_becomes_the_snap: OLD; PRESENT);
 
 const BLOCKED: &str = "Manual migration required: run the snap-upgrade action";
 

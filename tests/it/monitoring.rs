@@ -1,9 +1,9 @@
 //! Monitoring gets what it needs, and nothing remains when it is removed.
 
-use crate::on_both_etcds;
+use crate::on_kinds;
 use crate::sim::{Kind, Model, wait_until};
 
-on_both_etcds!(nagios_reports_problems_and_also_when_it_cannot_check);
+on_kinds!(nagios_reports_problems_and_also_when_it_cannot_check: NEXT; OLD, PRESENT, COMING_ETCD);
 
 const SERVICE: &str = "check_snap.etcd.etcd";
 const ALARMS: &str = "check_etcd-alarms";

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::sim::{Kind, Model, RESTART_MS, Writer, assert_at_most, wait_until};
-use crate::{COMING, OLD, PRESENT};
+use crate::{OLD, PRESENT, on_kinds};
 
 const CONFIG: &str = "/var/snap/etcd/common/etcd.conf.yml";
 
@@ -154,15 +154,7 @@ fn options_of(kind: Kind) -> (Vec<(&'static str, &'static str)>, Vec<String>) {
     (at_start, at_once.collect())
 }
 
-#[test]
-fn only_what_etcd_3_4_reads_at_its_start_restarts_it() {
-    only_what_etcd_reads_at_its_start_restarts_it(OLD);
-}
-
-#[test]
-fn only_what_etcd_3_7_reads_at_its_start_restarts_it() {
-    only_what_etcd_reads_at_its_start_restarts_it(COMING);
-}
+on_kinds!(only_what_etcd_reads_at_its_start_restarts_it: COMING; OLD);
 
 fn only_what_etcd_reads_at_its_start_restarts_it(kind: Kind) {
     let model = Model::new(kind);

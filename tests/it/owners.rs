@@ -65,26 +65,6 @@ fn data_of_another_application_is_neither_started_nor_touched() {
     model.assert_no_hook_failed();
 }
 
-/// It is deployed to a machine whose etcd serves, and removed again.
-#[test]
-fn a_second_application_on_a_machine_leaves_the_first_one_alone() {
-    let model = Model::with_cluster(PRESENT, 3);
-    let writer = Writer::deploy(&model);
-    let machine = model.status()["applications"]["etcd"]["units"]["etcd/1"]["machine"].clone();
-    let server = model.server_pid("etcd/1");
-    model.deploy_another_etcd("second", &["--to", machine.as_str().unwrap()]);
-    model.integrate("second", "easyrsa");
-    model.wait_for("second", Blocked, "holds data of etcd/1");
-    model.check("second/0").check_all().settle(3);
-    model.run(&["remove-application", "second", "--no-prompt"]);
-    model.wait(&["second", "--units", "0"]);
-    model.check_all().settle(3);
-    assert_eq!(model.server_pid("etcd/1"), server, "it was restarted");
-    writer.stop(RESTART_MS);
-    model.assert_one_cluster();
-    model.assert_no_hook_failed();
-}
-
 /// As after a refresh from a revision that kept no owner record.
 #[test]
 fn data_of_this_unit_is_known_without_a_record() {
@@ -97,4 +77,28 @@ fn data_of_this_unit_is_known_without_a_record() {
         model.shell(&unit, &format!("grep unit={unit} /var/lib/etcd-charm/owner"));
     }
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    /// It is deployed to a machine whose etcd serves, and removed again.
+    #[test]
+    fn a_second_application_on_a_machine_leaves_the_first_one_alone() {
+        let model = Model::with_cluster(PRESENT, 3);
+        let writer = Writer::deploy(&model);
+        let machine = model.status()["applications"]["etcd"]["units"]["etcd/1"]["machine"].clone();
+        let server = model.server_pid("etcd/1");
+        model.deploy_another_etcd("second", &["--to", machine.as_str().unwrap()]);
+        model.integrate("second", "easyrsa");
+        model.wait_for("second", Blocked, "holds data of etcd/1");
+        model.check("second/0").check_all().settle(3);
+        model.run(&["remove-application", "second", "--no-prompt"]);
+        model.wait(&["second", "--units", "0"]);
+        model.check_all().settle(3);
+        assert_eq!(model.server_pid("etcd/1"), server, "it was restarted");
+        writer.stop(RESTART_MS);
+        model.assert_one_cluster();
+        model.assert_no_hook_failed();
+    }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::sim::{Blocked, Model, RESTART_MS, Writer, given, wait_until};
+use crate::sim::{Blocked, Kind, Model, RESTART_MS, Writer, given, wait_until};
 use crate::sources::{broken_snap, folder};
 use crate::upgrading::{ENDS, store_with_a_broken_version, version, with_a_consumer};
 use crate::walking::assert_on;
@@ -85,38 +85,6 @@ fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
     model.assert_no_hook_failed();
 }
 
-#[test]
-fn newer_attached_snaps_reach_all_units_by_the_same_action() {
-    let snap = |channel: &str| {
-        let path = given("JUJU_SIM_SNAPS").join(format!("etcd/{channel}.snap"));
-        format!("etcd={}", path.display())
-    };
-    let model = Model::new(OLD);
-    model.deploy_easyrsa();
-    model.deploy_etcd_with(3, &["--resource", &snap("3.4/stable")]);
-    model.integrate("etcd", "easyrsa").settle(3);
-    let told = upgrade(&model, "etcd/0", &["check=true"]);
-    let none =
-        "all units run the attached etcd 3.4.23; to install another build of it, run install on each unit";
-    assert_eq!(told["output"], none);
-    // A channel would hold back units with another minor version.
-    model.reset("channel").settle(3);
-    a_snap_that_fails_is_called_off(&model, &snap("3.4/stable"));
-    let writer = Writer::deploy(&model);
-    for channel in ["3.5/candidate", "3.6/stable", "3.7/stable"] {
-        model.attach(&snap(channel)).settle(3);
-        model.check_all().settle(3);
-        let (health, _) = model.action("etcd/0", &["health"]);
-        let offered = health["offered"].as_str().unwrap();
-        assert!(offered.ends_with(" is attached: run the action upgrade on the leader"), "{health}");
-        assert_eq!(upgrade(&model, &model.leader(), &[])["moves"], "etcd/0 etcd/1 etcd/2");
-        model.settle(3);
-        assert_on(&model, channel);
-    }
-    writer.stop(RESTART_MS);
-    model.assert_no_hook_failed();
-}
-
 fn a_snap_that_fails_is_called_off(model: &Model, installed: &str) {
     let folder = folder();
     model.attach(&format!("etcd={}", broken_snap(folder.path()))).settle(3);
@@ -147,16 +115,50 @@ fn in_the_upgrade_window_patches_are_installed_automatically() {
 }
 
 /// Each kind of installation without a channel gets told what upgrades it instead.
-#[test]
-fn an_application_without_a_channel_is_told_how_to_get_patches() {
-    let model = Model::with_cluster(PRESENT, 1);
-    model.configure("channel=3.5/edge/fix");
+pub fn an_application_without_a_channel_is_told_how_to_get_patches(model: &Model, kind: Kind) {
+    let branch = kind.channel.replace("stable", "edge/fix");
+    model.configure(&format!("channel={branch}"));
     model.wait_idle("etcd");
-    let failure = |words: &[&str]| model.action("etcd/0", words).1.unwrap_or_default();
-    assert!(failure(&["upgrade"]).starts_with("3.5/edge/fix is a branch, and the store does not report"));
+    let failure = || model.failing_action("etcd/0", &["upgrade"]);
+    assert!(failure().starts_with(&format!("{branch} is a branch, and the store does not report")));
     model.reset("channel").settle(1);
     assert_eq!(
-        failure(&["upgrade"]),
-        "channel=auto follows no channel: set channel=3.5/stable, then try again"
+        failure(),
+        format!("channel=auto follows no channel: set channel={}, then try again", kind.channel)
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn newer_attached_snaps_reach_all_units_by_the_same_action() {
+        let snap = |channel: &str| {
+            let path = given("JUJU_SIM_SNAPS").join(format!("etcd/{channel}.snap"));
+            format!("etcd={}", path.display())
+        };
+        let model = Model::new(OLD);
+        model.deploy_easyrsa();
+        model.deploy_etcd_with(3, &["--resource", &snap("3.4/stable")]);
+        model.integrate("etcd", "easyrsa").settle(3);
+        let told = upgrade(&model, "etcd/0", &["check=true"]);
+        let none = "all units run the attached etcd 3.4.23; to install another build of it, run install on each unit";
+        assert_eq!(told["output"], none);
+        // A channel would hold back units with another minor version.
+        model.reset("channel").settle(3);
+        a_snap_that_fails_is_called_off(&model, &snap("3.4/stable"));
+        let writer = Writer::deploy(&model);
+        for channel in ["3.5/candidate", "3.6/stable", "3.7/stable"] {
+            model.attach(&snap(channel)).settle(3);
+            model.check_all().settle(3);
+            let (health, _) = model.action("etcd/0", &["health"]);
+            let offered = health["offered"].as_str().unwrap();
+            assert!(offered.ends_with(" is attached: run the action upgrade on the leader"), "{health}");
+            assert_eq!(upgrade(&model, &model.leader(), &[])["moves"], "etcd/0 etcd/1 etcd/2");
+            model.settle(3);
+            assert_on(&model, channel);
+        }
+        writer.stop(RESTART_MS);
+        model.assert_no_hook_failed();
+    }
 }

@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
-use crate::{PRESENT, on_both_etcds};
+use crate::{PRESENT, on_kinds};
 
-on_both_etcds!(a_lost_quorum_is_rebuilt_from_a_survivor);
+on_kinds!(a_lost_quorum_is_rebuilt_from_a_survivor: NEXT; OLD, PRESENT, COMING_ETCD);
 
 const CONFIRMED: [&str; 2] = ["recover-quorum", "confirm=true"];
 /// Run on one of three units; the other two are lost for good.
@@ -96,42 +96,6 @@ fn killed_while_etcd_runs_alone(model: &Model) {
     assert_eq!(listens.matches("https://127.0.0.1:").count(), 2, "nobody else can connect: {listens}");
 }
 
-#[test]
-fn a_survivor_that_was_restarted_is_recovered_too() {
-    let model = Model::with_cluster(PRESENT, 2);
-    write_keys(&model);
-    model.kill_machines(["etcd/1"]);
-    model.shell("etcd/0", "kill -KILL $(systemctl show -p MainPID --value snap.etcd.etcd)");
-    let (results, failure) = refused(&model, "etcd/0", &["recover-quorum"]);
-    assert!(failure.ends_with("run the action on etcd/0 again with confirm=true"), "{failure}");
-    assert!(results["members"]["etcd0"]["raft-index"].as_str().unwrap().starts_with("unknown"), "{results}");
-
-    // The attempt fails because the database is invalid. The previous data is restored.
-    let damage =
-        "cd /var/snap/etcd/current/member/snap && cp db /root/db && truncate -s 5000 db && sha256sum db";
-    let sum = model.shell("etcd/0", damage);
-    let (_, failure) = refused(&model, "etcd/0", &CONFIRMED);
-    assert!(failure.starts_with("the previous data was put back: etcd does not start"), "{failure}");
-    let after = model.shell("etcd/0", "cd /var/snap/etcd/current/member/snap && sha256sum db");
-    assert_eq!(sum, after);
-    nothing_forces_a_new_cluster(&model, "etcd/0");
-    // The attempt's data is kept, since somebody might have written to it.
-    model.shell("etcd/0", "ls -d /var/snap/etcd/current/member.recovery-failed-*/wal");
-    let left = model.shell("etcd/0", "cat /var/lib/etcd-charm/recovery.json || true");
-    assert_eq!(left.trim(), "", "no recovery is in progress");
-    model.shell("etcd/0", "cp /root/db /var/snap/etcd/current/member/snap/db");
-
-    model.run_action("etcd/0", &CONFIRMED);
-    all_keys_are_there(&model, "etcd/0");
-    // The lost member is nowhere in the database either, where a later version would find it.
-    model.etcdctl("etcd/0", "defrag");
-    let known = "grep -aoE '\"peerURLs\":\\[[^]]*' /var/snap/etcd/current/member/snap/db | sort -u | wc -l";
-    assert_eq!(model.shell("etcd/0", known).trim(), "1");
-    model.run(&["remove-unit", "etcd/1", "--force", "--no-prompt"]);
-    model.check_all().settle(1);
-    model.note_keys(KEYS);
-}
-
 /// The recovered unit goes down, and both units that were considered lost return: they would have their own
 /// quorum.
 #[test]
@@ -177,32 +141,6 @@ timeout 60 bash -lc 'until [ "$(etcdctl member list | wc -l)" = 1 ]; do sleep 0.
 systemctl stop snap.etcd.etcd && cat /root/usual > etcd.conf.yml && systemctl start snap.etcd.etcd &&
 timeout 60 bash -lc 'until etcdctl get any; do sleep 0.2; done'"#;
 
-#[test]
-fn two_units_that_each_serve_alone_both_report_it() {
-    let model = Model::with_cluster(PRESENT, 2);
-    write_keys(&model);
-    let units = ["etcd/0", "etcd/1"];
-    for unit in units {
-        model.harm(unit, ALONE_BY_HAND);
-    }
-    model.check_all();
-    for unit in units {
-        let told = model.shown(unit);
-        assert!(
-            told.starts_with("blocked etcd/0 and etcd/1 each serve as a separate cluster"),
-            "{unit}: {told}"
-        );
-        let (_, failure) = refused(&model, unit, &CONFIRMED);
-        assert!(failure.starts_with("a quorum of the 1 member answers"), "{failure}");
-    }
-    // Does what the status says.
-    model.run(&["remove-unit", "etcd/1", "--force", "--no-prompt"]);
-    model.check_all().settle(1);
-    all_keys_are_there(&model, "etcd/0");
-    model.note_keys(KEYS);
-    model.assert_no_hook_failed();
-}
-
 /// Term and index at which a survivor's log ends, from the action's results.
 pub fn log_end(results: &Value, member: &str) -> (u64, u64) {
     let end = |key: &str| {
@@ -212,20 +150,6 @@ pub fn log_end(results: &Value, member: &str) -> (u64, u64) {
     (end("log-term"), end("log-index"))
 }
 
-/// Its hooks keep failing, since the remaining unit needs its member.
-#[test]
-fn a_departing_unit_that_is_the_only_survivor_is_recovered() {
-    let model = Model::with_cluster(PRESENT, 2);
-    let written = Writer::deploy(&model).pause_after(|| model.kill_machines(["etcd/0"]));
-    model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
-    model.run_action("etcd/1", &CONFIRMED);
-    model.start_machines(["etcd/0"]);
-    model.wait(&["etcd", "--units", "1", "--idle"]);
-    model.check_all().settle(1);
-    written.verify();
-}
-
-/// `make faults` runs this.
 mod long {
     use super::*;
 
@@ -260,5 +184,84 @@ mod long {
         all_keys_are_there(&model, best);
         all_keys_are_there(&model, other);
         model.note_keys(KEYS);
+    }
+
+    #[test]
+    fn a_survivor_that_was_restarted_is_recovered_too() {
+        let model = Model::with_cluster(PRESENT, 2);
+        write_keys(&model);
+        model.kill_machines(["etcd/1"]);
+        model.shell("etcd/0", "kill -KILL $(systemctl show -p MainPID --value snap.etcd.etcd)");
+        let (results, failure) = refused(&model, "etcd/0", &["recover-quorum"]);
+        assert!(failure.ends_with("run the action on etcd/0 again with confirm=true"), "{failure}");
+        assert!(
+            results["members"]["etcd0"]["raft-index"].as_str().unwrap().starts_with("unknown"),
+            "{results}"
+        );
+
+        // The attempt fails because the database is invalid. The previous data is restored.
+        let damage =
+            "cd /var/snap/etcd/current/member/snap && cp db /root/db && truncate -s 5000 db && sha256sum db";
+        let sum = model.shell("etcd/0", damage);
+        let (_, failure) = refused(&model, "etcd/0", &CONFIRMED);
+        assert!(failure.starts_with("the previous data was put back: etcd does not start"), "{failure}");
+        let after = model.shell("etcd/0", "cd /var/snap/etcd/current/member/snap && sha256sum db");
+        assert_eq!(sum, after);
+        nothing_forces_a_new_cluster(&model, "etcd/0");
+        // The attempt's data is kept, since somebody might have written to it.
+        model.shell("etcd/0", "ls -d /var/snap/etcd/current/member.recovery-failed-*/wal");
+        let left = model.shell("etcd/0", "cat /var/lib/etcd-charm/recovery.json || true");
+        assert_eq!(left.trim(), "", "no recovery is in progress");
+        model.shell("etcd/0", "cp /root/db /var/snap/etcd/current/member/snap/db");
+
+        model.run_action("etcd/0", &CONFIRMED);
+        all_keys_are_there(&model, "etcd/0");
+        // The lost member is nowhere in the database either, where a later version would find it.
+        model.etcdctl("etcd/0", "defrag");
+        let known =
+            "grep -aoE '\"peerURLs\":\\[[^]]*' /var/snap/etcd/current/member/snap/db | sort -u | wc -l";
+        assert_eq!(model.shell("etcd/0", known).trim(), "1");
+        model.run(&["remove-unit", "etcd/1", "--force", "--no-prompt"]);
+        model.check_all().settle(1);
+        model.note_keys(KEYS);
+    }
+
+    #[test]
+    fn two_units_that_each_serve_alone_both_report_it() {
+        let model = Model::with_cluster(PRESENT, 2);
+        write_keys(&model);
+        let units = ["etcd/0", "etcd/1"];
+        for unit in units {
+            model.harm(unit, ALONE_BY_HAND);
+        }
+        model.check_all();
+        for unit in units {
+            let told = model.shown(unit);
+            assert!(
+                told.starts_with("blocked etcd/0 and etcd/1 each serve as a separate cluster"),
+                "{unit}: {told}"
+            );
+            let (_, failure) = refused(&model, unit, &CONFIRMED);
+            assert!(failure.starts_with("a quorum of the 1 member answers"), "{failure}");
+        }
+        // Does what the status says.
+        model.run(&["remove-unit", "etcd/1", "--force", "--no-prompt"]);
+        model.check_all().settle(1);
+        all_keys_are_there(&model, "etcd/0");
+        model.note_keys(KEYS);
+        model.assert_no_hook_failed();
+    }
+
+    /// Its hooks keep failing, since the remaining unit needs its member.
+    #[test]
+    fn a_departing_unit_that_is_the_only_survivor_is_recovered() {
+        let model = Model::with_cluster(PRESENT, 2);
+        let written = Writer::deploy(&model).pause_after(|| model.kill_machines(["etcd/0"]));
+        model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
+        model.run_action("etcd/1", &CONFIRMED);
+        model.start_machines(["etcd/0"]);
+        model.wait(&["etcd", "--units", "1", "--idle"]);
+        model.check_all().settle(1);
+        written.verify();
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::sim::{Kind, Model, Writer, wait_until};
 use crate::walking::move_to;
-use crate::{COMING, NEXT, OLD, PRESENT};
+use crate::{COMING, NEXT, PRESENT, on_kinds};
 
 /// Members hand over before they leave; clients learn about the new ones one after the other.
 const GAP_MS: u64 = 8000;
@@ -33,19 +33,10 @@ fn all_are_replaced_at_once(kind: Kind, units: u32) -> Model {
     model
 }
 
-#[test]
-fn the_only_unit_is_replaced_juju_2_9() {
-    all_are_replaced_at_once(OLD, 1);
-}
+on_kinds!(the_only_unit_is_replaced: OLD; PRESENT);
 
-#[test]
-fn the_only_unit_is_replaced_juju_3_6() {
-    all_are_replaced_at_once(PRESENT, 1);
-}
-
-#[test]
-fn three_units_are_replaced_at_once_juju_3_6() {
-    all_are_replaced_at_once(PRESENT, 3);
+fn the_only_unit_is_replaced(kind: Kind) {
+    all_are_replaced_at_once(kind, 1);
 }
 
 /// The departing leader no longer signs anything, and waits until its successor is a member. Only the
@@ -60,23 +51,6 @@ fn the_only_unit_is_replaced_without_a_related_authority() {
     model.add_units(1).remove_units(&["etcd/0"], 1);
     assert_eq!(model.get("etcd/1", "kept"), "yes");
     model.assert_hooks_only_refused_to_leave();
-}
-
-#[test]
-fn a_departing_member_serves_as_long_as_the_others_need_it() {
-    let model = cluster(PRESENT, 3);
-    let writer = Writer::start(&model, "consumer/0");
-    model.kill_machines(["etcd/2"]);
-    model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
-    wait_until("a hook that refuses to end", || {
-        model.log().contains("cannot leave yet: Leaving: only 1 of the other 2 voters")
-    });
-    assert!(model.etcdctl("etcd/1", "member list").contains(", started, etcd1, "));
-    model.start_machines(["etcd/2"]);
-    model.wait(&["etcd", "--units", "2", "--idle"]);
-    model.check_all().settle(2);
-    assert_eq!(model.units("etcd"), ["etcd/0", "etcd/2"]);
-    writer.stop(GAP_MS);
 }
 
 /// `remove-unit` without `--force` for a machine that is lost: its own hooks will never run.
@@ -96,7 +70,6 @@ fn the_member_of_a_lost_machine_is_removed_before_its_unit() {
     model.settle(2);
 }
 
-/// `make faults` runs this.
 mod long {
     use super::*;
 
@@ -152,5 +125,27 @@ mod long {
         let model = all_are_replaced_at_once(Kind { channel: NEXT.channel, ..COMING }, 3);
         // This Juju version keeps listing the old units and what they have published, but nobody waits for them.
         move_to(&model, COMING.channel);
+    }
+
+    #[test]
+    fn three_units_are_replaced_at_once_juju_3_6() {
+        all_are_replaced_at_once(PRESENT, 3);
+    }
+
+    #[test]
+    fn a_departing_member_serves_as_long_as_the_others_need_it() {
+        let model = cluster(PRESENT, 3);
+        let writer = Writer::start(&model, "consumer/0");
+        model.kill_machines(["etcd/2"]);
+        model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
+        wait_until("a hook that refuses to end", || {
+            model.log().contains("cannot leave yet: Leaving: only 1 of the other 2 voters")
+        });
+        assert!(model.etcdctl("etcd/1", "member list").contains(", started, etcd1, "));
+        model.start_machines(["etcd/2"]);
+        model.wait(&["etcd", "--units", "2", "--idle"]);
+        model.check_all().settle(2);
+        assert_eq!(model.units("etcd"), ["etcd/0", "etcd/2"]);
+        writer.stop(GAP_MS);
     }
 }

@@ -1,10 +1,11 @@
 //! Snapshots are restored: in a new application, over a running cluster, and wherever the restore is killed.
 
 use crate::sim::{Kind, Model, Writer};
-use crate::{PRESENT, on_both_etcds, on_older_etcds};
+use crate::{PRESENT, on_kinds};
 
-on_both_etcds!(a_snapshot_becomes_a_new_cluster, a_restore_takes_the_whole_cluster_along);
-on_older_etcds!(a_backup_of_v2_keys_comes_back);
+on_kinds!(a_snapshot_becomes_a_new_cluster: NEXT; OLD, PRESENT, COMING_ETCD);
+on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; PRESENT, NEXT, COMING_ETCD);
+on_kinds!(a_backup_of_v2_keys_comes_back: OLD; PRESENT);
 
 const UNPACKED: &str = "test -e /var/snap/etcd/current/restore.new/snapshot.db";
 /// The two phases of the journal.

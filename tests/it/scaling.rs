@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::on_every_kind;
+use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};
 
 /// The longest interruption that a client may see.
 const GAP_MS: u64 = 2000;
 
-on_every_kind!(three_to_five_to_three_to_one_to_three_to_one);
+on_kinds!(three_to_five_to_three_to_one_to_three_to_one: NEXT; OLD, PRESENT, COMING);
 
 /// Units leave one after the other and two at once; twice the raft leader's unit is among them.
 fn three_to_five_to_three_to_one_to_three_to_one(kind: Kind) {

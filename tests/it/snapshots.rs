@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Instant;
 
 use crate::sim::{Kind, Model};
-use crate::{PRESENT, on_older_etcds};
+use crate::{PRESENT, on_kinds};
 
-on_older_etcds!(the_v2_store_is_saved_where_there_is_one);
+on_kinds!(the_v2_store_is_saved_where_there_is_one: PRESENT; OLD);
 
 /// Number of values in the large database, 1 MiB each.
 const VALUES: u64 = 256;

@@ -17,6 +17,10 @@ fn replace_program(model: &Model, shell_line: Option<&str>) {
     model.shell("etcd/0", &format!("{file}; {end}"));
 }
 
+fn wait_for_journal(model: &Model, line: &str) {
+    wait_until(line, || model.shell("etcd/0", "journalctl -u snap.etcd.etcd -n 20 -o cat").contains(line));
+}
+
 fn check(model: &Model) -> String {
     model.check_all();
     model.wait_idle("etcd");
@@ -28,6 +32,7 @@ fn check(model: &Model) -> String {
 #[test]
 fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
     let model = Model::with_cluster(PRESENT, 1);
+    a_server_that_hangs_in_its_start_is_reported(&model);
     let writer = Writer::deploy(&model);
     model.etcdctl("etcd/0", "put kept here");
     replace_program(&model, Some("echo panic: the moon is missing; exit 1"));
@@ -40,9 +45,7 @@ fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
     model.wait_all_blocked("panic: the moon is missing");
 
     replace_program(&model, Some("sleep 4; echo error: the sun is late; exit 1"));
-    wait_until("its end", || {
-        model.shell("etcd/0", "journalctl -u snap.etcd.etcd -n 20 -o cat").contains("the sun is late")
-    });
+    wait_for_journal(&model, "error: the sun is late");
     assert!(check(&model).starts_with("blocked etcd does not start: error: the sun is late; see "));
     // As the published snap's launcher exits without its configuration.
     replace_program(&model, Some("exit 0"));
@@ -59,22 +62,17 @@ fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
     model.assert_no_hook_failed();
 }
 
-#[test]
-fn a_server_that_hangs_in_its_start_is_reported() {
-    let model = Model::with_cluster(PRESENT, 1);
-    replace_program(&model, Some("echo error: waiting for the tide; exec sleep 999"));
-    let told = check(&model);
+fn a_server_that_hangs_in_its_start_is_reported(model: &Model) {
+    replace_program(model, Some("echo error: waiting for the tide; exec sleep 999"));
+    wait_for_journal(model, "error: waiting for the tide");
+    let told = check(model);
     assert!(!told.starts_with("active") && told.contains("waiting for the tide"), "{told}");
-    replace_program(&model, None);
-    wait_until("etcd", || check(&model) == "active Healthy with 1 known peer");
-    model.assert_no_hook_failed();
+    replace_program(model, None);
+    wait_until("etcd", || check(model) == "active Healthy with 1 known peer");
 }
 
 /// Juju's agent does not wait for snapd's mounts: its first hook after a boot may run before them.
-#[test]
-fn a_snap_that_is_mounted_late_is_waited_for() {
-    let model = Model::with_cluster(PRESENT, 1);
-    let writer = Writer::deploy(&model);
+fn a_snap_that_is_mounted_late_is_waited_for(model: &Model) {
     let late = "d=/etc/systemd/system; m=snap-etcd-$(readlink /snap/etcd/current).mount; mkdir -p $d/$m.d; \
                 printf '[Service]\\nType=oneshot\\nExecStart=/bin/sh -c \"until test -e /run/go; do sleep 0.2; done\"\\n' \
                 > $d/late.service; \
@@ -87,8 +85,6 @@ fn a_snap_that_is_mounted_late_is_waited_for() {
     let log = model.log();
     let is_alarming = |line: &&str| line.contains("blocked") && line.contains("is not mounted");
     assert_eq!(log.lines().find(is_alarming), None);
-    writer.pause().verify();
-    model.assert_no_hook_failed();
 }
 
 /// Juju's own machine agent sets snapd's proxies at each start, and a subordinate may set anything.
@@ -128,6 +124,7 @@ fn snapd_settings_changed_by_others_are_corrected_and_their_own_stay() {
     let environment = "tr '\\0' '\\n' < /proc/$(systemctl show -p MainPID --value snap.etcd.etcd)/environ";
     let environment = model.shell("etcd/0", environment);
     assert!(environment.contains("PATH=") && !environment.to_lowercase().contains("proxy"), "{environment}");
+    a_snap_that_is_mounted_late_is_waited_for(&model);
     writer.pause().verify();
     model.assert_no_hook_failed();
 }

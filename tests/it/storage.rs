@@ -4,9 +4,9 @@
 use std::process::Command;
 
 use crate::sim::{Blocked, Kind, Model, Writer, wait_until};
-use crate::{PRESENT, on_both_etcds};
+use crate::{PRESENT, on_kinds};
 
-on_both_etcds!(data_lives_and_moves_with_its_storage);
+on_kinds!(data_lives_and_moves_with_its_storage: NEXT; OLD, PRESENT, COMING_ETCD);
 
 const ON_STORAGE: &str = "data-dir: /media/etcd/data";
 /// For the cluster a move is a restart; copying a small database takes no time.

@@ -6,13 +6,13 @@ use std::process::Child;
 use serde_json::Value;
 
 use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, wait_until};
-use crate::{OLD, PRESENT, on_older_etcds};
+use crate::{OLD, PRESENT, on_kinds};
 
 const COMMON: &str = "/var/snap/etcd/common";
 /// Makes a machine run a hook for as long as the test wants.
 const HELD: &str = "touch /tmp/held; until [ -e /tmp/go ]; do sleep 0.1; done";
 
-on_older_etcds!(a_running_cluster_is_taken_over_and_keeps_running);
+on_kinds!(a_running_cluster_is_taken_over_and_keeps_running: OLD; PRESENT);
 
 /// With Juju 2.9 and 3.6 the leader settings describe the cluster. On one the leader is refreshed last, on
 /// the other first.

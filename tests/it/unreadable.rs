@@ -2,19 +2,12 @@
 //! everything else continues.
 
 use crate::sim::{Active, Kind, Model, Writer};
-use crate::{COMING, PRESENT};
+use crate::{COMING, on_kinds};
 
-#[test]
-fn a_relation_that_cannot_be_read_delays_nothing_else_juju_3_6() {
-    a_relation_that_cannot_be_read_delays_nothing_else(PRESENT, "permission denied");
-}
+on_kinds!(a_relation_that_cannot_be_read_delays_nothing_else: COMING; PRESENT);
 
-#[test]
-fn a_relation_that_cannot_be_read_delays_nothing_else_juju_4_0() {
-    a_relation_that_cannot_be_read_delays_nothing_else(COMING, "relation not found");
-}
-
-fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind, words: &str) {
+fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
+    let words = if kind.juju == COMING.juju { "relation not found" } else { "permission denied" };
     let model = Model::with_cluster(kind, 1);
     model.deploy_consumer("consumer");
     model.deploy_consumer("lost");

@@ -94,7 +94,16 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
     follows_within_its_minor(&model);
     assert!(model.has_handed_over(&model.units("etcd")), "no raft leader handed over before its upgrade");
     writer.stop(RESTART_MS);
+    the_application_is_removed_with_its_data_and_its_client(&model);
     model.assert_no_hook_failed();
+}
+
+fn the_application_is_removed_with_its_data_and_its_client(model: &Model) {
+    model.run(&["remove-application", "etcd", "--no-prompt"]);
+    model.wait(&["etcd", "--units", "0"]);
+    model.wait_all_idle();
+    assert_eq!(model.status()["applications"].get("etcd"), None);
+    assert!(model.log().contains("Removing the certificate authority from the host's trust store"));
 }
 
 /// The old server continues with the new one's data, since the cluster has not adopted the new version.
@@ -118,29 +127,6 @@ fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
     assert!(results["old-data"]["copies"].to_string().contains("member.reverted-"), "{results}");
 
     model.configure("channel=3.4/stable").settle(3);
-    writer.stop(RESTART_MS);
-    model.assert_no_hook_failed();
-}
-
-/// Storage has no copy of the earlier data.
-#[test]
-fn a_member_on_storage_is_rolled_back_although_its_machine_loses_power() {
-    let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
-    store_with_a_broken_version(store.path(), SERVES_NOBODY);
-    let model = with_a_consumer(OLD, store.path());
-    model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
-    settle_there(&model, "etcd/0");
-    let (members, writer) = (model.member_ids("etcd/1"), Writer::start(&model, "consumer/0"));
-
-    model.configure("channel=3.5/stable");
-    let goes_back =
-        "timeout 200 sh -c 'until test -e /var/lib/etcd-charm/upgrade-refused; do sleep 0.02; done'";
-    model.shell("etcd/0", goes_back);
-    model.kill_machines(["etcd/0"]);
-    model.start_machines(["etcd/0"]).wait_for("etcd/0", Blocked, "was rolled back");
-    assert!(version(&model, "etcd/0").starts_with("3.4."));
-    model.configure("channel=3.4/stable").settle(3);
-    assert_eq!(model.member_ids("etcd/0"), members);
     writer.stop(RESTART_MS);
     model.assert_no_hook_failed();
 }
@@ -250,5 +236,28 @@ install /run/snap /usr/local/sbin/snap"#;
         assert!(version(&model, "etcd/1").starts_with("3.5."));
         assert_eq!(model.get("etcd/1", "etcd-charm/restart"), "");
         writer.pause().verify();
+    }
+
+    /// Storage has no copy of the earlier data.
+    #[test]
+    fn a_member_on_storage_is_rolled_back_although_its_machine_loses_power() {
+        let store = tempfile::Builder::new().prefix("store-").tempdir().unwrap();
+        store_with_a_broken_version(store.path(), SERVES_NOBODY);
+        let model = with_a_consumer(OLD, store.path());
+        model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
+        settle_there(&model, "etcd/0");
+        let (members, writer) = (model.member_ids("etcd/1"), Writer::start(&model, "consumer/0"));
+
+        model.configure("channel=3.5/stable");
+        let goes_back =
+            "timeout 200 sh -c 'until test -e /var/lib/etcd-charm/upgrade-refused; do sleep 0.02; done'";
+        model.shell("etcd/0", goes_back);
+        model.kill_machines(["etcd/0"]);
+        model.start_machines(["etcd/0"]).wait_for("etcd/0", Blocked, "was rolled back");
+        assert!(version(&model, "etcd/0").starts_with("3.4."));
+        model.configure("channel=3.4/stable").settle(3);
+        assert_eq!(model.member_ids("etcd/0"), members);
+        writer.stop(RESTART_MS);
+        model.assert_no_hook_failed();
     }
 }

@@ -1,9 +1,11 @@
-//! What takes minutes: `scripts/test` omits this module, `scripts/faults` runs it.
+//! The faults that only `make faults` runs.
+
+mod disks;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::{GAP_MS, cluster, the_raft_leader_is_cut_off};
+use super::{GAP_MS, cluster, the_others_take_a_write, the_raft_leader_is_cut_off};
 use crate::PRESENT;
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, pids};
 use crate::quorum::log_end;
@@ -348,4 +350,47 @@ fn two_machines_come_back_with_each_others_addresses() {
     model.check_all().settle(3);
     written.verify();
     model.assert_one_cluster();
+}
+
+/// It receives from the others, but none of them receives from it.
+#[test]
+fn the_raft_leader_receives_but_cannot_send() {
+    the_raft_leader_is_cut_off(&["--one-way"], |_, _| ());
+}
+
+#[test]
+fn the_raft_leaders_machine_dies_during_a_rolling_restart() {
+    let model = cluster(3);
+    let units = model.units("etcd");
+    let before: Vec<String> = units.iter().map(|unit| model.server_pid(unit)).collect();
+    let leader = model.raft_leader(&units);
+    let writer = Writer::start(&model, "consumer/0");
+    model.configure("heartbeat_interval=150");
+    wait_until("the first restart", || {
+        units.iter().zip(&before).any(|(unit, before)| model.server_pid(unit) != *before)
+    });
+    model.kill_machines([&leader]);
+    the_others_take_a_write(&model, &leader);
+    model.start_machines([&leader]).settle(3);
+    model.check_all().settle(3);
+    for unit in &units {
+        let left =
+            model.shell(unit, "ls /var/lib/etcd-charm; grep ^heartbeat /var/snap/etcd/common/etcd.conf.yml");
+        assert!(left.contains("heartbeat-interval: 150") && !left.contains("restart-due"), "{unit}: {left}");
+    }
+    writer.stop(GAP_MS);
+    model.assert_one_cluster();
+}
+
+/// What only the leader can do waits until it is able to, and delays nobody.
+#[test]
+fn a_unit_becomes_jujus_leader_before_it_has_joined() {
+    let model = cluster(1);
+    let writer = Writer::start(&model, "consumer/0");
+    model.add_units(2);
+    model.make_leader("etcd/2").settle(3);
+    assert_eq!(model.leader(), "etcd/2");
+    writer.stop(GAP_MS);
+    model.assert_one_cluster();
+    model.assert_no_hook_failed();
 }
