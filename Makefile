@@ -18,6 +18,7 @@ export MINIO := $(CURDIR)/.cache/minio/bin/minio
 export SEAWEEDFS := $(CURDIR)/.cache/weed/bin/weed
 export PROMETHEUS := $(CURDIR)/.cache/prometheus/prometheus
 export PROMTOOL := $(CURDIR)/.cache/prometheus/promtool
+export NEXTEST_PROGRAM := $(CURDIR)/.cache/cargo-nextest/bin/cargo-nextest
 export JUJU_SIM := $(TARGET_DIR)/debug/juju-sim
 export JUJU_SIM_SNAPS := $(CURDIR)/.cache/snaps
 export JUJU_SIM_IMAGE := $(CURDIR)/.cache/image
@@ -26,7 +27,7 @@ export LC_ALL := C.UTF-8
 # Machines for the demo: light (namespaces) or full (booted, with systemd and snapd).
 MACHINES ?= light
 
-.PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults bench clean
+.PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults deny release-check bench clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.* ## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
@@ -102,20 +103,29 @@ integration: setup sim ## run the integration tests on juju-sim as Juju 3.6 and 
 	@scripts/integration -v
 
 test-one: setup sim quick ## run whole-model tests by a part of their name, on an unoptimized charm: make test-one TEST=one_unit_related
-	@scripts/test --test it -- $(TEST)
+	@scripts/test one $(or $(TEST),$(error name the test: make test-one TEST=NAME))
 
 test-versions: setup sim ## run the scenarios on those versions of etcd that `make test` leaves out
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
-	@scripts/test --test it -- ::other_versions::
+	@scripts/scenarios 'scenario, on light machines' versions $(TEST)
 
-test-full: setup lint sim image ## run the long scenarios on booted machines and print a table of results
+test-full: setup sim image ## run the long scenarios on booted machines and print a table of results
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
-	@scripts/test-full
+	@JUJU_SIM_MACHINES=full TEST_SIGNER=easy-rsa scripts/scenarios 'scenario, on booted machines' full $(TEST)
 
-faults: setup lint sim ## kill hooks at every call and break networks and machines while clients write; print a table (FAULTS=quorum: one part)
+faults: setup sim image ## kill hooks at every call and break networks and machines while clients write; print a table (FAULTS=quorum: one part)
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
+	@scripts/setup faults
 	@scripts/pack-released
 	@scripts/faults $(FAULTS)
+
+deny: ## check the dependencies' licenses, versions and advisories (deny.toml)
+	@scripts/setup deny
+	@.cache/cargo-deny/bin/cargo-deny --locked check
+
+# One after the other, also with -j: each needs the processors for itself.
+release-check: ## run everything that must pass before a release: make test, all long targets and cargo deny
+	@$(MAKE) --no-print-directory -j1 --keep-going deny test integration test-versions test-full faults
 
 bench: setup sim image ## compare hooks, deployments, snapshots and sizes with the least that any charm needs (BENCH=hooks: one part)
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)

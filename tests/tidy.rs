@@ -11,6 +11,8 @@
 
 #[path = "tidy/imports.rs"]
 mod imports;
+#[path = "tidy/targets.rs"]
+mod targets;
 #[path = "tidy/tokens.rs"]
 mod tokens;
 
@@ -141,7 +143,7 @@ fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
 /// Every text file in the project that people write, sorted by path.
 fn sources() -> Vec<Source> {
     let mut files = Vec::new();
-    for folder in [".ci", ".github", "docs", "scripts", "simulator", "src", "templates", "tests"] {
+    for folder in [".ci", ".config", ".github", "docs", "scripts", "simulator", "src", "templates", "tests"] {
         collect(&project().join(folder), &mut files);
     }
     files.extend(
@@ -286,33 +288,6 @@ fn the_code_map_has_a_place_for_every_file() {
     let unnamed = unnamed.map(|source| format!("ARCHITECTURE.md: the code map has no {}", source.path));
     let gone = named.iter().filter(|name| name.starts_with("src/") && !project().join(name).exists());
     expect_none(unnamed.chain(gone.map(|name| format!("ARCHITECTURE.md: {name} does not exist"))));
-}
-
-/// A filter that matches no test is not an error for `cargo test`: the scenario would silently vanish.
-#[test]
-fn long_runs_name_tests_that_exist() {
-    let read = |path: &str| fs::read_to_string(project().join(path)).unwrap_or_default();
-    let kinds = read("tests/it/main.rs");
-    let mut complaints = Vec::new();
-    for script in ["scripts/test-full", "scripts/faults"] {
-        let text = read(script);
-        let filters: Vec<&str> =
-            text.lines().map(str::trim).filter(|line| line.contains("::") && !line.contains(' ')).collect();
-        assert!(filters.len() > 10, "{script}: found only {filters:?}");
-        for filter in filters {
-            let (module, names) = filter.split_once("::").unwrap();
-            let tests = read(&format!("tests/it/{module}.rs"));
-            let is_there = |name: &str| {
-                let sources = [&tests, &kinds];
-                sources.iter().any(|text| text.contains(&format!("fn {name}(")))
-                    || tests.contains(&format!("\nmod {name}"))
-            };
-            if tests.is_empty() || !names.split("::").filter(|name| !name.is_empty()).all(is_there) {
-                complaints.push(format!("{script}: there is no test {filter}"));
-            }
-        }
-    }
-    expect_none(complaints);
 }
 
 #[test]

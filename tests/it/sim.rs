@@ -17,8 +17,6 @@ mod kills;
 #[cfg(target_arch = "x86_64")]
 mod kubernetes;
 mod ledger;
-mod rotation;
-mod turn;
 mod wait;
 mod writer;
 
@@ -30,7 +28,6 @@ pub use cos::Cos;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
 pub use kubernetes::Kubernetes;
-pub use rotation::Rotation;
 pub use wait::Status::{Active, Blocked};
 pub use wait::{assert_at_most, wait_until, wait_within};
 pub use writer::{RESTART_MS, Writer};

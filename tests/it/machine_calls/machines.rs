@@ -3,16 +3,12 @@
 use std::path::PathBuf;
 
 use super::table::{Batch, Call, Outcome, Table, outcomes};
-use crate::sim::{Kind, Model, Rotation, test_charm};
+use crate::sim::{Kind, Model, test_charm};
 
 const KIND: Kind = Kind { juju: "3.6", channel: "", machines: None };
 /// The units of the two machines.
 const LIGHT: &str = "light/0";
 const BOOTED: &str = "booted/0";
-/// A row counts as different only if it differs this many times.
-const LOOKS: usize = 3;
-/// `make test` compares one in this many states, so all of them in a week; `make test-full` every one.
-const STEP: u32 = 7;
 /// Width of a column.
 const WIDTH: usize = 70;
 
@@ -43,49 +39,27 @@ impl Machines {
         let mut complaints = Vec::new();
         for batch in &selected(table) {
             let begun = std::time::Instant::now();
-            let found = self.differences(table, batch);
+            let [light, booted] = self.on_both(&table.script(batch)).map(|printed| outcomes(batch, &printed));
             eprintln!(
                 "{}: {} rows in {} ms",
                 batch.state.name,
                 batch.calls.len(),
                 begun.elapsed().as_millis()
             );
-            complaints.extend(found);
+            complaints.extend(differences(batch, &light, &booted));
         }
         assert!(complaints.is_empty(), "{} rows differ:\n\n{}", complaints.len(), complaints.join("\n"));
     }
-
-    /// Rows that differ every time they run: a busy machine may stall for longer than a temporary state
-    /// lasts.
-    fn differences(&self, table: &Table, batch: &Batch<'_>) -> Vec<String> {
-        let mut batch = batch.clone();
-        let mut found = Vec::new();
-        for _ in 0..LOOKS {
-            let [light, booted] =
-                self.on_both(&table.script(&batch)).map(|printed| outcomes(&batch, &printed));
-            let (calls, complaints) = differences(&batch, &light, &booted).into_iter().unzip();
-            (batch.calls, found) = (calls, complaints);
-            if batch.calls.is_empty() {
-                break;
-            }
-            found.iter().for_each(|complaint| eprintln!("{complaint}"));
-        }
-        found
-    }
 }
 
-/// The states with one of the texts of `MACHINE_CALLS` in their names, separated by commas; without it, those
-/// whose turn it is.
+/// The states with one of the texts of `MACHINE_CALLS` in their names, separated by commas; without it, all.
 fn selected(table: &Table) -> Vec<Batch<'_>> {
-    let all = table.batches().into_iter();
-    if let Ok(only) = std::env::var("MACHINE_CALLS") {
-        return all.filter(|batch| only.split(',').any(|part| batch.state.name.contains(part))).collect();
-    }
-    let Rotation { first, step } = Rotation::one_in(STEP);
-    all.skip(first as usize - 1).step_by(step as usize).collect()
+    let only = std::env::var("MACHINE_CALLS").unwrap_or_default();
+    let is_wanted = |batch: &Batch<'_>| only.split(',').any(|part| batch.state.name.contains(part));
+    table.batches().into_iter().filter(is_wanted).collect()
 }
 
-fn differences<'a>(batch: &Batch<'a>, light: &[Outcome], booted: &[Outcome]) -> Vec<(&'a Call, String)> {
+fn differences(batch: &Batch<'_>, light: &[Outcome], booted: &[Outcome]) -> Vec<String> {
     let rows = batch.calls.iter().zip(light.iter().zip(booted));
     let complaint = |call: &Call, light: &Outcome, booted: &Outcome| {
         let row = format!("{}: {}", batch.state.name, Call::line(call));
@@ -94,7 +68,7 @@ fn differences<'a>(batch: &Batch<'a>, light: &[Outcome], booted: &[Outcome]) -> 
         }
         (light != booted).then(|| format!("{row}\n{}", columns(light, booted)))
     };
-    rows.filter_map(|(&call, (light, booted))| Some((call, complaint(call, light, booted)?))).collect()
+    rows.filter_map(|(call, (light, booted))| complaint(call, light, booted)).collect()
 }
 
 /// The parts that differ, side by side.

@@ -91,7 +91,7 @@ impl Call {
 }
 
 /// One state with its calls, numbered from the table's first row.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Batch<'a> {
     pub state: &'a State,
     pub calls: Vec<&'a Call>,

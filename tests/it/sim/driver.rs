@@ -8,7 +8,6 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::ledger::Ledger;
-use super::turn::Turn;
 use super::{Kind, given};
 
 /// No command of a test takes longer.
@@ -22,7 +21,6 @@ pub struct Model {
     snaps: PathBuf,
     /// For the table of a long run.
     pub(super) ledger: Ledger,
-    _turn: Turn,
 }
 
 impl Model {
@@ -33,7 +31,7 @@ impl Model {
     /// With its own snap store, in the layout that juju-sim expects.
     pub fn with_store(kind: Kind, snaps: PathBuf) -> Model {
         let home = tempfile::Builder::new().prefix("juju-sim-").tempdir().unwrap();
-        Model { home, kind, snaps, ledger: Ledger::default(), _turn: Turn::wait() }
+        Model { home, kind, snaps, ledger: Ledger::default() }
     }
 
     /// An empty model in which a failed hook is retried almost at once.

@@ -2,11 +2,21 @@
 //! and action of a unit.
 
 use super::driver::Model;
-use super::rotation::Rotation;
 use super::wait::wait_until;
 
 /// What a hook logs before each step.
 const NEXT_STEP: &str = "next step: ";
+
+/// The first call at which hooks are killed, counted from 1, and the distance to the next one. `TEST_ROTATION` is a
+/// number that selects one call in `step`, or `all`.
+fn selection(step: u32) -> (u32, u32) {
+    let asked =
+        std::env::var("TEST_ROTATION").expect("TEST_ROTATION is not set: run the tests with `make test`");
+    if asked == "all" {
+        return (1, 1);
+    }
+    (asked.parse::<u32>().expect("TEST_ROTATION is a number or `all`") % step + 1, step)
+}
 
 impl Model {
     /// From now on every hook and action of these units is killed, and so is everything run by `juju exec`:
@@ -15,7 +25,7 @@ impl Model {
     /// selected, that is one in `step`.
     pub fn kill_every_hook(&self, units: &[impl AsRef<str>], step: u32) {
         self.run(&["model-config", "hook-retry-initial=100ms", "hook-retry-max=200ms"]);
-        let Rotation { first, step } = Rotation::one_in(step);
+        let (first, step) = selection(step);
         let (first, step) = (first.to_string(), step.to_string());
         for unit in units {
             let calls = ["--call", &first, "--step", &step, "--each", "--after", "--line", NEXT_STEP];
