@@ -18,11 +18,14 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 350
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
+      - uses: ./.github/actions/cache
+        with:
+          name: test
       - run: .ci/run
 
   # What `make test` leaves out to stay short.
@@ -32,13 +35,16 @@ jobs:
       matrix:
         target: [test-full, test-versions, faults]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
           # One scenario refreshes from the last release.
           fetch-depth: 0
+      - uses: ./.github/actions/cache
+        with:
+          name: ${{ matrix.target }}
       - run: make ${{ matrix.target }}
 
   dependencies:
@@ -48,8 +54,7 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
-      - run: cargo install --locked --version 0.20.2 cargo-deny
-      - run: cargo deny --locked check
+      - run: make deny
 
   pack:
     runs-on: ubuntu-24.04
@@ -73,6 +78,9 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
+      - uses: ./.github/actions/cache
+        with:
+          name: ${{ matrix.platform }}
       - if: matrix.target
         run: |
           rustup target add ${{ matrix.target }}

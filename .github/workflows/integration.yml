@@ -21,6 +21,9 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
+      - uses: ./.github/actions/cache
+        with:
+          name: integration
       - name: Create a key for juju scp
         run: |
           ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519

@@ -1,0 +1,23 @@
+name: Cache
+description: Keeps what cargo and scripts/setup have fetched and built, until one of their pinned inputs changes.
+
+inputs:
+  name:
+    description: Jobs that build different things have different names.
+    required: true
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      with:
+        # The image for booted machines belongs to root, so the runner could not save it.
+        path: |
+          ~/.cargo/registry
+          target
+          .cache/*
+          !.cache/image
+        key: >-
+          ${{ runner.os }}-${{ runner.arch }}-${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*',
+          'rust-toolchain.toml', 'scripts/setup', 'scripts/pack-released', 'scripts/etcd/**', 'scripts/requirements.txt',
+          'tests/charms/*/requirements.txt') }}
