@@ -76,8 +76,8 @@ reasons! {
     }
         Blocked: "All data of the cluster is lost: if there are backups, run the action list-backups, then \
             restore revision=latest {here}; if detached storage has the data (see juju storage), juju \
-            attach-storage {unit} ID; with a snapshot, juju attach-resource {application} snapshot=FILE.gz, \
-            then run the action restore {here}",
+            attach-storage {unit} ID instead, which keeps the last writes too; with only a snapshot, juju \
+            attach-resource {application} snapshot=FILE.gz, then run the action restore {here}",
         meaning: "a cluster was started, but neither this unit nor any other has its data",
         remedy: "[restore from the store or from a snapshot](../how-to/restore.md#when-all-data-is-lost). If \
             `juju storage` lists detached storage with the data, [attach that](../how-to/use-storage.md) \
