@@ -35,7 +35,6 @@ pub fn the_authority_can_be_removed_and_related_again(model: &Model) {
 #[test]
 fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     let model = Model::new(PRESENT);
-    model.run(&["add-model", "default"]);
     model.deploy_easyrsa();
     model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
     model.deploy_etcd_with(2, SIGNERS_CLIENTS);

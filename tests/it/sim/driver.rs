@@ -31,13 +31,16 @@ impl Model {
     /// With its own snap store, in the layout that juju-sim expects.
     pub fn with_store(kind: Kind, snaps: PathBuf) -> Model {
         let home = tempfile::Builder::new().prefix("juju-sim-").tempdir().unwrap();
-        Model { home, kind, snaps, ledger: Ledger::default() }
+        let model = Model { home, kind, snaps, ledger: Ledger::default() };
+        model.run(&["add-model", "default"]);
+        // The regular check would come at a moment that the load decides, and could hide a unit that is stuck.
+        model.run(&["model-config", "update-status-hook-interval=60m"]);
+        model
     }
 
     /// An empty model in which a failed hook is retried almost at once.
     pub fn with_quick_retries(kind: Kind) -> Model {
         let model = Model::new(kind);
-        model.run(&["add-model", "default"]);
         model.run(&["model-config", "hook-retry-initial=200ms", "hook-retry-max=1s"]);
         model
     }
