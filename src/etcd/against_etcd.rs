@@ -410,7 +410,9 @@ async fn unreachable_members_are_distinguished() {
     let client =
         Client::connect(&endpoint, &pki.credentials).unwrap().with_timeout(Duration::from_millis(300));
     let error = client.confirm_quorum().await.unwrap_err();
-    assert!(matches!(error, Error::TimedOut(_, 300..)), "{error:?}");
+    // Only the long targets set this variable: they leave the processors time for each test.
+    let limit_ms = if std::env::var_os("TEST_TIMED").is_some() { 2000 } else { u64::MAX };
+    assert!(matches!(error, Error::TimedOut(_, ms) if (300..limit_ms).contains(&ms)), "{error:?}");
 
     for binaries in binaries() {
         let server = Server::alone(&binaries, &pki).await;
@@ -418,7 +420,7 @@ async fn unreachable_members_are_distinguished() {
         let comes_from_another =
             Credentials { ca_pem: pki.credentials.ca_pem.clone(), ..stranger.credentials.clone() };
         for credentials in [trusts_another, comes_from_another] {
-            let client = Client::connect(&server.client_url, &credentials).unwrap();
+            let client = Client::connect(&server.client_url, &credentials).unwrap().with_timeout(PATIENCE);
             let error = client.confirm_quorum().await.unwrap_err();
             // A server that rejects a certificate may close the connection before its reason has arrived.
             let hung_up = matches!(&error, Error::Unreachable(_, cause)

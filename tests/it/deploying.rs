@@ -31,6 +31,7 @@ fn three_units_without_update_status(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     the_members_are_up_and_know_each_other(&model, kind);
     keys_are_private(&model);
+    a_healthy_check_costs_one_tool_call(&model);
     actions::credentials_are_packed_privately_and_work(&model);
     certificates::the_authority_can_be_removed_and_related_again(&model);
     consumers_get_the_same_from_every_unit(&model);
@@ -71,6 +72,21 @@ fn the_members_are_up_and_know_each_other(model: &Model, kind: Kind) {
 fn keys_are_private(model: &Model) {
     let readable = model.shell("etcd/0", "find /var/snap/etcd /root /home -name '*.key' -perm /077");
     assert_eq!(readable, "", "keys that others can read");
+}
+
+/// Every hook tool call starts a process, on every unit, every few minutes.
+fn a_healthy_check_costs_one_tool_call(model: &Model) {
+    // The first check of the day also looks for a newer etcd, and one that follows a check with something to
+    // publish is a full one.
+    model.check_all().check_all();
+    let known = model.log().lines().count();
+    let log = model.check_all().log();
+    for unit in ["etcd/0", "etcd/1", "etcd/2"] {
+        let mark = format!("unit.{unit}.update-status ran a program run=");
+        let runs = log.lines().skip(known).filter_map(|line| line.split_once(&mark)).map(|(_, run)| run);
+        let tools: Vec<&str> = runs.filter(|run| !run.starts_with("systemctl ")).collect();
+        assert_eq!(tools.len(), 1, "{unit}: {tools:?}");
+    }
 }
 
 /// Takes three units with one consumer, and leaves four.
