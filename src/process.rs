@@ -344,7 +344,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_time_limit_kills_the_program_and_its_children() {
-        let run = shell("sleep 300 & echo $! >&2; wait").timeout(Duration::from_secs(2));
+        let run = shell("sleep 300 & echo $! >&2; wait").timeout(Duration::from_secs(10));
         let ProcessError::TimedOut { stderr, .. } = run.output().await.unwrap_err() else {
             panic!("not timed out")
         };

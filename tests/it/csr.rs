@@ -80,7 +80,7 @@ fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
         "rsa-only=true",
         "report-errors=false",
         "intermediate=true",
-        "validity=60",
+        "validity=120",
     ]);
     model.deploy_etcd_with(1, SIGNERS_CLIENTS);
     model.deploy_consumer("consumer");

@@ -2,6 +2,7 @@
 //!
 //! A test's module says which target runs it (`.config/nextest.toml`): `long` is for `make faults`, `other_versions`
 //! for `make test-versions`, `full` for `make test-full`, `bench` for `make bench`, and all others are for `make test`.
+//! The comparisons in `machine_calls` are for `make test-full` too.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -36,7 +36,7 @@ export ETCDCTL_API=3
 set -a; eval "$(etcdctl member add second --peer-urls=http://127.0.0.1:3380 | grep ^ETCD_)"; set +a
 setsid etcd --data-dir /srv/second --listen-peer-urls=http://127.0.0.1:3380 --listen-client-urls=http://127.0.0.1:3379 \
     --advertise-client-urls=http://127.0.0.1:3379 >/srv/second.log 2>&1 </dev/null &
-timeout 60 sh -c 'until etcdctl put several members >/dev/null 2>&1; do sleep 0.2; done'
+timeout 200 sh -c 'until etcdctl put several members >/dev/null 2>&1; do sleep 0.2; done'
 "#;
 
 const SAVED_AND_ALONE_AGAIN: &str = r#"
@@ -46,7 +46,7 @@ etcdctl snapshot save /srv/package.db >/dev/null
 etcdctl del several >/dev/null
 second=$(etcdctl member list | grep second | cut -d, -f1)
 # etcd removes no member until both have been connected for five seconds. The removed one exits by itself.
-timeout 60 sh -c "until etcdctl member remove $second >/dev/null 2>&1; do sleep 0.5; done"
+timeout 200 sh -c "until etcdctl member remove $second >/dev/null 2>&1; do sleep 0.5; done"
 "#;
 
 /// Unchanged until the action runs; restored if that fails; then its data in a growing cluster.

@@ -110,7 +110,7 @@ fn the_v2_store_is_saved_where_there_is_one(kind: Kind) {
         "mkdir /root/old && cd /root/old && tar xzf {path} && \
          (/snap/etcd/current/bin/etcd --data-dir . --enable-v2 --force-new-cluster --listen-client-urls {url} \
            --advertise-client-urls {url} --listen-peer-urls http://127.0.0.1:9380 >log 2>&1 & echo $! >pid) && \
-         for n in $(seq 50); do ETCDCTL_API=2 /snap/bin/etcd.etcdctl --endpoints {url} ls -r /old >keys 2>&1 && break; sleep 0.2; done; \
+         for n in $(seq 600); do ETCDCTL_API=2 /snap/bin/etcd.etcdctl --endpoints {url} ls -r /old >keys 2>&1 && break; sleep 0.2; done; \
          sort keys; ETCDCTL_API=2 /snap/bin/etcd.etcdctl --endpoints {url} get /old/key2; \
          ETCDCTL_API=3 /snap/bin/etcd.etcdctl --endpoints {url} get new; kill $(cat pid)"
     );

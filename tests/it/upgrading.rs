@@ -248,10 +248,9 @@ install /run/snap /usr/local/sbin/snap"#;
         settle_there(&model, "etcd/0");
         let (members, writer) = (model.member_ids("etcd/1"), Writer::start(&model, "consumer/0"));
 
+        let mut goes_back = model.watch("etcd/0", "within 'test -e /var/lib/etcd-charm/upgrade-refused'");
         model.configure("channel=3.5/stable");
-        let goes_back =
-            "timeout 200 sh -c 'until test -e /var/lib/etcd-charm/upgrade-refused; do sleep 0.02; done'";
-        model.shell("etcd/0", goes_back);
+        assert!(goes_back.wait().unwrap().success(), "etcd/0 never began to go back");
         model.kill_machines(["etcd/0"]);
         model.start_machines(["etcd/0"]).wait_for("etcd/0", Blocked, "was rolled back");
         assert!(version(&model, "etcd/0").starts_with("3.4."));

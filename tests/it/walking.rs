@@ -76,7 +76,6 @@ fn replace_two_members_on_3_5_16(model: &Model) {
     model.configure("channel=3.5/stable").settle(3);
 }
 
-/// What takes many minutes: `scripts/test` omits this module, `scripts/test-full` runs it.
 mod long {
     use super::*;
 
@@ -141,9 +140,7 @@ mod long {
 
     fn move_while_it_dies(model: &Model, channel: &str, victim: &str) {
         let ids = model.member_ids(victim);
-        let switches =
-            "timeout 240 sh -c 'until test -e /var/lib/etcd-charm/upgrade.json; do sleep 0.05; done'";
-        let mut watch = model.start(&["ssh", victim, switches]);
+        let mut watch = model.watch(victim, "within 'test -e /var/lib/etcd-charm/upgrade.json'");
         model.configure(&format!("channel={channel}"));
         assert!(watch.wait().unwrap().success(), "{victim} never began to switch");
         model.kill_machines([victim]);

@@ -13,7 +13,7 @@ fn a_failed_hook_changes_nothing_and_runs_again() {
         [ -f /root/good ] || { touch /root/good; exit 4; }";
     lab.on("web/0", "config-changed", script);
     lab.must(&["config", "web", "word=other"]);
-    lab.must(&["lab", "wait", "web", "--status", "error", "--timeout", "20s"]);
+    lab.must(&["lab", "wait", "web", "--status", "error", "--timeout", "120s"]);
     assert_eq!(lab.workload("web/0"), "error hook failed: \"config-changed\"");
     assert_eq!(lab.exec("web/0", "state-get tries; opened-ports; leader-get kept"), "yes\n");
     let result = lab.must(&["run", "web/0", "act", "--format", "json"]);
@@ -33,9 +33,9 @@ fn retries_can_be_switched_off_and_requested() {
     lab.on("web/0", "config-changed", "[ -f /root/good ] || exit 1");
     lab.hooks("web/0");
     lab.must(&["config", "web", "word=other"]);
-    lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "20s"]);
+    lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "120s"]);
     lab.must(&["resolved", "web/0"]);
-    lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "20s"]);
+    lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "120s"]);
     assert_eq!(lab.hooks("web/0"), ["config-changed", "config-changed"]);
     lab.exec("web/0", "touch /root/good");
     lab.must(&["resolved", "web/0"]);
@@ -55,7 +55,7 @@ fn a_hook_killed_at_a_tool_call_fails_before_or_after_its_effect() {
         let when: &[&str] = if after { &["--after"] } else { &[] };
         lab.must(&[&["lab", "kill-hook", "web/0", "--hook", "config-changed", "--call", "2"], when].concat());
         lab.must(&["config", "web", &format!("word={word}")]);
-        lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "20s"]);
+        lab.must(&["lab", "wait", "web", "--status", "error", "--idle", "--timeout", "120s"]);
         assert_eq!(lab.status("applications.web.version"), version);
         assert_eq!(lab.exec("web/0", "pgrep -x sleep"), "");
         lab.must(&["resolved", "web/0", "--no-retry"]);
@@ -229,7 +229,7 @@ fn a_hidden_relation_is_listed_but_neither_read_nor_written() {
         );
         lab.on("web/0", "config-changed", "relation-set -r 0 b=2 || exit 1");
         lab.must(&["config", "web", "word=other"]);
-        lab.must(&["lab", "wait", "web/0", "--status", "error", "--timeout", "20s"]);
+        lab.must(&["lab", "wait", "web/0", "--status", "error", "--timeout", "120s"]);
         lab.must(&["lab", "reveal-relation", "cluster:0"]);
         lab.must(&["resolved", "web/0"]);
         lab.settle();

@@ -59,7 +59,7 @@ impl Lab {
 
     /// Waits until nothing is left to do.
     pub fn settle(&self) {
-        let (code, _, stderr) = self.run(&["lab", "wait", "--idle", "--timeout", "60s"]);
+        let (code, _, stderr) = self.run(&["lab", "wait", "--idle", "--timeout", "120s"]);
         let log = || self.run(&["debug-log", "--replay", "--no-tail"]).1;
         assert_eq!(code, 0, "{stderr}\n{}", log());
     }

@@ -1,18 +1,15 @@
 //! What is read from a database, and what is written to it, compared with what real servers make of it.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, GetOptions, PutOptions, Txn, TxnOp, WatchOptions};
 
 use super::*;
 use crate::etcd::Client;
-use crate::etcd::test_server::{Binaries, Pki, Server, on_every_version};
+use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, on_every_version};
 
 const RAISED: i64 = 1_000_000_000;
 const LEASE: i64 = 77;
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 fn patient(server: &Server) -> Client {
     server.client.clone().with_timeout(PATIENCE)

@@ -70,7 +70,6 @@ pub fn of_writes(writes: &[Write], given_up: &[Span], held: &Keys) -> Vec<String
     let mut used = BTreeSet::new();
     let twice: Vec<_> = writes.iter().filter(|write| !used.insert(write.revision)).collect();
     let backwards: Vec<_> = writes.iter().filter(|write| write.revision <= write.seen).collect();
-    // `scripts/test` looks for the words about missing writes.
     let faults = [
         fault("acknowledged writes are missing (Kubernetes' objects)", &objects),
         fault("acknowledged writes are missing (sent to single members)", &plain),
