@@ -27,6 +27,10 @@ export LC_ALL := C.UTF-8
 # Machines for the demo: light (namespaces) or full (booted, with systemd and snapd).
 MACHINES ?= light
 
+ifeq ($(filter test-one,$(MAKECMDGOALS))$(TEST),test-one)
+$(error name the test: make test-one TEST=NAME)
+endif
+
 .PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults deny release-check bench clean
 
 help: ## list the targets
@@ -103,7 +107,7 @@ integration: setup sim ## run the integration tests on juju-sim as Juju 3.6 and 
 	@scripts/integration -v
 
 test-one: setup sim quick ## run whole-model tests by a part of their name, on an unoptimized charm: make test-one TEST=one_unit_related
-	@scripts/test one $(or $(TEST),$(error name the test: make test-one TEST=NAME))
+	@scripts/test one $(TEST)
 
 test-versions: setup sim ## run the scenarios on those versions of etcd that `make test` leaves out
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
@@ -124,7 +128,7 @@ deny: ## check the dependencies' licenses, versions and advisories (deny.toml)
 	@.cache/cargo-deny/bin/cargo-deny --locked check
 
 # One after the other, also with -j: each needs the processors for itself.
-release-check: ## run everything that must pass before a release: make test, all long targets and cargo deny
+release-check: ## run everything that must pass before a release: cargo deny, make test and the long tests
 	@$(MAKE) --no-print-directory -j1 --keep-going deny test integration test-versions test-full faults
 
 bench: setup sim image ## compare hooks, deployments, snapshots and sizes with the least that any charm needs (BENCH=hooks: one part)

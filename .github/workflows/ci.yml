@@ -54,6 +54,9 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
           persist-credentials: false
+      - uses: ./.github/actions/cache
+        with:
+          name: deny
       - run: make deny
 
   pack:

@@ -53,7 +53,10 @@ impl Kind {
 /// A path that the Makefile passes to the tests; without it they cannot prove anything, so they fail.
 pub fn given(variable: &str) -> PathBuf {
     match std::env::var_os(variable) {
-        Some(path) => PathBuf::from(path),
+        Some(path) if Path::new(&path).exists() => PathBuf::from(path),
+        Some(path) => {
+            panic!("{variable}: {} is missing: `make test` or `make faults` creates it", path.display())
+        }
         None => panic!("{variable} is not set: run the tests with `make test`"),
     }
 }
