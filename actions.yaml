@@ -46,7 +46,7 @@ restore:
     time:
       type: string
       default: ""
-      description: Restore from the store the last revision that was seen by this time, such as 2026-12-26T05:00:00Z.
+      description: Restore from the store the last revision that was seen by this time, such as 2026-12-26T05:00:00Z or 30m ago.
     source:
       type: string
       default: ""

@@ -7,6 +7,7 @@ mod backups;
 mod calendar;
 mod compaction;
 mod error;
+pub mod moment;
 mod nagios;
 mod release;
 mod sans;

@@ -1,4 +1,4 @@
-//! Times in milliseconds since 1970, as names in a store and as operators write them.
+//! Times in milliseconds since 1970, as names in a store and as text for operators.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -19,14 +19,8 @@ pub(crate) fn stamp(at_ms: u64) -> String {
 pub(crate) fn of_stamp(stamp: &str) -> Option<u64> {
     let parts = [0..4, 4..6, 6..11, 11..13, 13..stamp.len()].map(|range| stamp.get(range));
     let [Some(year), Some(month), Some(day_and_hour), Some(minute), Some(rest)] = parts else { return None };
-    parse(&format!("{year}-{month}-{day_and_hour}:{minute}:{rest}"))
-}
-
-/// RFC 3339, also with a blank for the `T` and `UTC` for the `Z`. A time without a zone could mean two things.
-pub(crate) fn parse(text: &str) -> Option<u64> {
-    let text = text.to_uppercase().replace("UTC", "Z").replace(',', ".");
-    let (day, time) = text.split_once(['T', ' '])?;
-    let at = OffsetDateTime::parse(&format!("{day}T{}", time.replace(' ', "")), &Rfc3339).ok()?;
+    let at =
+        OffsetDateTime::parse(&format!("{year}-{month}-{day_and_hour}:{minute}:{rest}"), &Rfc3339).ok()?;
     u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok()
 }
 
@@ -45,14 +39,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_read_only_if_it_has_one_meaning() {
+    fn a_stamp_is_read_back() {
         let at_ms = 1_798_261_200_000;
-        for typed in ["2026-12-26T05:00:00Z", "2026-12-26 06:00:00+01:00", "2026-12-26 05:00:00 UTC"] {
-            assert_eq!(parse(typed), Some(at_ms), "{typed}");
-        }
-        for typed in ["2026-12-26T05:00:00", "2026-12-26", "yesterday", "1969-12-31T00:00:00Z", "ä"] {
-            assert_eq!(parse(typed), None, "{typed}");
-        }
         assert_eq!(stamp(at_ms + 7), "20261226T050000.007Z");
         assert_eq!(of_stamp("20261226T050000.007Z"), Some(at_ms + 7));
         assert_eq!(of_stamp("2026ä"), None);

@@ -18,7 +18,7 @@ use options::{FREE, OPTIONS, OPTIONS_OF_JUJU, Row};
 const ACTIONS: &[Row] = &[
     (
         &["restore", "time=noon"],
-        "time: \"noon\"; accepted: a time with its zone, such as 2026-12-26T05:00:00Z",
+        "time: \"noon\"; accepted: a time with its zone (2026-12-26T05:00:00Z, 2026-12-26 06:00 +0100), or one such as 30m ago",
     ),
     (&["restore", "time=2026-12-26T05:00:00Z", "revision=5"], "give either revision or time"),
     (

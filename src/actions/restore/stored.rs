@@ -16,6 +16,7 @@ use crate::backups::{drill, listing, times};
 use crate::data::restoring::archive::DATABASE;
 use crate::decide::backups::plan::{self, Plan};
 use crate::juju::Tools;
+use crate::options::moment;
 use crate::world::World;
 use crate::world::backups::Settings;
 use crate::{clock, etcd, host};
@@ -73,8 +74,8 @@ impl Wish {
         if !self.time.is_empty() {
             ensure!(self.revision == "", "give either revision or time");
             let time = &self.time;
-            let at_ms = times::parse(time).with_context(|| {
-                format!("time: {time:?}; accepted: a time with its zone, such as 2026-12-26T05:00:00Z")
+            let at_ms = moment::parse(time, clock::now_ms()).with_context(|| {
+                format!("time: {time:?}; accepted: a time with its zone (2026-12-26T05:00:00Z, 2026-12-26 06:00 +0100), or one such as 30m ago")
             })?;
             let now = times::text(clock::now_ms());
             ensure!(
