@@ -15,7 +15,7 @@ mod snapd;
 pub mod typed;
 
 pub use access::{Access, OWN_KEYS, overlap};
-pub use backups::{Backups, KeyPlace, recipient};
+pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
 pub use compaction::AutoCompaction;
 pub use error::OptionError;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::host::files;
-use crate::options::recipient;
+use crate::options::{PRIVATE_KEY, recipient};
 use crate::world::backups::PrivateKeys;
 
 /// Ten times as fast as gzip's default, with a result of about the same size.
@@ -50,8 +50,21 @@ fn pair(text: &str) -> Option<Pair> {
     Some((Arc::new(key), public))
 }
 
+/// `text`: in upper case, and without a valid key.
+fn why_no_key(text: &str) -> &'static str {
+    if text.contains(PRIVATE_KEY) {
+        "has a damaged private key: it is cut short, broken over two lines or mistyped; copy it again"
+    } else if text.contains("AGE-ENCRYPTION.ORG/") || text.contains("BEGIN AGE ENCRYPTED FILE") {
+        "is itself encrypted: open it with age -d, and give the result"
+    } else if text.contains("AGE1") {
+        "has only a public key of age; the private one starts with AGE-SECRET-KEY"
+    } else {
+        "has no private key of age: a line that starts with AGE-SECRET-KEY"
+    }
+}
+
 impl Keys {
-    /// Reads them as `age-keygen` writes them; other lines do not count.
+    /// Finds them in a text, whatever stands around them.
     pub fn load(given: Option<&PrivateKeys>) -> Result<Keys> {
         let (text, place) = match given {
             None => return Ok(Keys::default()),
@@ -62,12 +75,11 @@ impl Keys {
                 (String::from_utf8_lossy(&bytes).into_owned(), path.as_str())
             }
         };
-        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-        let keys: Vec<Pair> = words.filter_map(pair).collect();
-        ensure!(
-            !keys.is_empty(),
-            "{place} has no private key of age: a line that starts with AGE-SECRET-KEY"
-        );
+        // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right before one.
+        let text = text.replace('\0', "").to_ascii_uppercase();
+        let word = |(at, _)| text[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next();
+        let keys: Vec<Pair> = text.match_indices(PRIVATE_KEY).filter_map(word).filter_map(pair).collect();
+        ensure!(!keys.is_empty(), "{place} {}", why_no_key(&text));
         Ok(Keys(keys))
     }
 
@@ -94,5 +106,42 @@ impl Keys {
             Box::new(from)
         };
         Ok(zstd::Decoder::new(compressed)?.take(limit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use age::secrecy::ExposeSecret as _;
+
+    use super::*;
+
+    fn load(bytes: impl AsRef<[u8]>) -> Result<Keys> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), bytes).unwrap();
+        Keys::load(Some(&PrivateKeys::File(file.path().display().to_string())))
+    }
+
+    #[test]
+    fn a_key_is_read_as_people_save_it_or_the_cause_is_named() {
+        let pair = age::pq::Identity::generate();
+        let (public, private) = (pair.to_public().to_string(), pair.to_string().expose_secret().to_owned());
+        let saved = format!("# public key: {public}\r\n{private}\r\n");
+        let utf16 =
+            |order: fn(u16) -> [u8; 2]| format!("\u{feff}{saved}").encode_utf16().flat_map(order).collect();
+        let exported = serde_json::json!({"notes": saved}).to_string().into_bytes();
+        for bytes in
+            [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), exported, saved.to_lowercase().into_bytes()]
+        {
+            assert!(load(bytes).unwrap().fit(std::slice::from_ref(&public)));
+        }
+        for (text, cause) in [
+            (&private[..private.len() - 1], "has a damaged private key"),
+            ("age-encryption.org/v1\n-> scrypt", "is itself encrypted"),
+            (&public, "has only a public key"),
+            ("", "has no private key"),
+        ] {
+            let told = load(text).err().unwrap().to_string();
+            assert!(told.contains(cause) && !told.contains(&private[20..40]), "{told}");
+        }
     }
 }

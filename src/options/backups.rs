@@ -57,10 +57,12 @@ impl KeyPlace {
     }
 }
 
+/// How every private key of age begins.
+pub const PRIVATE_KEY: &str = "AGE-SECRET-KEY";
 const EXPOSED: &str = "this is a private key, which Juju has now recorded: make a new pair, and keep its private key in a Juju secret or a file";
 
 fn is_private_key(text: &str) -> bool {
-    text.to_uppercase().contains("AGE-SECRET-KEY")
+    text.to_uppercase().contains(PRIVATE_KEY)
 }
 
 /// `text`: an option's value. Invalid ones are added to `errors`.
@@ -138,6 +140,8 @@ fn recipients(text: &str) -> Result<Vec<String>, String> {
     if is_private_key(text) {
         return Err(EXPOSED.to_owned());
     }
+    // A file in UTF-16 leaves zeros and an unreadable byte order mark, and a JSON export has its line breaks escaped.
+    let text = text.replace(['\0', char::REPLACEMENT_CHARACTER], "").replace("\\r", "").replace("\\n", "\n");
     let text = text.to_lowercase().replace("# public key:", "").replace("public key:", "");
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
     let mut keys: Vec<String> = lines.flat_map(typed::items).map(str::to_owned).collect();
@@ -145,6 +149,7 @@ fn recipients(text: &str) -> Result<Vec<String>, String> {
     keys.dedup();
     let accepted = "accepted: public keys of age (age1…), as age-keygen prints them";
     match keys.iter().find(|key| recipient(key).is_none()) {
+        Some(key) if key.starts_with("age1") => Err(format!("{key:?} is cut short or mistyped; {accepted}")),
         Some(key) => Err(format!("{key:?}; {accepted}")),
         None if keys.len() > RECIPIENTS_MAX => {
             Err(format!("{} keys; accepted: up to {RECIPIENTS_MAX}", keys.len()))
@@ -168,10 +173,17 @@ mod tests {
         assert_eq!([window(""), window("Off"), window("1 week")], [Ok(7 * DAY_S), Ok(0), Ok(7 * DAY_S)]);
         assert!(window("7").is_err() && window("1y").is_err());
         let key = age::pq::Identity::generate().to_public().to_string();
-        for typed in [format!("Public key: {key}"), format!("# ops\r\n{key}\r\n# public key: {key}")] {
+        for typed in [
+            format!("Public key: {key}"),
+            format!("# ops\r\n{key}\r\n# public key: {key}"),
+            format!("# ops\\r\\n{key}\\n"),
+            format!("\u{fffd}\u{fffd}{key}\r"),
+        ] {
             assert_eq!(recipients(&typed), Ok(vec![key.clone()]));
         }
-        assert!(recipients(&key[..30]).is_err() && recipients("# none").is_err());
+        assert!(
+            recipients(&key[..30]).unwrap_err().contains("is cut short") && recipients("# none").is_err()
+        );
         let id = "d4k2m8nmp25c77u0a1b0";
         assert_eq!(KeyPlace::parse(id), Ok(Some(KeyPlace::Secret(format!("secret:{id}")))));
     }
