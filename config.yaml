@@ -13,10 +13,10 @@ options:
     type: string
     default: ""
     description: |
-      When patches of the etcd snap are installed automatically, in systemd's calendar notation and UTC, such as
-      Sat 02:00. Within an hour after each of these times the leader upgrades all units to the newest patch in channel,
-      one at a time and only if all members are healthy, as the action upgrade does. Needs a channel other than auto.
-      Empty: never.
+      When patches of the etcd snap are installed automatically, in UTC, as a cron line or in systemd's calendar
+      notation, such as Sat 02:00. Within an hour after each of these times the leader upgrades all units to the newest
+      patch in channel, one at a time and only if all members are healthy, as the action upgrade does. Needs a channel
+      other than auto. Empty: never.
   port:
     type: int
     default: 2379
@@ -142,9 +142,9 @@ options:
     type: string
     default: ""
     description: |
-      When databases are defragmented automatically, in systemd's calendar notation and UTC, such as Sun 03:00. Within
-      an hour after each of these times, members whose file has 100 MiB or more and is 45% unused are defragmented one
-      at a time, the raft leader last. Only in a healthy cluster of several members. Empty: never.
+      When databases are defragmented automatically, in UTC, as a cron line or in systemd's calendar notation, such as
+      Sun 03:00. Within an hour after each of these times, members whose file has 100 MiB or more and is 45% unused are
+      defragmented one at a time, the raft leader last. Only in a healthy cluster of several members. Empty: never.
   enable_v2:
     type: string
     default: auto
@@ -197,8 +197,8 @@ options:
     type: string
     default: "0/6:00"
     description: |
-      When full backups are taken, in systemd's calendar notation and UTC, such as hourly or Mon..Fri 02:00. The
-      default is every six hours. One is also taken at once if there is none, or if the log has a hole.
+      When full backups are taken, in UTC, as a cron line or in systemd's calendar notation, such as hourly or Mon..Fri
+      02:00. The default is every six hours. One is also taken at once if there is none, or if the log has a hole.
   backup_keep:
     type: int
     default: 28

@@ -287,8 +287,7 @@ impl Reader<'_> {
         let text = Some(self.text(option)).filter(|text| !text.is_empty())?;
         let calendar = Calendar::parse(&text);
         if calendar.is_none() {
-            let accepted =
-                "accepted: empty, or times in systemd's calendar notation such as Sat 02:00, in UTC";
+            let accepted = "accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC";
             self.refuse(option, format!("{text:?}{}; {accepted}", calendar::fault(&text)));
         }
         calendar

@@ -112,7 +112,8 @@ fn directory(text: &str) -> Result<Option<String>, String> {
 
 fn schedule(text: &str) -> Result<String, String> {
     let text = if text.is_empty() { "0/6:00" } else { text };
-    let accepted = "accepted: times in systemd's calendar notation such as hourly or 0/6:00, in UTC";
+    let accepted =
+        "accepted: a cron line, or times in systemd's calendar notation such as hourly or 0/6:00, in UTC";
     let wrong = || format!("{text:?}{}; {accepted}", calendar::fault(text));
     Calendar::parse(text).map(|_| text.to_owned()).ok_or_else(wrong)
 }

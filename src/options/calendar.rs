@@ -1,15 +1,20 @@
 //! Times in systemd's calendar notation, as in timers: `Sat 02:00`, `Mon..Fri *-*-1..7 03:00`, `monthly`. In
-//! UTC. Source: systemd.time(7). Seconds are accepted but ignored.
+//! UTC. Source: systemd.time(7). Seconds are accepted but ignored. [`cron`] reads the other common notation.
+
+mod cron;
+mod field;
 
 use time::{Duration, OffsetDateTime};
+
+use self::field::Field;
+pub(super) use self::field::WEEKDAYS;
 
 /// 29 February falls on a given weekday once in 28 years, or 40 around some turns of a century.
 const DAYS_AHEAD: i64 = 40 * 366;
 /// 1 January 2026: a time that had passed by then never comes.
 const FIRST_S: u64 = 1_767_225_600;
-pub(super) const WEEKDAYS: [&str; 7] =
-    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-const WORDS: [(&str, &str); 8] = [
+const WORDS: [(&str, &str); 9] = [
+    ("minutely", "*-*-* *:*"),
     ("hourly", "*-*-* *:00"),
     ("daily", "*-*-* 00:00"),
     ("weekly", "mon *-*-* 00:00"),
@@ -30,11 +35,9 @@ pub struct Calendar {
     days: Field,
     hours: Field,
     minutes: Field,
+    /// Whether a day needs only its weekday or its number, as in cron when both are given.
+    takes_either_day: bool,
 }
-
-/// The values of one part of a date or time: first, last and step.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Field(Vec<(u32, u32, u32)>);
 
 impl Calendar {
     /// Each time opens a window of an hour, since `update-status` runs only every few minutes. When the one that is
@@ -49,6 +52,23 @@ impl Calendar {
     }
 
     fn read(text: &str) -> Option<Calendar> {
+        Calendar::of_systemd(text).or_else(|| Calendar::of_cron(text))
+    }
+
+    fn of_cron(text: &str) -> Option<Calendar> {
+        let cron::Line { weekdays, months, days, hours, minutes, takes_either_day } = cron::read(text)?;
+        Some(Calendar {
+            weekdays,
+            years: Field::any(1970, 9999),
+            months,
+            days,
+            hours,
+            minutes,
+            takes_either_day,
+        })
+    }
+
+    fn of_systemd(text: &str) -> Option<Calendar> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_lowercase();
         // A blank after a comma ends the weekdays, unless another one follows.
         let join =
@@ -70,7 +90,7 @@ impl Calendar {
         let date = words.next_if(|word| word.contains('-'));
         let (years, months, days) = date.map_or_else(|| date_of("*-*-*"), date_of)?;
         let (hours, minutes) = words.next().map_or_else(|| time_of("00:00"), time_of)?;
-        let calendar = Calendar { weekdays, years, months, days, hours, minutes };
+        let calendar = Calendar { weekdays, years, months, days, hours, minutes, takes_either_day: false };
         words.next().is_none().then_some(calendar)
     }
 
@@ -87,10 +107,11 @@ impl Calendar {
     }
 
     fn is_on(&self, day: OffsetDateTime) -> bool {
-        self.weekdays.has(u32::from(day.weekday().number_days_from_monday()))
+        let has_weekday = self.weekdays.has(u32::from(day.weekday().number_days_from_monday()));
+        let has_number = self.days.has(u32::from(day.day()));
+        (if self.takes_either_day { has_weekday || has_number } else { has_weekday && has_number })
             && self.years.has(day.year().unsigned_abs())
             && self.months.has(u32::from(u8::from(day.month())))
-            && self.days.has(u32::from(day.day()))
     }
 
     fn minutes(&self) -> impl Iterator<Item = u32> {
@@ -107,49 +128,12 @@ pub(super) fn fault(text: &str) -> &'static str {
     let is_span = last.split_once('-').is_some_and(|(from, to)| time_of(from).and(time_of(to)).is_some());
     if Calendar::read(text).is_some() {
         " never comes"
-    } else if words.len() == 5 && !text.contains(':') {
-        " is in cron's notation"
     } else if is_zone && Calendar::read(&others.join(" ")).is_some() {
         " has a time zone"
     } else if is_span {
         " has an end, but a window always lasts an hour"
     } else {
         ""
-    }
-}
-
-impl Field {
-    fn any(first: u32, last: u32) -> Field {
-        Field(vec![(first, last, 1)])
-    }
-
-    fn has(&self, value: u32) -> bool {
-        let is_in = |(first, last, step): &(u32, u32, u32)| {
-            (*first..=*last).contains(&value) && (value - first).is_multiple_of(*step)
-        };
-        self.0.iter().any(is_in)
-    }
-
-    /// Reads `*`, `5`, `1,15`, `1..5`, `0/10` or `1..20/5`, with numbers in this range.
-    fn parse(text: &str, (least, most): (u32, u32)) -> Option<Field> {
-        let number = |text: &str| {
-            let value =
-                text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()?;
-            (least..=most).contains(&value).then_some(value)
-        };
-        let part = |part: &str| {
-            let (span, step) = match part.split_once('/') {
-                Some((span, step)) => (span, Some(step.parse().ok().filter(|step: &u32| *step > 0)?)),
-                None => (part, None),
-            };
-            let (first, last) = match span.split_once("..") {
-                Some((first, last)) => (number(first)?, number(last)?),
-                None if span == "*" => (least, most),
-                None => (number(span)?, if step.is_some() { most } else { number(span)? }),
-            };
-            (first <= last).then_some((first, last, step.unwrap_or(1)))
-        };
-        text.split(',').map(part).collect::<Option<_>>().map(Field)
     }
 }
 
@@ -216,12 +200,36 @@ mod tests {
             ("daily UTC", "2026-01-02 00:00"),
             ("quarterly", "2026-04-01 00:00"),
             ("yearly", "2027-01-01 00:00"),
+            ("minutely", "2026-01-01 12:01"),
         ] {
-            let found = Calendar::parse(text).and_then(|calendar| calendar.next(NOW_S)).unwrap_or_default();
-            let found = OffsetDateTime::from_unix_timestamp(found.cast_signed()).unwrap();
-            let (date, time) = (found.date(), found.time());
-            assert_eq!(format!("{date} {:02}:{:02}", time.hour(), time.minute()), next, "{text}");
+            assert_eq!(next_after_now(text), next, "{text}");
         }
+    }
+
+    #[test]
+    fn cron_lines_mean_what_they_mean_to_cron() {
+        for (text, next) in [
+            ("0 */6 * * *", "2026-01-01 18:00"),
+            ("0 */24 * * *", "2026-01-02 00:00"),
+            ("15,45 9-17 * * mon-fri", "2026-01-01 12:15"),
+            ("0 3 * * 0", "2026-01-04 03:00"),
+            ("0 3 * * 7", "2026-01-04 03:00"),
+            ("0 3 ? * SAT-SUN", "2026-01-03 03:00"),
+            ("0 3 * * sun-tue", "2026-01-04 03:00"),
+            ("0 0 1 MAR *", "2026-03-01 00:00"),
+            ("0 0 13 * 5", "2026-01-02 00:00"),
+            ("0 0 */2 * 5", "2026-01-09 00:00"),
+            ("@weekly", "2026-01-04 00:00"),
+        ] {
+            assert_eq!(next_after_now(text), next, "{text}");
+        }
+    }
+
+    fn next_after_now(text: &str) -> String {
+        let found = Calendar::parse(text).and_then(|calendar| calendar.next(NOW_S)).unwrap_or_default();
+        let found = OffsetDateTime::from_unix_timestamp(found.cast_signed()).unwrap();
+        let (date, time) = (found.date(), found.time());
+        format!("{date} {:02}:{:02}", time.hour(), time.minute())
     }
 
     #[test]
@@ -240,6 +248,11 @@ mod tests {
             "Sat 02:00 Europe/Berlin",
             "2-2-2-2",
             "sa 02:00",
+            "*:0/90",
+            "*/90 * * * *",
+            "0 24 * * *",
+            "0 0 30 2 *",
+            "0 0 2 * * *",
         ] {
             assert_eq!(Calendar::parse(text), None, "{text:?}");
         }

@@ -154,7 +154,6 @@ fn a_value_that_is_unclear_or_would_stop_etcd_is_refused_with_its_cause() {
         ("snap_proxy=http://proxy/proxy.pac", "it has a path"),
         ("snap_proxy=http://proxy:70000", "its host or port is not valid"),
         ("snap_proxy_url=store", "it does not say whether to use http or https"),
-        ("upgrade_window=0 2 * * 6", "is in cron's notation"),
         ("upgrade_window=Sat 02:00 Europe/Berlin", "has a time zone"),
         ("upgrade_window=Sat 02:00-04:00", "has an end"),
         ("upgrade_window=*-02-30", "never comes"),

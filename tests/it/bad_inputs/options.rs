@@ -10,8 +10,8 @@ pub const OPTIONS: &[Row] = &[
         "backup_directory: \"backups\"; accepted: empty, or an absolute path such as /srv/etcd-backups",
     ),
     (
-        &["backup_schedule=0 2 * * *", "backup_keep=0"],
-        "backup_schedule: \"0 2 * * *\" is in cron's notation; accepted: times in systemd's calendar notation such as \
+        &["backup_schedule=*:0/90", "backup_keep=0"],
+        "backup_schedule: \"*:0/90\"; accepted: a cron line, or times in systemd's calendar notation such as \
          hourly or 0/6:00, in UTC; backup_keep: 0; accepted: 1 to 5000",
     ),
     (
@@ -113,11 +113,11 @@ pub const OPTIONS: &[Row] = &[
     ),
     (
         &["upgrade_window=at night"],
-        "upgrade_window: \"at night\"; accepted: empty, or times in systemd's calendar notation such as Sat 02:00, in UTC",
+        "upgrade_window: \"at night\"; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
     ),
     (
-        &["defrag_window=0 3 * * 0"],
-        "defrag_window: \"0 3 * * 0\" is in cron's notation; accepted: empty, or times in systemd's calendar notation such as Sat 02:00, in UTC",
+        &["defrag_window=0 24 * * 0"],
+        "defrag_window: \"0 24 * * 0\"; accepted: empty, a cron line, or times in systemd's calendar notation such as Sat 02:00, in UTC",
     ),
     (&["client_authority=mine"], "client_authority: \"mine\"; accepted: auto, own, relation"),
     (
