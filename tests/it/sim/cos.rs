@@ -6,6 +6,8 @@ use super::{Model, given, test_charm, wait_until};
 
 /// Prometheus runs on the machine of this unit, which the model must have.
 const UNIT: &str = "grafana/0";
+/// Each machine gets a copy, since it does not see a checkout in a temporary directory.
+const PROGRAM: &str = "/usr/local/bin/prometheus";
 
 /// The central Prometheus.
 pub struct Cos<'a> {
@@ -18,7 +20,11 @@ impl Cos<'_> {
     pub fn relate(model: &Model) -> Cos<'_> {
         let shown = &model.status()["applications"]["grafana"]["units"][UNIT]["public-address"];
         let address = format!("{}:9090", shown.as_str().unwrap());
-        let program = format!("program={}", given("PROMETHEUS").display());
+        for unit in model.units("etcd").iter().map(String::as_str).chain([UNIT]) {
+            model.run(&["scp", &given("PROMETHEUS").display().to_string(), &format!("{unit}:{PROGRAM}")]);
+            model.shell(unit, &format!("chmod +x {PROGRAM}"));
+        }
+        let program = format!("program={PROGRAM}");
         let receiver = format!("send-to=http://{address}/api/v1/write");
         model.run(&["deploy", &test_charm("collector"), "--config", &program, "--config", &receiver]);
         model.integrate("collector", "etcd");
@@ -33,13 +39,11 @@ impl Cos<'_> {
 
     /// Starts Prometheus with these rules. It forgets a series after 30 s, a tenth of its default.
     pub fn start(&self, rules: &str) {
-        // A machine does not see a checkout in a temporary directory.
-        let (program, address) = ("/usr/local/bin/prometheus", &self.address);
-        self.model.run(&["scp", &given("PROMETHEUS").display().to_string(), &format!("{UNIT}:{program}")]);
+        let address = &self.address;
         let script = format!(
-            "set -e; chmod +x {program}; mkdir /var/lib/cos; cd /var/lib/cos; printf %s {} >rules.json
+            "set -e; mkdir /var/lib/cos; cd /var/lib/cos; printf %s {} >rules.json
             echo '{{global: {{evaluation_interval: 3s}}, rule_files: [rules.json]}}' >settings.yaml
-            printf '[Service]\\nTimeoutStopSec=3\\nExecStart=%s\\n' '{program} --config.file=/var/lib/cos/settings.yaml \
+            printf '[Service]\\nTimeoutStopSec=3\\nExecStart=%s\\n' '{PROGRAM} --config.file=/var/lib/cos/settings.yaml \
             --storage.tsdb.path=/var/lib/cos/data --web.listen-address={address} --query.lookback-delta=30s \
             --enable-feature=remote-write-receiver' >/etc/systemd/system/cos.service
             systemctl daemon-reload; systemctl start cos",
