@@ -137,12 +137,10 @@ async fn a_disk_fills_up_and_a_block_device_keeps_its_content(kind: MachineKind)
 
     let device = machine.attach_block("data/0", 32).await.unwrap();
     let device = device.display().to_string();
-    said(
-        machine,
-        &format!("test -b {device} && mkfs.ext4 -q -U 2f1f1b7e-60e0-4e0e-a1a1-6f0a1c5a0001 {device}"),
-    )
-    .await;
-    unit(machine, "media-etcd.mount", "[Mount]\nWhat=/dev/disk/by-uuid/2f1f1b7e-60e0-4e0e-a1a1-6f0a1c5a0001\nWhere=/media/etcd\nType=ext4\n[Install]\nWantedBy=multi-user.target").await;
+    // A light machine sees all loop devices of this computer, also those of a test that runs beside this one.
+    let uuid = uuid::Uuid::new_v4();
+    said(machine, &format!("test -b {device} && mkfs.ext4 -q -U {uuid} {device}")).await;
+    unit(machine, "media-etcd.mount", &format!("[Mount]\nWhat=/dev/disk/by-uuid/{uuid}\nWhere=/media/etcd\nType=ext4\n[Install]\nWantedBy=multi-user.target")).await;
     unit(
         machine,
         "user.service",
