@@ -16,6 +16,8 @@ mod room;
 pub(crate) mod seal;
 mod segment;
 pub mod service;
+#[cfg(test)]
+mod simulation;
 mod spool;
 pub(crate) mod store;
 pub(crate) mod times;

@@ -1,0 +1,74 @@
+//! Everything that happens to a deployment. A fault lasts until it is healed.
+
+use super::stage::{HOUR_MS, Link, Stage, Supervision};
+
+#[derive(Debug, Clone, Copy)]
+pub enum Fault {
+    Kill(usize),
+    Supervise(usize, Supervision),
+    PowerOff(usize),
+    Reboot(usize),
+    /// The machine is replaced, so its service has no files.
+    Replace(usize),
+    MoveLeader(usize),
+    Cut(usize),
+    Link(usize, Link),
+    /// The same for all units.
+    Store(Link),
+    LoseObject(usize),
+    Empty(usize),
+    Compact,
+    /// By so many revisions; then so many are written before any service looks.
+    SetBack(i64, usize),
+    /// All disks are copied, with the files of the services.
+    CopyDisks,
+    /// All machines boot from that copy, and so many revisions are written at once.
+    RevertDisks(usize),
+    Restore,
+    /// The quorum is recovered on this unit, and the other machines are off.
+    Recover(usize),
+    /// Those boot again, and have a quorum among themselves.
+    OldMajorityReturns,
+    /// The only wrong clock, and by how many milliseconds.
+    Clock(usize, i64),
+    CreateBackup(usize),
+    Heal,
+    /// Everything is healed, and some minutes pass.
+    Calm,
+    /// So many long stretches of time pass.
+    Days(usize),
+}
+
+pub fn draw(stage: &mut Stage) -> Fault {
+    let random = &mut stage.random;
+    let unit = random.usize(..stage.machines.len());
+    let link = random.choice([Link::Refuses, Link::Hangs]).unwrap();
+    match random.u32(..34) {
+        0 => Fault::Kill(unit),
+        1 | 2 => Fault::Supervise(unit, random.choice([Supervision::Stopped, Supervision::Dies]).unwrap()),
+        3 => Fault::PowerOff(unit),
+        4 => Fault::Reboot(unit),
+        5 => Fault::Replace(unit),
+        6 => Fault::MoveLeader(unit),
+        7 => Fault::Cut(unit),
+        8 => Fault::Link(unit, link),
+        9 | 10 => Fault::Store(link),
+        11 => Fault::LoseObject(unit),
+        12 => Fault::Empty(unit),
+        13 | 14 => Fault::Compact,
+        15 | 16 => Fault::SetBack(random.i64(1..12), random.usize(..16)),
+        17 => Fault::CopyDisks,
+        18 => Fault::RevertDisks(random.usize(..16)),
+        19 => Fault::Restore,
+        20 => Fault::Recover(unit),
+        21 | 22 => Fault::OldMajorityReturns,
+        23 | 24 => {
+            let most = random.choice([HOUR_MS / 30, 2 * HOUR_MS, 400 * HOUR_MS]).unwrap() as i64;
+            Fault::Clock(unit, random.i64(most / 4..most) * random.choice([-1, 1]).unwrap())
+        }
+        25 => Fault::CreateBackup(unit),
+        26..=29 => Fault::Heal,
+        30 | 31 => Fault::Calm,
+        _ => Fault::Days(random.usize(1..10)),
+    }
+}
