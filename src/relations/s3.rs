@@ -1,6 +1,7 @@
 //! Endpoint `s3-credentials`, interface `s3`: the bucket for backups, from either track of s3-integrator.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ pub(super) const ENDPOINT: Description = Description {
 };
 
 /// Text that no log may show.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret(pub String);
 
 impl fmt::Debug for Secret {
@@ -70,12 +71,15 @@ impl Bucket {
         };
         let key = |name| text(keys, name).map(Secret).ok_or("it has given no keys yet: see its status");
         let (access_key, secret_key) = (key("access-key")?, key("secret-key")?);
-        let (name, region) = (text(bag, "bucket"), text(bag, "region"));
-        let (name, region) = (name.unwrap_or(wished.to_owned()), region.unwrap_or("us-east-1".to_owned()));
+        let name = text(bag, "bucket").unwrap_or(wished.to_owned());
         let name = name.trim_start_matches("s3://").trim_matches('/').to_owned();
-        let endpoint = text(bag, "endpoint").unwrap_or(format!("s3.{region}.amazonaws.com"));
+        let endpoint = text(bag, "endpoint").unwrap_or("s3.amazonaws.com".to_owned());
         let (scheme, host) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
         let (scheme, host) = (scheme.to_lowercase(), host.trim_end_matches('/'));
+        // The bucket's own URL will do.
+        let (host, region) =
+            regional(host.strip_suffix(&format!("/{name}")).unwrap_or(host), text(bag, "region"));
+        let host = host.as_str();
         let path = text(bag, "path").unwrap_or_default();
         let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
 
@@ -100,7 +104,10 @@ impl Bucket {
         if let Some((option, _)) = checks.iter().find(|(_, is_good)| !is_good) {
             return Err(format!("its {option} cannot be used: correct it there"));
         }
+        let is_address =
+            host.starts_with('[') || host.split(':').next().is_some_and(|it| it.parse::<Ipv4Addr>().is_ok());
         let is_in_host_name = match text(bag, "s3-uri-style") {
+            _ if is_address || name.contains(':') => false,
             Some(style) => ["host", "virtual"].iter().any(|word| style.to_lowercase().contains(word)),
             // Amazon's certificate does not cover a name with dots.
             None => host.ends_with(".amazonaws.com") && !name.contains('.'),
@@ -122,6 +129,23 @@ impl Bucket {
             access_key,
             secret_key,
         })
+    }
+}
+
+/// The host and the region to sign for. Amazon answers for a bucket only on its region's host, and only to that
+/// region's signature, so each of the two follows from the other.
+fn regional(host: &str, region: Option<String>) -> (String, String) {
+    let front = host.strip_suffix(".amazonaws.com").or(host.strip_suffix(".amazonaws.com.cn"));
+    let last = front.and_then(|front| front.rsplit('.').next());
+    let is_region =
+        |label: &&str| label.matches('-').count() >= 2 && label.ends_with(|c: char| c.is_ascii_digit());
+    let of_host = last.map(|label| label.trim_start_matches("s3-")).filter(is_region).map(str::to_owned);
+    match (front, region) {
+        (Some(front), Some(region)) if last == Some("s3") => {
+            let country = if region.starts_with("cn-") { ".cn" } else { "" };
+            (format!("{front}.{region}.amazonaws.com{country}"), region)
+        }
+        (_, region) => (host.to_owned(), of_host.or(region).unwrap_or("us-east-1".to_owned())),
     }
 }
 
@@ -148,6 +172,27 @@ mod tests {
         let by_host = read(&[("endpoint", "HTTP://s3.example"), ("s3-uri-style", "Host")]).unwrap();
         assert_eq!(by_host.endpoint, "http://wished.s3.example");
         assert!(!format!("{own:?}").contains("\"s\""));
+    }
+
+    #[test]
+    fn amazons_host_follows_the_region_and_the_region_the_host() {
+        for (endpoint, region, host, signed) in [
+            ("https://s3.amazonaws.com", "eu-south-2", "s3.eu-south-2.amazonaws.com", "eu-south-2"),
+            ("wished.s3.amazonaws.com", "cn-north-1", "s3.cn-north-1.amazonaws.com.cn", "cn-north-1"),
+            ("s3.eu-west-3.amazonaws.com", "", "s3.eu-west-3.amazonaws.com", "eu-west-3"),
+            ("s3-us-west-2.amazonaws.com", "us-east-1", "s3-us-west-2.amazonaws.com", "us-west-2"),
+            ("", "", "s3.amazonaws.com", "us-east-1"),
+        ] {
+            let bucket =
+                read(&[("endpoint", endpoint), ("region", region), ("s3-uri-style", "host")]).unwrap();
+            assert_eq!((bucket.endpoint, bucket.region.as_str()), (format!("https://wished.{host}"), signed));
+        }
+    }
+
+    #[test]
+    fn slips_that_can_mean_only_one_thing_work() {
+        let bucket = read(&[("endpoint", "http://10.2.0.9:9000/wished/"), ("s3-uri-style", "host")]).unwrap();
+        assert_eq!((bucket.endpoint.as_str(), bucket.is_in_host_name), ("http://10.2.0.9:9000", false));
     }
 
     #[test]
