@@ -7,15 +7,17 @@ mod memory;
 mod names;
 mod network;
 mod parse;
+mod proxies;
 mod shown;
 mod status;
 mod tools;
 
-pub use context::{Context, JujuVersion, Proxies};
+pub use context::{Context, JujuVersion};
 pub use log::{LogBuffer, StandardOutput, complain};
 pub use memory::{Answers, Memory};
 pub use names::{RelationId, UnitName};
 pub use network::{Bound, Host, Network};
+pub use proxies::Proxies;
 pub use shown::line as one_line;
 pub use status::{Status, StatusKind};
 #[cfg(test)]

@@ -117,9 +117,17 @@ fn curl(url: &str, proxies: &Proxies, into: &Path) -> Run {
         .arg(into)
         .stdin(format!("url = \"{quoted}\"\n"))
         .timeout(DOWNLOAD);
-    for (name, value) in
-        [("http_proxy", &proxies.http), ("https_proxy", &proxies.https), ("no_proxy", &proxies.no)]
-    {
+    // curl knows neither wildcards nor ports in that list.
+    let parsed = reqwest::Url::parse(url).ok();
+    let place = parsed.as_ref().and_then(|url| url.host_str().zip(url.port_or_known_default()));
+    let exempt = place
+        .filter(|(host, port)| proxies.exempts(host, *port))
+        .map(|(host, _)| host.trim_matches(['[', ']']));
+    let no = proxies
+        .no
+        .as_ref()
+        .map(|list| exempt.filter(|_| list != "*").map_or(list.clone(), |host| format!("{list},{host}")));
+    for (name, value) in [("http_proxy", &proxies.http), ("https_proxy", &proxies.https), ("no_proxy", &no)] {
         if let Some(value) = value {
             run = run.env(name, value);
         }

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use anyhow::{Context as _, Result, anyhow};
 
 use super::names::{NameError, RelationId, UnitName};
+use super::proxies::{self, Proxies};
 
 /// The agent's version, from `JUJU_VERSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
@@ -58,18 +59,6 @@ pub struct RelationContext {
     pub remote_unit: Option<UnitName>,
     /// In `-departed`: the unit that departs, which may be this very unit.
     pub departing_unit: Option<UnitName>,
-}
-
-/// The model's proxies: those for charms (`juju-http-proxy` and so on), which a charm must apply itself, or
-/// if there are none the older ones for everything (`http-proxy` and so on).
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Proxies {
-    /// URL for HTTP.
-    pub http: Option<String>,
-    /// URL for HTTPS.
-    pub https: Option<String>,
-    /// Comma-separated hosts to reach directly.
-    pub no: Option<String>,
 }
 
 /// Everything Juju says about this run.
@@ -128,44 +117,9 @@ impl Context {
             relation: relation(&var)?,
             model_uuid: var("JUJU_MODEL_UUID"),
             model_name: var("JUJU_MODEL_NAME"),
-            proxies: proxies(var),
+            proxies: proxies::read(var),
         })
     }
-}
-
-/// The older settings `http-proxy` and so on are in the environment of every program that a hook starts. Juju
-/// does not allow both kinds in one model.
-fn proxies(var: impl Fn(&str) -> Option<String>) -> Proxies {
-    let url = |name: &str| var(name).and_then(|text| address(&text));
-    let hosts = |name: &str| var(name).and_then(|text| list(&text));
-    let charm = Proxies {
-        http: url("JUJU_CHARM_HTTP_PROXY"),
-        https: url("JUJU_CHARM_HTTPS_PROXY"),
-        no: hosts("JUJU_CHARM_NO_PROXY"),
-    };
-    if charm.http.is_some() || charm.https.is_some() {
-        return charm;
-    }
-    Proxies {
-        http: url("http_proxy").or_else(|| url("HTTP_PROXY")),
-        https: url("https_proxy").or_else(|| url("HTTPS_PROXY")),
-        no: charm.no.or_else(|| hosts("no_proxy")).or_else(|| hosts("NO_PROXY")),
-    }
-}
-
-/// A proxy's address, possibly followed by a line break. With white space inside it is not an address.
-fn address(text: &str) -> Option<String> {
-    let text = text.trim();
-    let is_one_word = !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control());
-    is_one_word.then(|| text.to_owned())
-}
-
-/// Hosts and networks, which operators separate with commas, spaces and line breaks; returned with commas
-/// only.
-fn list(text: &str) -> Option<String> {
-    let words = text.split(|c: char| c == ',' || c.is_whitespace() || c.is_control());
-    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-    (!words.is_empty()).then(|| words.join(","))
 }
 
 /// The name of a link in this folder of the charm, if the program was run through one.

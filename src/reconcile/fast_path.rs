@@ -97,6 +97,11 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let holds = |last: &LastCheck| last.valid_s.contains(&now_s) && remembered::has_note();
     let Some(last) = LastCheck::read().filter(holds) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
+    // No hook announces other proxies.
+    let settings = look.host.backups.as_ref().and_then(|service| service.settings.as_ref());
+    if settings.is_some_and(|settings| settings.proxies != context.proxies) {
+        return false;
+    }
     let voters = steady::voters(&look.host, &look.etcd, now_s);
     let Some(members) = voters.filter(|members| members.len() == last.voters) else { return false };
     if last.has_open_requests && !matches!(tools.is_leader().await, Ok(true)) {
