@@ -59,6 +59,10 @@ reasons! {
         Active: "backups: {why}",
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
         remedy: "[fix the cause](../how-to/back-up.md#when-backups-fail); they continue by themselves";
+    WindowSpent { option: String = "defrag_window" }
+        Active: "{option} has no time to come: correct or reset it",
+        meaning: "healthy; all times of that option have passed, so its work is never done",
+        remedy: "set times that recur, or reset the option";
     Access { why: String = "related applications have until 2026-03-14 09:30:00 UTC to load their new certificates" }
         Active: "access: {why}",
         meaning: "etcd serves, but a change of [who gets in](../how-to/control-access.md) is not complete, or a \

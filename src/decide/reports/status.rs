@@ -145,12 +145,22 @@ fn raised_alarm(w: &World) -> Option<Reason> {
     raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
 }
 
+/// Such an option was valid once, so it must not block the unit merely because time has passed.
+fn spent_window(w: &World) -> Option<Warning> {
+    let options = w.options.as_ref().ok()?;
+    let all = [("upgrade_window", &options.upgrade_window), ("defrag_window", &options.defrag_window)];
+    let (option, _) =
+        all.into_iter().find(|(_, times)| times.as_ref().is_some_and(|it| it.window_s(w.now_s).is_none()))?;
+    Some(Warning::WindowSpent { option: option.to_owned() })
+}
+
 fn healthy(w: &World) -> Reason {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
     let notes = [
         plain_http.then_some(Warning::PlainHttp),
         access::note(w),
         backups::note(w),
+        spent_window(w),
         monitor::note(w),
         defragmentation::note(w),
         healing::note(w),
