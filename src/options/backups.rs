@@ -25,6 +25,8 @@ pub struct Backups {
     pub log_window_s: u64,
     /// Public keys of age, sorted.
     pub recipients: Vec<String>,
+    /// The operator has said that backups are not to be encrypted, whatever a restore has brought.
+    pub wants_plain: bool,
     /// Where a private key is.
     pub identity: Option<KeyPlace>,
 }
@@ -67,6 +69,7 @@ fn is_private_key(text: &str) -> bool {
 
 /// `text`: an option's value. Invalid ones are added to `errors`.
 pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<OptionError>) -> Backups {
+    let wants_plain = ["none", "off"].contains(&text("backup_recipients").to_lowercase().as_str());
     let mut all = Checked { text: &text, errors };
     let count = usize::try_from(keep).ok().filter(|count| (1..=5000).contains(count));
     Backups {
@@ -74,7 +77,8 @@ pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<Op
         schedule: all.read("backup_schedule", schedule),
         keep: all.read("backup_keep", |_| count.ok_or(format!("{keep}; accepted: 1 to 5000"))),
         log_window_s: all.read("backup_log_window", window),
-        recipients: all.read("backup_recipients", recipients),
+        recipients: if wants_plain { Vec::new() } else { all.read("backup_recipients", recipients) },
+        wants_plain,
         identity: all.read("backup_identity", |text| Ok(KeyPlace::parse(text)?)),
     }
 }

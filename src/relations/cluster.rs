@@ -68,6 +68,8 @@ pub const INQUIRY: &str = "log-inquiry";
 pub const SLOW_RESTART: &str = "slow-restart";
 /// The key for the clusters that restores have replaced.
 const REPLACED: &str = "replaced-clusters";
+/// The key for the recipients that backups have inherited from a restore.
+const RECIPIENTS: &str = "backup-recipients";
 /// The key for the relations that keep the shared client certificate.
 const INHERITED: &str = "inherited-relations";
 /// Prefix of the key for an address in one relation; the relation's tag follows.
@@ -150,6 +152,8 @@ pub struct ClusterRecord {
     pub cluster: Option<ClusterId>,
     /// `replaced-clusters`: the clusters that restores have replaced, separated by commas.
     pub replaced: BTreeSet<ClusterId>,
+    /// `backup-recipients`: the public keys to which restored data was encrypted, separated by commas.
+    pub recipients: Vec<String>,
     /// `recovery`: the last recovery of the quorum.
     pub mark: Option<RecoveryMark>,
     /// `upgrade`: the revision to which every unit should switch, in the channel that it follows.
@@ -179,6 +183,7 @@ impl ClusterRecord {
                 .flat_map(|ids| ids.split(','))
                 .filter_map(|id| id.parse().ok())
                 .collect(),
+            recipients: text(RECIPIENTS).iter().flat_map(|keys| keys.split(',')).map(str::to_owned).collect(),
             mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
             rollout: text(ROLLOUT).and_then(|rollout| rollout.parse().ok()),
             attached: text(ROLLOUT).and_then(|attached| attached.parse().ok()),
@@ -191,6 +196,7 @@ impl ClusterRecord {
         let replaced: Vec<String> = self.replaced.iter().map(ToString::to_string).collect();
         let known = [
             (REPLACED, (!replaced.is_empty()).then(|| replaced.join(","))),
+            (RECIPIENTS, (!self.recipients.is_empty()).then(|| self.recipients.join(","))),
             ("token", self.token.clone()),
             ("bootstrap-unit", self.bootstrap_unit.as_ref().map(ToString::to_string)),
             ("cluster-id", self.cluster.map(|id| id.to_string())),

@@ -37,6 +37,9 @@ pub struct Journal {
     /// There was no previous data: all data of the cluster was lost.
     #[serde(default)]
     pub from_nothing: bool,
+    /// The public keys to which the restored data was encrypted, if the application's backups are to inherit them.
+    #[serde(default)]
+    pub recipients: Vec<String>,
 }
 
 impl Journal {
@@ -107,6 +110,7 @@ mod tests {
     fn a_journal_can_only_name_data_beside_the_members() {
         let check = |kept: &str| {
             let journal = Journal {
+                recipients: Vec::new(),
                 phase: Phase::Swapping,
                 kept: kept.into(),
                 old_cluster: None,

@@ -53,6 +53,7 @@ mod tests {
         assert!(healthy(&with_copy("/media/etcd/data/member.removed-1", true)));
         let mut w = with_copy(COPY, true);
         w.host.restore = Some(Journal {
+            recipients: Vec::new(),
             phase: Phase::Restored,
             kept: COPY.into(),
             old_cluster: Some(ClusterId(1).to_string()),

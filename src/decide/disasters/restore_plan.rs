@@ -224,6 +224,7 @@ pub fn swap(
         return Err(format!("the old cluster can no longer be fenced ({why}): run restore again"));
     }
     let journal = Journal {
+        recipients: Vec::new(),
         phase: Phase::Swapping,
         kept,
         old_cluster: w.own_cluster().map(|cluster| cluster.to_string()),

@@ -162,6 +162,7 @@ mod tests {
         let mut w = settled(0, &three());
         w.leadership = Leadership::Leader;
         w.host.restore = Some(Journal {
+            recipients: Vec::new(),
             phase,
             kept: "member.before-restore-1".into(),
             old_cluster: Some(CLUSTER.to_string()),

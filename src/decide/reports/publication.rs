@@ -316,7 +316,10 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     let agreed = &w.peers.cluster;
     if let Some(cluster) = started_cluster(w) {
         let restored = w.host.restore.as_ref().map(|journal| journal.token.clone());
+        let inherited =
+            w.host.restore.as_ref().map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
         return Some(ClusterRecord {
+            recipients: inherited.unwrap_or(&agreed.recipients).clone(),
             cluster: Some(cluster),
             replaced: restoring::replaced(w, cluster),
             mark: recovery_marks::agreed(w),
