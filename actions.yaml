@@ -79,7 +79,13 @@ restore:
   additionalProperties: false
 create-backup:
   description: Take a full backup of this unit's member now, put it into the store, and read it back.
-  params: {}
+  params:
+    accept-loss:
+      type: boolean
+      default: false
+      description: |
+        Accept what the backups report as lost: all earlier backups, holes in the log, or a failed drill. The reports
+        end, and backups go on in the store as it is now.
   additionalProperties: false
 list-backups:
   description: |

@@ -216,7 +216,8 @@ options:
     default: ""
     description: |
       Public keys of age (age1…), separated by commas or blanks. New backups and the log are encrypted to each of them.
-      Keep a private key outside the model: nothing can be restored without one. Empty: no encryption.
+      Keep a private key outside the model: nothing can be restored without one. none: no encryption. Empty: the
+      same, unless an encrypted backup was restored here, whose key is then used.
   backup_identity:
     type: string
     default: ""

@@ -46,7 +46,7 @@ pub(crate) enum Action {
     AlarmDisarm,
     AlarmList,
     Compact(compact::Parameters),
-    CreateBackup,
+    CreateBackup(backups::Create),
     Debug,
     Defrag,
     Downgrade(downgrade::Parameters),
@@ -88,7 +88,7 @@ impl Action {
             }
             RevokeClient(_) => Follows::Hook,
             PackageClientCredentials(_) | Restore(_) => Follows::OwnHook,
-            AlarmList | Compact(_) | CreateBackup | Debug | ListBackups | VerifyBackup(_) | Defrag
+            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) => Follows::Nothing,
         }
     }
@@ -110,8 +110,8 @@ impl Action {
         match self.with_parameters(tools).await? {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
-            Action::Compact(given) => compact::run(unit, &machine().await?, &given).await,
-            Action::CreateBackup => backups::create(&machine().await?.host, tools).await,
+            Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
+            Action::CreateBackup(given) => backups::create(&machine().await?.host, &given, tools).await,
             Action::Debug => debug::run(context, &machine().await).await,
             Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
             Action::Downgrade(given) => {

@@ -19,9 +19,18 @@ pub fn now_ms() -> u64 {
     u64::try_from(now().unix_timestamp_nanos() / 1_000_000).unwrap_or_default()
 }
 
+/// Milliseconds since the machine has booted, including any time for which it was suspended.
+pub fn since_boot_ms() -> u64 {
+    microseconds(ClockId::Boottime) / 1000
+}
+
 /// The monotonic clock, which systemd uses for its timestamps; in µs.
 pub fn monotonic_us() -> u64 {
-    let now = clock_gettime(ClockId::Monotonic);
+    microseconds(ClockId::Monotonic)
+}
+
+fn microseconds(clock: ClockId) -> u64 {
+    let now = clock_gettime(clock);
     let (seconds, rest) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec / 1000));
     seconds.unwrap_or_default().saturating_mul(1_000_000).saturating_add(rest.unwrap_or_default())
 }

@@ -21,6 +21,7 @@ mod lock;
 mod log;
 mod maintenance;
 mod member;
+mod raw;
 mod reach;
 mod records;
 mod replay;
@@ -50,7 +51,7 @@ pub use database::{
     removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
-pub use history::{Change, History, Revision};
+pub use history::{Arrival, Change, History, Recorded, Revision};
 pub use lock::{Holder, Lock, Taken};
 pub use log::telling;
 pub use maintenance::{Downgrade, patience};

@@ -57,7 +57,13 @@ pub mod backups {
     pub const SETTINGS: &str = "/var/lib/etcd-charm/backups/settings.json";
     /// Where it may write: segments that wait for the store, and unfinished work.
     pub const WORK: &str = "/var/lib/etcd-charm/backups/work";
-    /// The name of a file there by which an action says that it has added something to the store.
+    /// The name of the directory there with those segments.
+    pub const SPOOL: &str = "spool";
+    /// The name of the file there with what it remembers.
+    pub const MEMORY: &str = "memory.json";
+    /// Where these two wait for the next store while there is none.
+    pub const WAITING: &str = "/var/lib/etcd-charm/waiting-log";
+    /// The name of a file in [`WORK`] by which an action says that it has added something to the store.
     pub const LOOK_AGAIN: &str = "look-again";
     /// Where it reports.
     pub const REPORTS: &str = "/run/etcd-backup";

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
-use super::compact::{Compacted, compact, compact_all};
+use super::compact::{Compacted, compact, once_recorded};
 use super::{defrag, maintain};
 use crate::data::backup::{self, Progress};
 use crate::etcd::test_server::{
@@ -68,7 +68,7 @@ fn all_members_get_their_space_back_and_the_raft_leader_comes_last() {
         let cluster = cluster(&servers, &pki);
         let leader = raft_leader(&servers).await;
         let before = sizes(&servers).await;
-        assert!(!compact_all(&cluster, true).await.unwrap().already);
+        assert!(!once_recorded(&cluster, None, true, &Tools::default()).await.unwrap().0.already);
 
         let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
         let refused = cluster.exclusively(&unit("etcd/1")).await.unwrap_err().to_string();
@@ -189,7 +189,7 @@ fn compacting_is_repeatable_and_rejects_future_revisions() {
             format!("revision: {} has not been reached; the current revision is {present}", present + 1)
         );
         assert_eq!(
-            compact_all(&cluster, false).await.unwrap(),
+            once_recorded(&cluster, None, false, &Tools::default()).await.unwrap().0,
             Compacted { revision: present, already: false }
         );
     });

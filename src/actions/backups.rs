@@ -4,21 +4,24 @@
 pub(super) mod list;
 
 use std::path::Path;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Error, Result};
+use anyhow::{Context as _, Error, Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, Results, expanded};
 use super::snapshot::target::telling;
-use crate::backups::catalog::Timeline;
+use crate::backups::full::Taker;
+use crate::backups::listing::{self, Depth};
+use crate::backups::names::{ACCEPTED, LOST};
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
 use crate::backups::seal::Keys;
 use crate::backups::store::Store;
-use crate::backups::{drill, full, listing, member};
+use crate::backups::{drill, flaws, history, kinship, member, remembered};
 use crate::etcd::Client;
-use crate::host;
 use crate::host::directory::Workshop;
+use crate::host::{self, record};
 use crate::juju::Tools;
 use crate::options::KeyPlace;
 use crate::paths::{COMMON, backups};
@@ -27,6 +30,9 @@ use crate::world::backups::{PrivateKeys, Settings};
 
 /// What to do about that.
 pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";
+
+/// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
+const RECORDING: Duration = Duration::from_secs(40);
 
 /// The store that this unit's backups go to.
 pub(super) struct Opened<'a> {
@@ -42,12 +48,38 @@ impl Opened<'_> {
         Ok(Opened { settings, store: Store::open(settings)? })
     }
 
-    /// This unit's member, and the timeline that it continues.
-    pub async fn current(&self) -> Result<(Client, Timeline)> {
-        let source = listing::outline(&self.store, &self.settings.source).await?;
-        let client = member::connect(Path::new(COMMON), self.settings.cluster).await?;
-        let (timeline, _) = listing::current(&self.store, &source, &client, (None, 0)).await?;
-        Ok((client, timeline))
+    /// This unit's member.
+    pub async fn client(&self) -> Result<Client> {
+        member::connect(Path::new(COMMON), self.settings.cluster).await
+    }
+
+    fn taker<'a>(&'a self, client: &'a Client, workshop: &'a Workshop, progress: &'a Progress) -> Taker<'a> {
+        let (work, workshop) = (Path::new(backups::WORK), workshop.path());
+        Taker {
+            settings: self.settings,
+            store: &self.store,
+            client,
+            work,
+            workshop,
+            progress,
+            accepts_loss: false,
+        }
+    }
+
+    /// Ends the reports about all that is lost, and returns it in words.
+    async fn accept_loss(&self) -> Result<Vec<String>> {
+        let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
+        let mut accepted = Vec::new();
+        for flaw in flaws::since(&history::all(&source), 0) {
+            if !source.accepted.contains(&flaw.after) {
+                self.store.put(&source.path(&format!("{ACCEPTED}{}", flaw.after)), Vec::new()).await?;
+                accepted.push(flaw.words);
+            }
+        }
+        if source.is_lost {
+            self.store.delete(&source.path(LOST)).await?;
+        }
+        Ok(accepted)
     }
 
     /// The keys that the parameter `identity` names, or else those of the option.
@@ -79,31 +111,67 @@ fn workshop() -> Result<Workshop> {
     Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))
 }
 
-/// Otherwise the service's report is outdated for up to half a minute, which is no failure of the action.
+/// Otherwise the service's report is outdated for some seconds, which is no failure of the action.
 fn tell_service() {
     let _ = host::files::write_atomic(Path::new(backups::WORK).join(backups::LOOK_AGAIN), b"", 0o600);
 }
 
-pub(super) async fn create(host: &Host, tools: &Tools) -> Result<Report> {
+/// Waits until the log, if there is one, has this revision, which is about to be compacted. Returns a warning if it
+/// does not get there.
+pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<String> {
+    record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
+    let (since, mut has_said) = (Instant::now(), false);
+    loop {
+        let (_, tip) =
+            remembered::read(Path::new(backups::WORK)).position.filter(|(_, it)| it.revision < revision)?;
+        if since.elapsed() >= RECORDING {
+            let first = tip.revision + 1;
+            return Some(format!(
+                "the backups' log may lack revisions {first} to {revision}, which are given up: see health"
+            ));
+        }
+        if !std::mem::replace(&mut has_said, true) {
+            tools.progress(&format!("waiting until the backups' log has revision {revision}")).await;
+        }
+        tell_service();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Create {
+    accept_loss: bool,
+}
+
+pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
     let (opened, workshop, progress) = (Opened::of(host)?, workshop()?, Progress::default());
-    let (client, timeline) = opened.current().await?;
-    let taking = full::take(
-        (&opened.store, &timeline),
-        &client,
-        &opened.settings.recipients,
-        workshop.path(),
-        &progress,
+    let source = listing::source(&opened.store, &opened.settings.source, Depth::SinceLastFull).await?;
+    let is_missing = remembered::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
+    ensure!(parameters.accept_loss || !is_missing, "{}", kinship::MISSING);
+    let client = opened.client().await?;
+    let taker = Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &workshop, &progress) };
+    let full = telling(Box::pin(taker.take()), &progress, tools).await?;
+    let mut accepted = if parameters.accept_loss { opened.accept_loss().await? } else { Vec::new() };
+    accepted.extend(
+        (parameters.accept_loss && (is_missing || source.is_lost))
+            .then(|| "all earlier backups are lost".to_owned()),
     );
-    let full = telling(taking, &progress, tools).await?;
     tell_service();
     let all = [
         ("id", full.id.to_string()),
         ("revision", full.id.revision.to_string()),
-        ("object", timeline.path(&full.object())),
+        ("object", source.path(&full.object())),
         ("size-bytes", full.bytes.unwrap_or(0).to_string()),
         ("encrypted", full.is_encrypted.to_string()),
     ];
-    Ok(Report::of(all.into_iter().map(|(key, value)| (format!("backup.{key}"), value)).collect()))
+    let accepted = parameters
+        .accept_loss
+        .then(|| ("accepted", accepted.join("; ")))
+        .filter(|(_, words)| !words.is_empty());
+    Ok(Report::of(
+        all.into_iter().chain(accepted).map(|(key, value)| (format!("backup.{key}"), value)).collect(),
+    ))
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -114,7 +182,7 @@ pub(crate) struct Verify {
 pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
     let (opened, workshop, progress) = (Opened::of(host)?, workshop()?, Progress::default());
     let keys = opened.keys(&parameters.identity, tools).await?;
-    let (client, timeline) = opened.current().await?;
+    let client = opened.client().await?;
     let rebuild = Rebuild {
         store: &opened.store,
         keys: &keys,
@@ -122,16 +190,23 @@ pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> R
         workshop: workshop.path(),
         progress: &progress,
     };
-    let drilled = telling(drill::run(&rebuild, timeline, &client, opened.settings), &progress, tools).await?;
+    let drilling = Box::pin(drill::run(&rebuild, opened.taker(&client, &workshop, &progress)));
+    let drilled = telling(drilling, &progress, tools).await.context("the drill could not run")?;
     tell_service();
     let results = Results::from([
         ("drill.outcome".to_owned(), drilled.drill.outcome().to_owned()),
         ("drill.backup-id".to_owned(), drilled.drill.backup.to_string()),
         ("drill.revision".to_owned(), drilled.revision.to_string()),
+        (
+            "drill.replayed-revisions".to_owned(),
+            (drilled.revision - drilled.drill.backup.revision).to_string(),
+        ),
     ]);
     let outcome = drilled.failure.map_or(Ok(()), Err);
     Ok(Report::ended(
         results,
-        outcome.context("the drill has failed; run create-backup, then verify-backup again"),
+        outcome.context(
+            "the drill has failed, so do not rely on this backup and its log; a new full backup follows",
+        ),
     ))
 }

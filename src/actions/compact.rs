@@ -4,10 +4,11 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::backups;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
 use crate::etcd::{Error, patience};
-use crate::juju::UnitName;
+use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::options::typed;
 
@@ -23,22 +24,26 @@ impl Default for Parameters {
     }
 }
 
-pub(super) async fn run(unit: &UnitName, look: &Local, parameters: &Parameters) -> Result<Report> {
+pub(super) async fn run(
+    unit: &UnitName,
+    look: &Local,
+    parameters: &Parameters,
+    tools: &Tools,
+) -> Result<Report> {
     let (revision, physical) = (revision(&parameters.revision)?, parameters.physical);
     let cluster = Cluster::reach(look).await?;
     let exclusive = cluster.exclusively(unit).await?;
-    let compacted = match revision {
-        Some(revision) => compact(&cluster, revision, physical).await,
-        None => compact_all(&cluster, physical).await,
-    };
+    let compacted = once_recorded(&cluster, revision, physical, tools).await;
     exclusive.release().await;
-    let compacted = compacted?;
-    Ok(Report::of(Results::from([
+    let (compacted, warning) = compacted?;
+    let mut results = Results::from([
         ("revision".to_owned(), compacted.revision.to_string()),
         ("physical".to_owned(), physical.to_string()),
         ("already-compacted".to_owned(), compacted.already.to_string()),
         ("output".to_owned(), format!("compacted revision {}", compacted.revision)),
-    ])))
+    ]);
+    results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
+    Ok(Report::of(results))
 }
 
 /// A whole number above 0, as a number or as text; `None` for the current one.
@@ -63,10 +68,17 @@ pub(super) struct Compacted {
     pub already: bool,
 }
 
-/// Compacts up to the current revision.
-pub(super) async fn compact_all(cluster: &Cluster, physical: bool) -> Result<Compacted> {
-    let revision = cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
-    compact(cluster, revision, physical).await
+/// Compacts up to this revision or the current one, once the backups' log has it. Otherwise it returns a warning too.
+pub(super) async fn once_recorded(
+    cluster: &Cluster,
+    revision: Option<i64>,
+    physical: bool,
+    tools: &Tools,
+) -> Result<(Compacted, Option<String>)> {
+    let present = cluster.client.confirm_quorum().await.context("cannot read the current revision")?;
+    let revision = revision.unwrap_or(present);
+    let warning = backups::await_recording(revision.min(present), tools).await;
+    Ok((compact(cluster, revision, physical).await?, warning))
 }
 
 pub(super) async fn compact(cluster: &Cluster, revision: i64, physical: bool) -> Result<Compacted> {

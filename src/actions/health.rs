@@ -110,7 +110,9 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
     let Some(service) = &look.host.backups else {
         return vec![("state", format!("there are no backups: {}", super::backups::NO_STORE))];
     };
-    let mut all = vec![("state", service.trouble(clock::now_s()).unwrap_or("ok".to_owned()))];
+    let now_s = clock::now_s();
+    let state = if service.is_well(now_s) { "ok" } else { "starting: the store is not confirmed yet" };
+    let mut all = vec![("state", service.trouble(now_s).unwrap_or(state.to_owned()))];
     all.extend(service.settings.as_ref().map(|settings| ("store", settings.location.to_string())));
     if let Some(Standing { last_backup, log, last_drill, .. }) = service.standing.clone() {
         all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);

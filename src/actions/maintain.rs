@@ -48,12 +48,13 @@ async fn under_lock(
     tools: &Tools,
 ) -> Result<Report> {
     tools.progress("compacting").await;
-    let compacted = compact::compact_all(cluster, true).await?;
+    let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
     for (member, _) in cluster.survey().await? {
         space_is_freed_inside(&cluster.client_of(&member)?).await?;
     }
     let Report { mut results, failure } = defrag::roll(cluster, exclusive, tools).await;
     results.insert("revision".to_owned(), compacted.revision.to_string());
+    results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
     if failure.is_some() {
         return Ok(Report { results, failure });
     }

@@ -100,6 +100,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     let Swap { journal, fence } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
+    let journal = Journal { recipients: attached.recipients(), ..journal };
     journal.write()?;
     let exchanged = async {
         let exposed = set_fence(&world, fence, tools).await?;

@@ -1,20 +1,17 @@
 //! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both.
+//!
+//! Invariant: it fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
-use std::time::{Duration, Instant};
+use anyhow::{Context as _, Error, Result, ensure};
 
-use anyhow::{Context as _, Error, Result, bail, ensure};
-
-use super::catalog::{Drill, Timeline};
-use super::rebuild::Rebuild;
-use super::store::Store;
-use super::{full, listing, room};
-use crate::clock;
-use crate::decide::backups::plan;
-use crate::etcd::{self, Client};
-use crate::world::backups::Settings;
-
-/// A working log has every revision within this time.
-const CATCHING_UP: Duration = Duration::from_secs(20);
+use super::full::Taker;
+use super::kinship::Kinship;
+use super::listing::{self, Depth};
+use super::names::Drill;
+use super::plan::{self, Plan};
+use super::rebuild::{Rebuild, Unsound};
+use super::{history, member, remembered, room};
+use crate::etcd::{self, Client, Hash};
 
 /// A drill that has come to a result.
 pub(crate) struct Drilled {
@@ -24,50 +21,47 @@ pub(crate) struct Drilled {
     pub failure: Option<Error>,
 }
 
-/// Lists the timeline again until it has this revision. Returns whether it has.
-pub(crate) async fn await_log(store: &Store, timeline: &mut Timeline, revision: i64) -> Result<bool> {
-    let since = Instant::now();
-    while timeline.restorable() < Some(revision) && since.elapsed() < CATCHING_UP {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        listing::update(store, timeline, i64::MAX).await?;
-    }
-    Ok(timeline.restorable() >= Some(revision))
-}
-
-/// Records the result in the store. An error: the drill could not begin, which says nothing about the backups.
-pub(crate) async fn run(
-    rebuild: &Rebuild<'_>,
-    mut timeline: Timeline,
-    client: &Client,
-    settings: &Settings,
-) -> Result<Drilled> {
-    let Rebuild { store, workshop, progress, .. } = *rebuild;
+/// Records the result in the store. An error: the drill could not run, which says nothing about the backups.
+pub(crate) async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
+    let Taker { settings, store, client, work, .. } = taker;
     ensure!(
         rebuild.keys.fit(&settings.recipients),
         "no private key for backup_recipients is given: name its Juju secret or file in backup_identity, or in identity="
     );
     let bytes = client.status().await?.db_size_bytes;
-    room::check(workshop, 3 * bytes.unsigned_abs())?;
-    let revision = if settings.log_window_s > 0 {
-        client.confirm_quorum().await?
-    } else {
-        // Without a log only a new backup has a revision that the cluster can still hash.
-        full::take((store, &timeline), client, &settings.recipients, workshop, progress).await?.id.revision
-    };
+    room::check(rebuild.workshop, 3 * bytes.unsigned_abs())?;
+    // Without a log only a new backup has a revision that the cluster can still hash.
+    let taken = if settings.log_window_s == 0 { Some(taker.take().await?.id) } else { None };
+    client.confirm_quorum().await?;
     let hashing = client.clone().with_timeout(etcd::patience(bytes));
-    let wanted = hashing.hash_at(revision).await.context("cannot get the cluster's hash")?;
-    progress.say(format!("waiting until the store has revision {revision}"));
-    await_log(store, &mut timeline, revision).await?;
-    let plan = plan::to_revision(&timeline, revision, None).map_err(Error::msg);
-    let backup = match (&plan, timeline.fulls.last()) {
-        (Ok(plan), _) => plan.full.id,
-        // A hole fails the drill; a log that is merely late keeps it from beginning.
-        (Err(_), Some(full)) if timeline.log_end() >= Some(revision) => full.id,
-        (Err(error), _) => bail!("{error}"),
-    };
+    let wanted =
+        hashing.hash_at(taken.map(|id| id.revision)).await.context("cannot get the cluster's hash")?;
 
+    rebuild.progress.say(format!("waiting until the store has revision {}", wanted.revision));
+    let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+    listing::await_revision(store, &mut source, wanted.revision, Depth::SinceLastFull).await?;
+    let kinship = member::kinship(client, &source, settings, u32::MAX).await?;
+    let newest = history::newest(&source).filter(|_| kinship != Kinship::Foreign);
+    let newest = newest.context("the cluster's present history has no backup yet")?;
+    let plan = plan::to_revision(&newest, wanted.revision, taken).map_err(Error::msg)?;
+    let scope = listing::manifest(store, &source.name, &plan.full).await?.ok().and_then(|it| it.scope());
+
+    let failure = match compare(rebuild, &plan, wanted).await {
+        Err(error) if !error.is::<Unsound>() => return Err(error),
+        outcome => outcome.err(),
+    };
+    let at_ms = remembered::time(work).latest_ms;
+    let drill = Drill { backup: plan.full.id, at_ms, scope, has_passed: failure.is_none() };
+    let note = failure
+        .as_ref()
+        .map_or(format!("revision {}: {wanted}\n", wanted.revision), |it| format!("{it:#}\n"));
+    store.put(&source.path(&drill.to_string()), note.into()).await?;
+    Ok(Drilled { drill, revision: wanted.revision, failure })
+}
+
+async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {
     let hash = async |scratch: &Client| {
-        progress.say("comparing the hashes");
+        rebuild.progress.say("comparing the hashes");
         // The hash covers the history since the last compaction.
         if wanted.compacted > 0 {
             match scratch.compact(wanted.compacted, true).await {
@@ -75,19 +69,18 @@ pub(crate) async fn run(
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(scratch.hash_at(revision).await?)
+        Ok(scratch.hash_at(None).await?)
     };
-    let compared = async {
-        let plan = plan?;
-        rebuild.unpack(&plan).await?;
-        let (_, found) = rebuild.replay(&plan, hash).await?;
-        ensure!(found == wanted, "revision {revision} has {found} when rebuilt, but {wanted} in the cluster");
-        Ok(())
-    };
-    let failure = compared.await.err();
-    let drill = Drill { at_ms: clock::now_ms(), backup, has_passed: failure.is_none() };
-    let note =
-        failure.as_ref().map_or(format!("revision {revision}: {wanted}\n"), |error| format!("{error:#}\n"));
-    store.put(&format!("{}/{drill}", timeline.source), note.into()).await?;
-    Ok(Drilled { drill, revision, failure })
+    rebuild.unpack(plan).await?;
+    let (_, found) = rebuild.replay(plan, hash).await?;
+    ensure!(
+        found.compacted == wanted.compacted,
+        "etcd has compacted meanwhile, so the hashes cannot be compared"
+    );
+    let revision = wanted.revision;
+    ensure!(
+        found == wanted,
+        Unsound(format!("revision {revision} has {found} when rebuilt, but {wanted} in the cluster"))
+    );
+    Ok(())
 }

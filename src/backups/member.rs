@@ -4,8 +4,16 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::etcd::{self, Client, ClusterId, Credentials, Error};
+use super::catalog::Source;
+use super::kinship::{self, Answer, Kinship};
+use super::names::Tip;
+use crate::etcd::{self, Client, ClusterId, Credentials, Error, History};
 use crate::host::record;
+use crate::world::backups::Settings;
+
+/// A watch never starts further back. etcd reads all later revisions again for each thousand that it sends, so a
+/// full backup costs it less.
+const BACK_MAX: i64 = 200_000;
 
 /// A client for the server whose files are in `common`, if that serves this cluster.
 pub(crate) async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
@@ -31,4 +39,40 @@ pub(crate) async fn connect(common: &Path, cluster: ClusterId) -> Result<Client>
     }
     causes.truncate(1);
     Err(Error::NobodyServes(causes).into())
+}
+
+/// A watch from this revision on, or from the present one, with the cluster's present revision. `None` if the
+/// member does not have that revision.
+pub(super) async fn watch(
+    client: &Client,
+    from: Option<i64>,
+    settings: &Settings,
+) -> Result<(Option<(History, Tip)>, i64)> {
+    let present = client.confirm_quorum().await?;
+    let revision = from.unwrap_or(present);
+    if !(0..=BACK_MAX).contains(&(present - revision)) {
+        return Ok((None, present));
+    }
+    let opened = client.history(revision, &settings.salt.0).await?;
+    Ok((opened.map(|(history, fingerprint)| (history, Tip { revision, fingerprint })), present))
+}
+
+/// What the member says about this tip, or only its revision.
+pub(super) async fn answer(client: &Client, tip: Option<Tip>, settings: &Settings) -> Result<Answer> {
+    let (opened, revision) = match tip {
+        Some(tip) => watch(client, Some(tip.revision), settings).await?,
+        None => (None, client.confirm_quorum().await?),
+    };
+    Ok(Answer { revision, fingerprint: opened.map(|(_, tip)| tip.fingerprint) })
+}
+
+/// How the newest timeline is related to this member. `era`: the latest that its unit knows to be its own.
+pub(crate) async fn kinship(
+    client: &Client,
+    source: &Source,
+    settings: &Settings,
+    era: u32,
+) -> Result<Kinship> {
+    let Some(newest) = source.timelines.last() else { return Ok(Kinship::Foreign) };
+    Ok(kinship::of(newest, settings, era, answer(client, newest.tip(), settings).await?))
 }

@@ -6,17 +6,18 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Error, Result, ensure};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::catalog::{Point, Segment, Timeline};
+use super::by_time::Stretch;
+use super::names::{Point, Segment};
+use super::plan::Plan;
 use super::progress::Progress;
 use super::seal::Keys;
 use super::store::Store;
 use super::{full, listing, room, segment};
 use crate::data::restoring::archive::DATABASE;
 use crate::data::restoring::{v3, versions};
-use crate::decide::backups::plan::Plan;
 use crate::etcd::{self, Client, Replay, Revision, Version};
 use crate::host::files;
 
@@ -24,6 +25,10 @@ use crate::host::files;
 const AT_ONCE: usize = 8;
 /// Revisions per second that even a busy machine replays.
 const SLOWEST: u64 = 50;
+
+/// The context of an error that is the fault of the backups, not of this machine or of the way to the store.
+#[derive(Debug, derive_more::Display)]
+pub(super) struct Unsound(pub String);
 
 pub(crate) struct Rebuild<'a> {
     pub store: &'a Store,
@@ -41,7 +46,7 @@ impl Rebuild<'_> {
     }
 
     /// Leaves a snapshot of the planned revision in the workshop, and returns when that revision was seen.
-    pub async fn snapshot(&self, plan: &Plan<'_>) -> Result<Point> {
+    pub async fn snapshot(&self, plan: &Plan) -> Result<Point> {
         self.unpack(plan).await?;
         if plan.segments.is_empty() {
             return Ok(plan.full.id);
@@ -51,7 +56,7 @@ impl Rebuild<'_> {
             self.progress.say("compacting the rebuilt data");
             client.compact(plan.revision, true).await?;
             client.defragment(etcd::patience(client.status().await?.db_size_bytes)).await?;
-            full::save(client, (&self.database(), 1), self.progress).await
+            full::save(client, (&self.database(), 1), self.progress, || ()).await
         };
         let (reached, _) = self.replay(plan, save).await?;
         let revision = etcd::describe(&self.database())?.revision;
@@ -60,10 +65,10 @@ impl Rebuild<'_> {
     }
 
     /// Puts the plan's full backup into the workshop, and checks it.
-    pub async fn unpack(&self, plan: &Plan<'_>) -> Result<()> {
-        let Plan { timeline, full, .. } = *plan;
-        let manifest = listing::manifest(self.store, timeline, &full).await??;
-        let name = timeline.path(&full.object());
+    pub async fn unpack(&self, plan: &Plan) -> Result<()> {
+        let (full, name) = (plan.full, plan.path(&plan.full.object()));
+        let manifest = listing::manifest(self.store, &plan.source, &full).await?;
+        let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
         let bytes = full.bytes.with_context(|| format!("{name} is missing"))?;
         ensure!(
             self.keys.fit(&manifest.recipients),
@@ -92,7 +97,10 @@ impl Rebuild<'_> {
             );
             Ok(())
         });
-        unpacked.await?.with_context(|| format!("{name} is damaged"))?;
+        unpacked.await?.map_err(|error| match is_disk_full(&error) {
+            true => error.context(format!("cannot unpack {name}")),
+            false => error.context(Unsound(format!("{name} is damaged"))),
+        })?;
         versions::check(&self.database(), Some(self.etcd.1))
     }
 
@@ -100,13 +108,13 @@ impl Rebuild<'_> {
     /// `work` there. Returns when that revision was seen too.
     pub async fn replay<T>(
         &self,
-        plan: &Plan<'_>,
+        plan: &Plan,
         work: impl AsyncFnOnce(&Client) -> Result<T>,
     ) -> Result<(Point, T)> {
-        let Plan { timeline, full, .. } = *plan;
+        let (source, full) = (plan.source.as_str(), plan.full);
         // All of it first: leases run out in the scratch etcd while it waits.
         self.progress.say(format!("downloading {} objects of the log", plan.segments.len()));
-        let downloads = stream::iter(&plan.segments).map(|segment| self.download(timeline, segment));
+        let downloads = stream::iter(&plan.segments).map(|segment| self.download(source, segment));
         downloads.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
 
         let (count, bytes) = (plan.revision - full.id.revision, self.database().metadata()?.len());
@@ -121,11 +129,16 @@ impl Rebuild<'_> {
                     .say(format!("replayed {} of {count} revisions", reached.revision - full.id.revision));
                 let needed = reached.revision + 1..=plan.revision;
                 for revision in
-                    self.read(timeline, segment)?.into_iter().filter(|it| needed.contains(&it.number))
+                    self.read(source, segment)?.into_iter().filter(|it| needed.contains(&it.number))
                 {
                     reached = Point { revision: revision.number, at_ms: revision.at_ms };
-                    let applied = replay.apply(revision).await;
-                    applied.with_context(|| format!("cannot replay {}", timeline.path(&segment.object())))?;
+                    replay.apply(revision).await.map_err(|error| {
+                        let what = format!("cannot replay {}", plan.path(&segment.object()));
+                        match error.is_retryable() {
+                            true => Error::new(error).context(what),
+                            false => Error::new(error).context(Unsound(what)),
+                        }
+                    })?;
                 }
             }
             Ok((reached, replay.meanwhile(work(client)).await??))
@@ -135,27 +148,38 @@ impl Rebuild<'_> {
             .await
     }
 
-    /// The last revision of a segment that was seen by this time.
-    pub async fn seen_by(&self, timeline: &Timeline, segment: &Segment, at_ms: u64) -> Result<i64> {
-        self.download(timeline, segment).await?;
-        let seen = self.read(timeline, segment)?.into_iter().take_while(|revision| revision.at_ms <= at_ms);
-        Ok(seen.last().map_or(0, |revision| revision.number))
+    /// When each revision of a segment has happened.
+    pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
+        self.download(source, segment).await?;
+        let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
+            // Format 1 knows only when a revision has arrived.
+            first: Point { revision, at_ms: if segment.timeline.is_proved() { after_ms } else { at_ms } },
+            last: Point { revision, at_ms },
+        };
+        Ok(self.read(source, segment)?.into_iter().map(stretch).collect())
     }
 
-    async fn download(&self, timeline: &Timeline, segment: &Segment) -> Result<()> {
+    async fn download(&self, source: &str, segment: &Segment) -> Result<()> {
         room::check(self.workshop, segment::BYTES_MAX)?;
         let mut file = File::create(self.workshop.join(segment.name()))?;
-        let name = timeline.path(&segment.object());
+        let name = format!("{source}/{}", segment.object());
         self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await.map(drop)
     }
 
     /// Reads a downloaded segment, once.
-    fn read(&self, timeline: &Timeline, segment: &Segment) -> Result<Vec<Revision>> {
+    fn read(&self, source: &str, segment: &Segment) -> Result<Vec<Revision>> {
         let path = self.workshop.join(segment.name());
         let revisions = segment::read(BufReader::new(File::open(&path)?), segment, self.keys);
         files::remove_if_exists(&path)?;
-        revisions.with_context(|| format!("cannot use {}", timeline.path(&segment.object())))
+        revisions.with_context(|| Unsound(format!("cannot use {source}/{}", segment.object())))
     }
+}
+
+fn is_disk_full(error: &Error) -> bool {
+    error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|it| it.kind() == io::ErrorKind::StorageFull)
 }
 
 /// Writes what is read through it.

@@ -19,11 +19,22 @@ pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
 /// The same for what stays. On etcd's own disk its database must still be able to grow to its quota, and to be
 /// defragmented then.
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
-    let disk = |path: &Path| path.metadata().ok().map(|found| found.dev());
-    let data = disk(Path::new(STORAGE_DATA)).or(disk(Path::new(DATA)));
-    if data.is_none() || data != disk(directory) {
+    if data_disk().is_none() || data_disk() != disk(directory) {
         return check(directory, bytes);
     }
     check(directory, bytes.saturating_add(quota_bytes.saturating_mul(2)))
         .context("the directory is on etcd's own disk")
+}
+
+/// Whether the directory is on the machine's or on etcd's own disk, as the mount point of a missing share is.
+pub(super) fn is_on_own_disk(directory: &Path) -> bool {
+    [data_disk(), disk("/")].contains(&disk(directory))
+}
+
+fn disk(path: impl AsRef<Path>) -> Option<u64> {
+    path.as_ref().metadata().ok().map(|found| found.dev())
+}
+
+fn data_disk() -> Option<u64> {
+    disk(STORAGE_DATA).or(disk(DATA))
 }

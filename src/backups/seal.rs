@@ -88,6 +88,12 @@ impl Keys {
         recipients.is_empty() || self.0.iter().any(|(_, public)| recipients.contains(public))
     }
 
+    /// Their public keys: those among these recipients, or all if there are none.
+    pub fn public(&self, recipients: &[String]) -> Vec<String> {
+        let all = self.0.iter().map(|(_, public)| public.clone());
+        all.filter(|public| recipients.is_empty() || recipients.contains(public)).collect()
+    }
+
     /// The content of an object. It ends after `limit` bytes, whatever the object has.
     pub(super) fn open<'a>(
         &self,

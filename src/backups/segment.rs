@@ -5,13 +5,13 @@ use std::io::{BufRead, Read as _};
 use anyhow::{Result, ensure};
 use prost::Message as _;
 
-use super::catalog::{Point, Segment};
+use super::names::{Point, Segment, TimelineId};
 use super::seal::{self, Keys};
-use crate::etcd::Revision;
+use crate::etcd::{Recorded, Revision};
 
-/// A segment is closed at this size, in bytes.
+/// A segment with several revisions has at most this many bytes.
 const FULL: usize = 4 << 20;
-/// The most that is read of one, in bytes: a single revision may delete millions of keys.
+/// The most that is read of one, in bytes. Those of format 1 can be that long; [`Recorded`] revisions are shorter.
 pub(super) const BYTES_MAX: u64 = 256 << 20;
 
 /// The most changes in one. An empty one takes two bytes there, but sixty-four in memory.
@@ -28,33 +28,41 @@ struct Counted {
 pub(super) struct Open {
     first: Point,
     last: Point,
+    fingerprint: u64,
     bytes: Vec<u8>,
 }
 
-fn point(revision: &Revision) -> Point {
-    Point { revision: revision.number, at_ms: revision.at_ms }
-}
-
 impl Open {
-    pub fn new(first: &Revision) -> Open {
-        Open { first: point(first), last: point(first), bytes: first.encode_length_delimited_to_vec() }
+    /// A segment of one revision, which has happened between these two times.
+    pub fn new(Recorded { number, fingerprint, mut changes }: Recorded, after_ms: u64, at_ms: u64) -> Open {
+        // The fields of a message may come in any order, so the changes stay where they are.
+        Revision { number, at_ms, after_ms, changes: Vec::new() }.encode_raw(&mut changes);
+        let mut length = Vec::new();
+        prost::encoding::encode_varint(changes.len() as u64, &mut length);
+        changes.splice(..0, length);
+        let (first, last) = (Point { revision: number, at_ms: after_ms }, Point { revision: number, at_ms });
+        Open { first, last, fingerprint, bytes: changes }
     }
 
-    /// Returns false, and adds nothing, if the revision has to start another segment.
-    pub fn add(&mut self, next: &Revision) -> bool {
-        let fits = next.number == self.last.revision + 1 && self.bytes.len() < FULL;
-        if fits {
-            self.last = point(next);
-            self.bytes.extend(next.encode_length_delimited_to_vec());
+    /// Appends the next one, or returns it if it has to stay a segment of its own.
+    pub fn append(&mut self, next: Open) -> Option<Open> {
+        if self.bytes.len() + next.bytes.len() > FULL {
+            return Some(next);
         }
-        fits
+        self.first.at_ms = self.first.at_ms.min(next.first.at_ms);
+        self.last = Point { at_ms: self.last.at_ms.max(next.last.at_ms), ..next.last };
+        self.fingerprint = next.fingerprint;
+        self.bytes.extend(next.bytes);
+        None
     }
 
     /// Its name, and its object.
-    pub fn close(self, recipients: &[String]) -> Result<(Segment, Vec<u8>)> {
+    pub fn close(self, timeline: TimelineId, recipients: &[String]) -> Result<(Segment, Vec<u8>)> {
         let mut object = Vec::new();
         seal::seal(&self.bytes[..], &mut object, recipients)?;
-        Ok((Segment { first: self.first, last: self.last, is_encrypted: !recipients.is_empty() }, object))
+        let (first, last, sums) = (self.first, self.last, Some((self.fingerprint, crc32c::crc32c(&object))));
+        let is_encrypted = !recipients.is_empty();
+        Ok((Segment { timeline, first, last, sums, is_encrypted, is_damaged: false }, object))
     }
 }
 
@@ -87,7 +95,12 @@ mod tests {
 
     fn revision(number: i64) -> Revision {
         let change = Change { key: b"a key".to_vec(), value: Some(vec![]), lease: 7, lease_ttl_s: 60 };
-        Revision { number, at_ms: 5, changes: vec![change] }
+        Revision { number, at_ms: 5, after_ms: 4, changes: vec![change] }
+    }
+
+    fn open(number: i64) -> Open {
+        let changes = Revision { changes: revision(number).changes, ..Revision::default() }.encode_to_vec();
+        Open::new(Recorded { number, fingerprint: 1, changes }, 4, 5)
     }
 
     #[test]
@@ -96,9 +109,9 @@ mod tests {
         let text = format!("# a comment\r\n\"{}\"\r\n", key.to_string().expose_secret());
         let keys = Keys::load(Some(&PrivateKeys::Given(Secret(text)))).unwrap();
         for recipients in [vec![], vec![key.to_public().to_string()]] {
-            let mut open = Open::new(&revision(5));
-            assert!(open.add(&revision(6)) && !open.add(&revision(8)));
-            let (segment, object) = open.close(&recipients).unwrap();
+            let mut both = open(5);
+            assert!(both.append(open(6)).is_none());
+            let (segment, object) = both.close(crate::backups::catalog::tests::id(1), &recipients).unwrap();
             assert_eq!(read(&object[..], &segment, &keys).unwrap(), [revision(5), revision(6)]);
             assert_eq!(read(&object[..], &segment, &Keys::default()).is_ok(), recipients.is_empty());
             for last in [5, 7] {

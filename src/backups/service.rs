@@ -1,23 +1,32 @@
 //! The service `etcd-backup`: this same program, started by systemd with the argument [`ARGUMENT`].
 //!
-//! It runs a few loops side by side on one thread. They share what is known, and none waits for another, so a store
-//! that hangs stops neither the recording nor the reports. A hook restarts the service to change its settings.
+//! It runs a few loops side by side on one thread. They ask the same [`Duty`](super::duty::Duty) what to do, and none
+//! waits for another, so a store that hangs stops neither the recording nor the reports. A hook restarts the service
+//! to change its settings.
 
 #[cfg(target_arch = "x86_64")]
 #[cfg(test)]
+#[cfg(any())]
 mod against_etcd;
 mod chores;
+mod looking;
+mod recorder;
 mod shared;
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use futures_util::future::join_all;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
+use self::looking::Looks;
 use self::shared::{Places, Shared, Task};
-use super::recorder;
+use super::clocks::Moment;
+use super::duty::Member;
+use super::remembered;
+use crate::etcd::{self, Client};
 use crate::host::{self, record};
 use crate::paths::{self, backups};
 use crate::world::backups::Location;
@@ -26,12 +35,9 @@ use crate::world::backups::Location;
 pub const ARGUMENT: &str = "backups";
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Each look at the store costs three requests.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// The same until there is a backup, and while looks fail.
-const LOOK_SOON: Duration = Duration::from_secs(5);
-/// One look in this many lists the whole log since the last full backup.
-const THOROUGH_EVERY: u32 = 20;
+/// How often the other voters are asked for their time, and how long an answer may take.
+const COMPARE_EVERY: Duration = Duration::from_secs(30);
+const COMPARING: Duration = Duration::from_secs(2);
 /// How long the last segment may take after the signal to stop; systemd waits a little longer.
 const LAST_UPLOAD: Duration = Duration::from_secs(3);
 
@@ -70,81 +76,90 @@ async fn directory_appears(location: &Location) {
 }
 
 async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
-    let others = async { tokio::join!(follow(shared), look(shared), upload(shared), report(shared)) };
+    let looks = &Looks::new(shared);
+    let others = async {
+        tokio::join!(follow(shared), look(shared, looks), list(shared, looks), upload(shared), report(shared))
+    };
     let chores = async {
         tokio::select! {
             biased;
             () = stop => shared.is_stopping.set(true),
-            () = Box::pin(chores::run(shared)) => {}
+            () = Box::pin(chores::run(shared, looks)) => {}
         }
     };
     // The recorder ends by itself after the signal, with its last segment.
     tokio::select! {
         _ = Box::pin(others) => {}
-        _ = async { tokio::join!(chores, record(shared)) } => {}
+        _ = async { tokio::join!(chores, Box::pin(recorder::run(shared))) } => {}
     }
     let _ = timeout(LAST_UPLOAD, shared.upload()).await;
+    shared.note(Task::Memory, shared.save());
 }
 
-/// Keeps the connection to this unit's member, and what is known of it.
+/// Asks this unit's member for the cluster's revision, every second.
 async fn follow(shared: &Shared) {
+    let mut compared: Option<(Instant, Vec<etcd::Member>)> = None;
     loop {
-        let status = async { Ok(shared.client().await?.status().await?) }.await;
-        if status.is_err() {
+        let asked = async {
+            let client = shared.client().await?;
+            let (status, members) = (client.status().await?, client.members().await?);
+            let voters: Vec<etcd::Member> = members.into_iter().filter(|member| !member.learner).collect();
+            if compared
+                .as_ref()
+                .is_none_or(|(since, known)| since.elapsed() >= COMPARE_EVERY || *known != voters)
+            {
+                let others = voters.iter().filter(|voter| voter.id != status.member);
+                let times = join_all(others.map(|voter| time_of(&client, voter))).await;
+                shared.duty().memory.clocks.compare(times.into_iter().flatten());
+                compared = Some((Instant::now(), voters.clone()));
+            }
+            let asked = shared.duty().asks();
+            let revision = client.confirm_quorum().await?;
+            let mut voters: Vec<_> = voters.iter().map(|voter| voter.id).collect();
+            voters.sort_by_key(|voter| (Some(*voter) != status.raft_leader, *voter));
+            let member = Member {
+                id: status.member,
+                minor: status.version.minor_version(),
+                db_bytes: status.db_size_bytes.unsigned_abs(),
+                voters,
+            };
+            shared.duty().member_answers(asked, member, revision);
+            Ok(())
+        };
+        if shared.note(Task::Member, asked.await).is_none() {
+            compared = None;
             shared.disconnect();
+            shared.duty().member_fails();
         }
-        let status = shared.note(Task::Member, status);
-        shared.known.borrow_mut().member = status;
         sleep(SECOND).await;
     }
 }
 
-async fn look(shared: &Shared) {
-    let mut since_thorough = 0;
+/// What another voter's clock shows.
+async fn time_of(client: &Client, voter: &etcd::Member) -> Option<Moment> {
+    let other = client.of_endpoint(voter.client_urls.first()?).with_timeout(COMPARING);
+    let wall_ms = other.clock_ms().await.ok()?;
+    Some(Moment { wall_ms, ..remembered::now() })
+}
+
+async fn look(shared: &Shared, looks: &Looks<'_>) {
     loop {
-        let looked = shared.note(Task::Look, shared.look(since_thorough == 0).await);
-        let has_backup =
-            shared.known.borrow().view.as_ref().is_some_and(|view| !view.timeline.fulls.is_empty());
-        let asked = async {
-            while std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_err() {
-                sleep(SECOND / 2).await;
-            }
-        };
-        let pause = if looked.is_some() && has_backup { LOOK_EVERY } else { LOOK_SOON };
-        since_thorough = timeout(pause, asked).await.map_or((since_thorough + 1) % THOROUGH_EVERY, |()| 0);
+        if std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_ok() {
+            shared.duty().look_again();
+        }
+        if shared.duty().wants_look() {
+            shared.note(Task::Look, looks.quickly().await);
+            shared.note(Task::Memory, shared.save());
+        }
+        sleep(SECOND / 4).await;
     }
 }
 
-async fn record(shared: &Shared) {
-    while !shared.is_stopping.get() {
-        let is_wanted = || shared.settings.log_window_s > 0 && shared.known.borrow().works();
-        let recorded = async {
-            let Some((timeline, after)) = shared.position().filter(|_| is_wanted()) else { return Ok(()) };
-            let is_same = || shared.position().is_some_and(|(now, _)| now == timeline);
-            let keep = |segment, object: Vec<u8>| {
-                shared.spool.add(timeline, &segment, &object)?;
-                shared.advance(timeline, segment.last.revision);
-                shared.note(Task::Record, Ok(()));
-                Ok(())
-            };
-            let goes_on = || is_wanted() && is_same() && !shared.is_stopping.get();
-            let client = shared.client().await?;
-            // The watch must not start beyond what this member has applied.
-            client.confirm_quorum().await?;
-            let recording = recorder::record((&client, after), &shared.settings.recipients, goes_on, keep);
-            // An idle cluster gives no segment to show that an earlier failure is over.
-            let settled = async {
-                sleep(10 * SECOND).await;
-                shared.note(Task::Record, Ok(()));
-                std::future::pending().await
-            };
-            tokio::select! {
-                ended = recording => ended,
-                never = settled => never,
-            }
-        };
-        shared.note(Task::Record, recorded.await.context("cannot record the log"));
-        sleep(SECOND / 2).await;
+async fn list(shared: &Shared, looks: &Looks<'_>) {
+    loop {
+        sleep(15 * SECOND).await;
+        let is_wanted = shared.duty().wants_thorough_look();
+        shared.note(Task::List, if is_wanted { looks.thoroughly().await } else { Ok(()) });
     }
 }
 
@@ -156,7 +171,11 @@ async fn upload(shared: &Shared) {
 }
 
 async fn report(shared: &Shared) {
-    loop {
+    for round in (0..3).cycle() {
+        // The first time is soon, so that a service that keeps dying still remembers what it has seen.
+        if round == 1 {
+            shared.note(Task::Memory, shared.save());
+        }
         if let Err(error) = write_reports(shared, &shared.places.reports) {
             tracing::warn!("cannot write the report: {error:#}");
         }
@@ -168,13 +187,14 @@ async fn report(shared: &Shared) {
 fn write_reports(shared: &Shared, directory: &Path) -> Result<()> {
     let standing = shared.standing();
     let level = match &standing.trouble {
-        Some(_) if standing.is_critical => "CRITICAL",
-        Some(_) => "WARNING",
-        None => "OK",
+        Some(_) if standing.is_critical => "CRITICAL:",
+        Some(_) => "WARNING:",
+        None if standing.well_until_s.is_none() => "WARNING: not confirmed yet;",
+        None => "OK:",
     };
     host::files::make_dir(directory, 0o755)?;
     host::files::write_atomic(directory.join(backups::STANDING), &serde_json::to_vec(&standing)?, 0o644)?;
-    let line = format!("{} {level}: {standing}\n", standing.at_s);
+    let line = format!("{}-{} {level} {standing}\n", standing.at_s, standing.well_until_s.unwrap_or(0));
     host::files::write_atomic(directory.join(backups::FOR_NAGIOS), line.as_bytes(), 0o644)?;
-    shared.save_position()
+    Ok(())
 }

@@ -13,22 +13,32 @@ mod shelf;
 mod stage;
 
 const USUAL_SEEDS: u64 = 300;
+/// So many tests share the seeds.
+const PARTS: u64 = 2;
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap())
 }
 
+fn run_part(part: u64) {
+    let (first, count) =
+        (number("PROPTEST_RNG_SEED").unwrap_or(0) % 1_000_000 * 1_000_000, number("BACKUP_SEEDS"));
+    let told = number("BACKUP_SEED");
+    let seeds = told.map_or(first..first + count.unwrap_or(USUAL_SEEDS), |seed| seed..seed + 1);
+    let lies = seeds.filter(|seed| seed % PARTS == part).filter_map(|seed| {
+        let (lie, what) = run::run(seed, told.is_some()).into_iter().next()?;
+        Some(format!("BACKUP_SEED={seed}: {lie:?}: {what}"))
+    });
+    let lies: Vec<String> = lies.take(20).collect();
+    assert!(lies.is_empty(), "\n{}", lies.join("\n"));
+}
+
 #[test]
-fn the_oracle_finds_mixed_histories_wrong_times_and_false_health() {
-    let mut found = std::collections::BTreeMap::new();
-    for seed in 0..number("BACKUP_SEEDS").unwrap_or(USUAL_SEEDS) {
-        for lie in
-            run::run(seed, false).into_iter().map(|(lie, _)| lie).collect::<std::collections::BTreeSet<_>>()
-        {
-            *found.entry(lie).or_insert(0) += 1;
-        }
-    }
-    println!("{found:?}");
-    use oracle::Lie::*;
-    assert!([Mixture, StaleLatest, WrongTime, Deleted, FalseGreen].iter().all(|lie| found.contains_key(lie)));
+fn the_backups_tell_the_truth_for_even_seeds() {
+    run_part(0);
+}
+
+#[test]
+fn the_backups_tell_the_truth_for_odd_seeds() {
+    run_part(1);
 }

@@ -1,53 +1,83 @@
 //! Segments that wait on this machine until the store takes them, so that etcd may compact meanwhile.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::catalog::{Segment, Timeline, TimelineId};
+use super::names::{Segment, TimelineId};
 use super::room;
 use super::store::Store;
-use crate::host::{directory, files};
+use crate::host::files;
 
 /// Bytes. Beyond this nothing is recorded until there is room again; what etcd has compacted by then is a hole.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// A directory with one file for each segment.
-pub(super) struct Spool(pub PathBuf);
+/// A directory with one file for each segment, which only one process uses.
+pub(super) struct Spool {
+    directory: PathBuf,
+    /// With their sizes.
+    waiting: RefCell<BTreeMap<Segment, u64>>,
+}
 
 impl Spool {
-    pub fn add(&self, timeline: TimelineId, segment: &Segment, object: &[u8]) -> Result<()> {
-        files::make_dir(&self.0, 0o700)?;
-        room::check(&self.0, object.len() as u64)?;
-        ensure!(directory::size(&self.0)? < BYTES_MAX, "{} MiB of log wait for the store", BYTES_MAX >> 20);
-        let path = self.path(timeline, segment);
+    pub fn open(directory: PathBuf) -> Result<Spool> {
+        files::make_dir(&directory, 0o700)?;
+        let mut waiting = BTreeMap::new();
+        for name in files::list(&directory)? {
+            let parse = |(timeline, segment)| Segment::parse(TimelineId::parse(timeline)?, segment);
+            match name.split_once('_').and_then(parse) {
+                Some(segment) => drop(waiting.insert(segment, directory.join(&name).metadata()?.len())),
+                // A kill has left it half written.
+                None if name.ends_with(".new") => files::remove_if_exists(directory.join(name))?,
+                None => {}
+            }
+        }
+        Ok(Spool { directory, waiting: RefCell::new(waiting) })
+    }
+
+    /// Fails unless this many bytes more may wait.
+    pub fn check_room(&self, bytes: u64) -> Result<()> {
+        room::check(&self.directory, bytes)?;
+        let used: u64 = self.waiting.borrow().values().sum();
+        ensure!(used < BYTES_MAX, "{} MiB of log wait for the store", BYTES_MAX >> 20);
+        Ok(())
+    }
+
+    pub fn add(&self, segment: &Segment, object: &[u8]) -> Result<()> {
+        self.check_room(object.len() as u64)?;
+        let path = self.path(segment);
         files::write_atomic(&path, object, 0o600)
             .with_context(|| format!("cannot write {}", path.display()))?;
+        self.waiting.borrow_mut().insert(*segment, object.len() as u64);
         Ok(())
     }
 
-    fn path(&self, timeline: TimelineId, segment: &Segment) -> PathBuf {
-        self.0.join(format!("{timeline}_{}", segment.name()))
+    fn path(&self, segment: &Segment) -> PathBuf {
+        self.directory.join(format!("{}_{}", segment.timeline, segment.name()))
     }
 
-    /// Oldest first within each timeline.
-    pub fn waiting(&self) -> Result<Vec<(TimelineId, Segment)>> {
-        let parse = |name: &String| {
-            let (timeline, segment) = name.split_once('_')?;
-            Some((TimelineId::parse(timeline)?, Segment::parse(segment)?))
-        };
-        Ok(files::list(&self.0)?.iter().filter_map(parse).collect())
+    /// Oldest first.
+    pub fn waiting(&self) -> Vec<Segment> {
+        self.waiting.borrow().keys().copied().collect()
     }
 
-    /// Moves everything to this application's folder in the store.
-    pub async fn upload(&self, store: &Store, source: &str) -> Result<()> {
-        for (timeline, segment) in self.waiting()? {
-            let (path, name) =
-                (self.path(timeline, &segment), Timeline::empty(source, timeline).path(&segment.object()));
-            store.upload(&name, File::open(&path)?, drop).await?;
-            files::remove_if_exists(&path)?;
+    pub fn remove(&self, segment: &Segment) -> Result<()> {
+        files::remove_if_exists(self.path(segment))?;
+        self.waiting.borrow_mut().remove(segment);
+        Ok(())
+    }
+
+    /// Moves it to this application's folder in the store.
+    pub async fn upload(&self, segment: &Segment, store: &Store, source: &str) -> Result<()> {
+        match File::open(self.path(segment)) {
+            Ok(file) => drop(store.upload(&format!("{source}/{}", segment.object()), file, drop).await?),
+            // Somebody has deleted it, which the store will show as a hole.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error.into()),
         }
-        Ok(())
+        self.remove(segment)
     }
 }

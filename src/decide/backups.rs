@@ -1,11 +1,7 @@
-//! Backups. Here: whether this unit runs their service, and with which settings. The service itself asks [`duty`]
-//! and [`retention`], and restores and drills ask [`plan`].
+//! Whether this unit runs the backup service, and with which settings. What the service does is decided in
+//! [`crate::backups`].
 //!
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
-
-pub(crate) mod duty;
-pub(crate) mod plan;
-pub(crate) mod retention;
 
 use crate::decide::Next;
 use crate::etcd::quota_bytes;
@@ -13,11 +9,11 @@ use crate::event::{Event, LeavingHook};
 use crate::juju::Databag;
 use crate::options::{KeyPlace, Options};
 use crate::reason::Warning;
-use crate::relations::s3::{self, Bucket};
+use crate::relations::s3::{self, Bucket, Secret};
 use crate::relations::{Changes, Endpoint};
 use crate::step::{Step, StepKind};
 use crate::world::backups::{BackupService, Location, PrivateKeys, Settings};
-use crate::world::{Reading, Related, World};
+use crate::world::{Reading, Related, World, recoveries};
 
 enum Wanted {
     Nothing,
@@ -58,8 +54,17 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         Wanted::Unchanged(why) => why,
         Wanted::Nothing | Wanted::Service(_) => None,
     };
-    let reported = || w.host.backups.as_ref()?.trouble(w.now_s);
-    failed.or(waits).or_else(reported).or_else(|| why_no_key(w)).map(|why| Warning::Backups { why })
+    // A status stays until the next hook, so only the regular check repeats what a start may explain.
+    let lasts = |service: &&BackupService| {
+        w.event == Event::UpdateStatus
+            || service.standing.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
+    };
+    let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
+    failed
+        .or(waits)
+        .or_else(reported)
+        .or_else(|| why_no_key(w))
+        .map(|why| Warning::Backups { why })
 }
 
 /// What the application asks of the provider of a bucket.
@@ -85,6 +90,13 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
     let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
     let Options { backups: options, quota_backend_bytes, .. } = w.options.as_ref().map_err(|_| None)?;
     let (relation, cluster) = w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(None)?;
+    // The service of a member that a recovery has replaced must not pass for one of the recovered cluster.
+    if recoveries::may_predate_recovery(&w.peers, &w.host) {
+        return Err(None);
+    }
+    let agreed = &w.peers.cluster;
+    let recovered = recoveries::newest(&w.peers, &w.host).first().map_or(0, |mark| mark.number);
+    let inherits = options.recipients.is_empty() && !options.wants_plain;
     let model: String = w.model.chars().take(8).collect();
     let keys = match &options.identity {
         // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
@@ -97,13 +109,15 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
     Ok(Wanted::Service(Box::new(Settings {
         source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
         cluster,
+        era: u32::try_from(recovered.saturating_add(agreed.replaced.len() as u64)).unwrap_or(u32::MAX),
+        salt: Secret(agreed.token.clone().unwrap_or_default()),
         location,
         quota_bytes: quota_bytes(*quota_backend_bytes),
         proxies: w.proxies.clone(),
         schedule: options.schedule.clone(),
         keep: options.keep,
         log_window_s: options.log_window_s,
-        recipients: options.recipients.clone(),
+        recipients: if inherits { &agreed.recipients } else { &options.recipients }.clone(),
         keys,
     })))
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use etcd_client::{Certificate, ConnectOptions, GetOptions, Identity, MemberAddOptions, TlsOptions};
 use tokio::sync::OnceCell;
+use tonic::transport::Endpoint;
 
 use super::Result;
 use super::error::{Asked, Error};
@@ -93,6 +94,19 @@ impl Client {
     pub fn of_cluster(mut self, cluster: Option<ClusterId>) -> Client {
         self.cluster = cluster;
         self
+    }
+
+    /// The same client for another server.
+    #[must_use]
+    pub fn of_endpoint(&self, endpoint: &str) -> Client {
+        Client { endpoint: endpoint.into(), connection: Arc::default(), ..self.clone() }
+    }
+
+    /// What a connection without the library is made from.
+    pub(super) fn channel(&self) -> std::result::Result<Endpoint, tonic::transport::Error> {
+        Endpoint::from_shared(self.endpoint.to_string())?
+            .connect_timeout(TIMEOUT)
+            .tls_config(self.tls.clone())
     }
 
     /// The client URL of this client's server.

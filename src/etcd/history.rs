@@ -1,19 +1,29 @@
 //! A cluster's revisions as they happen, from one watch on all keys.
 //!
-//! A watch starts at the last known revision and skips it. So it never asks for a future revision, nor relies on
-//! the revision of a compaction, in both of which old patches send wrong events.
+//! A watch starts at the last known revision, and takes only its fingerprint. So it never asks for a future revision,
+//! nor relies on the changes at a compaction, in both of which old patches send wrong events.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use etcd_client::{EventType, WatchOptions, WatchResponse, WatchStream};
+use etcd_client::proto::{PbEvent, PbKeyValue};
+use etcd_client::{EventType, GetOptions};
+use sha2::{Digest as _, Sha256};
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
 
 use super::Result;
 use super::client::Client;
 use super::error::Error;
+use super::raw::Watch;
 
 /// The most leases whose lifetimes are remembered.
 const LEASES_MAX: usize = 50_000;
+/// The most bytes of one revision's changes: a deletion of about 300,000 of Kubernetes' keys.
+const CHANGES_BYTES_MAX: usize = 24 << 20;
+/// How long the first revision may take if it must come, and if a compaction or a restore may have left nothing of it.
+const FIRST: Duration = Duration::from_secs(60);
+const FIRST_IF_ANY: Duration = Duration::from_secs(3);
 
 /// Everything that one revision has changed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -21,12 +31,15 @@ pub struct Revision {
     /// The key-value revision.
     #[prost(int64, tag = 1)]
     pub number: i64,
-    /// When it arrived here, in milliseconds since 1970: etcd records no time.
+    /// It had happened by this time, in milliseconds since 1970: etcd records none.
     #[prost(uint64, tag = 2)]
     pub at_ms: u64,
     /// In their order.
     #[prost(message, repeated, tag = 3)]
     pub changes: Vec<Change>,
+    /// It had not happened at this time; 0 if none is known.
+    #[prost(uint64, tag = 4)]
+    pub after_ms: u64,
 }
 
 /// The change of one key.
@@ -46,74 +59,158 @@ pub struct Change {
     pub lease_ttl_s: i64,
 }
 
+/// A revision that has arrived whole.
+#[derive(Debug)]
+pub struct Recorded {
+    /// The key-value revision.
+    pub number: i64,
+    /// Of its changes, with the versions of their keys and the revisions that created them.
+    pub fingerprint: u64,
+    /// The field `changes` of a [`Revision`], encoded.
+    pub changes: Vec<u8>,
+}
+
+/// What a watch brings.
+#[derive(Debug)]
+pub enum Arrival {
+    /// The revision after the one before.
+    Revision(Recorded),
+    /// Nothing in the given time.
+    Nothing,
+    /// The next revision is compacted, or too large to be held.
+    Gap,
+}
+
 /// An open watch.
 #[derive(Debug)]
 pub struct History {
     client: Client,
-    stream: WatchStream,
-    /// Revisions up to this one were passed on, or are compacted.
-    after: i64,
-    /// Revisions of a response that has not ended yet.
-    begun: Vec<Revision>,
+    watch: Watch,
+    /// Has taken in the salt.
+    salted: Sha256,
+    /// The revision at which it has started, and the last one that was passed on.
+    from: i64,
+    last: i64,
+    /// The revision whose events are arriving, and an event of the one after it.
+    begun: Option<(Recorded, Sha256)>,
+    waiting: Option<PbEvent>,
+    /// That event is the last of its message.
+    ends_message: bool,
+    /// The begun revision has no more events.
+    is_whole: bool,
+    /// Why the server is cancelling the watch.
+    cancelled: Option<String>,
     lifetimes: HashMap<i64, i64>,
 }
 
 impl Client {
-    /// The revisions after this one, which the server must have reached.
-    pub async fn history(&self, after: i64) -> Result<History> {
-        let stream = self.watch_from(after).await?;
-        Ok(History { client: self.clone(), stream, after, begun: Vec::new(), lifetimes: HashMap::new() })
-    }
-
-    async fn watch_from(&self, revision: i64) -> Result<WatchStream> {
-        // Without fragments, a watch that catches up gets a thousand revisions in one message.
-        let options = WatchOptions::new().with_all_keys().with_start_revision(revision).with_fragment();
-        self.call("watch", async |client| client.watch_client().watch("", Some(options)).await).await
+    /// The revisions after this one, which the server must have reached, and this one's fingerprint. That is 0 if it
+    /// has no changes, as after a restore. `None` if it is compacted. Without the `salt`, a fingerprint would let
+    /// anybody test a guess at a value.
+    pub async fn history(&self, from: i64, salt: &str) -> Result<Option<(History, u64)>> {
+        let options =
+            GetOptions::new().with_revision((from - 1).max(1)).with_serializable().with_count_only();
+        let wait = match self.call("a read", async |mut client| client.get("a", Some(options)).await).await {
+            _ if from == 1 => Duration::ZERO,
+            Err(Error::Compacted) => FIRST_IF_ANY,
+            answer => answer.map(|_| FIRST)?,
+        };
+        let mut history = History {
+            client: self.clone(),
+            watch: self.watch_from(from).await?,
+            salted: Sha256::new_with_prefix(salt),
+            from,
+            last: from - 1,
+            begun: None,
+            waiting: None,
+            ends_message: false,
+            is_whole: false,
+            cancelled: None,
+            lifetimes: HashMap::new(),
+        };
+        let mut first = history.next(wait).await?;
+        if matches!(first, Arrival::Nothing) && history.begun.is_some() {
+            first = history.next(FIRST).await?;
+        }
+        history.last = from;
+        Ok(match first {
+            Arrival::Revision(first) => Some((history, first.fingerprint)),
+            Arrival::Nothing if wait == FIRST || history.begun.is_some() => {
+                return Err(Error::timed_out("watch", FIRST));
+            }
+            Arrival::Nothing => Some((history, 0)),
+            // A later revision has come first.
+            Arrival::Gap if history.waiting.is_some() => Some((history, 0)),
+            Arrival::Gap => None,
+        })
     }
 }
 
 impl History {
-    /// The next whole revisions in order; none if there are none within `wait`. Those that were compacted before
-    /// they could be read are left out.
-    pub async fn next(&mut self, wait: Duration, now_ms: impl Fn() -> u64) -> Result<Vec<Revision>> {
-        let waiting = self.client.clone().with_timeout(wait);
-        let response = match waiting.call("watch", async |_| self.stream.message().await).await {
-            Err(Error::TimedOut(..)) => return Ok(Vec::new()),
-            response => response?.ok_or_else(|| ended("the server has closed it"))?,
-        };
-        if response.compact_revision() > 0 {
-            self.after = self.after.max(response.compact_revision());
-            self.begun.clear();
-            self.stream = self.client.watch_from(self.after).await?;
-        } else if response.canceled() {
-            return Err(ended(response.cancel_reason()));
-        } else {
-            self.add(&response, now_ms()).await?;
-        }
-        // Only the last revision of a fragment may go on in the next one.
-        let whole = self.begun.len().saturating_sub(usize::from(response.0.fragment));
-        let revisions: Vec<Revision> = self.begun.drain(..whole).collect();
-        self.after = revisions.last().map_or(self.after, |last| last.number);
-        Ok(revisions)
-    }
-
-    async fn add(&mut self, response: &WatchResponse, at_ms: u64) -> Result<()> {
-        for event in response.events() {
-            let Some(pair) = event.kv().filter(|pair| pair.mod_revision() > self.after) else { continue };
-            let change = Change {
-                key: pair.key().to_vec(),
-                value: (event.event_type() == EventType::Put).then(|| pair.value().to_vec()),
-                lease: pair.lease(),
-                lease_ttl_s: self.lifetime(pair.lease()).await?,
-            };
-            match self.begun.last_mut().filter(|last| last.number == pair.mod_revision()) {
-                Some(last) => last.changes.push(change),
-                None => {
-                    self.begun.push(Revision { number: pair.mod_revision(), at_ms, changes: vec![change] })
+    /// What comes within `wait`.
+    pub async fn next(&mut self, wait: Duration) -> Result<Arrival> {
+        let until = Instant::now() + wait;
+        loop {
+            if let Some((recorded, sum)) = self.begun.take_if(|_| self.is_whole) {
+                self.last = recorded.number;
+                let fingerprint = sum.finalize().first_chunk().copied().map_or(0, u64::from_be_bytes);
+                return Ok(Arrival::Revision(Recorded { fingerprint, ..recorded }));
+            }
+            if let Some(event) = self.waiting.take() {
+                if !self.add(event).await? {
+                    return Ok(Arrival::Gap);
                 }
+                continue;
+            }
+            let received = match self.watch.field() {
+                Ok(Some((field, _))) if field.compact_revision > 0 => return Ok(Arrival::Gap),
+                Ok(Some((mut field, is_last))) => {
+                    if field.canceled || !field.cancel_reason.is_empty() {
+                        self.cancelled = Some(field.cancel_reason);
+                    }
+                    self.waiting = field.events.pop();
+                    self.ends_message = is_last;
+                    self.cancelled.take_if(|_| is_last).map_or(Ok(()), |why| Err(Status::cancelled(why)))
+                }
+                Ok(None) => match timeout_at(until, self.watch.receive()).await {
+                    Ok(received) => received,
+                    Err(_) => return Ok(Arrival::Nothing),
+                },
+                Err(status) => Err(status),
+            };
+            if let Err(status) = received {
+                return self.client.call("the watch", async |_| Err(status.into())).await;
             }
         }
-        Ok(())
+    }
+
+    /// Adds the event to its revision, or leaves it waiting if it ends the one before. Returns false at a gap.
+    async fn add(&mut self, event: PbEvent) -> Result<bool> {
+        let number = event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
+        // The changes of the first revision may come after it was taken to have none.
+        if number <= self.last {
+            return Ok(true);
+        }
+        if number > self.last + 1 {
+            (self.waiting, self.is_whole) = (Some(event), true);
+            return Ok(self.begun.is_some());
+        }
+        let is_put = event.r#type == EventType::Put as i32;
+        let PbKeyValue { key, value, lease, version, create_revision, .. } = event.kv.unwrap_or_default();
+        let lease_ttl_s = if number > self.from { self.lifetime(lease).await? } else { 0 };
+        let fresh = || (Recorded { number, fingerprint: 0, changes: Vec::new() }, self.salted.clone());
+        let (recorded, sum) = self.begun.get_or_insert_with(fresh);
+        let numbers = [number, key.len() as i64, value.len() as i64, lease, version, create_revision];
+        sum.update(numbers.map(i64::to_be_bytes).as_flattened());
+        sum.update(&key);
+        sum.update(&value);
+        if number > self.from {
+            let change = Change { key, value: is_put.then_some(value), lease, lease_ttl_s };
+            prost::encoding::message::encode(3, &change, &mut recorded.changes);
+        }
+        // No revision goes on in another message.
+        self.is_whole = self.ends_message;
+        Ok(recorded.changes.len() <= CHANGES_BYTES_MAX)
     }
 
     async fn lifetime(&mut self, lease: i64) -> Result<i64> {
@@ -128,8 +225,4 @@ impl History {
         self.lifetimes.insert(lease, granted);
         Ok(granted)
     }
-}
-
-fn ended(why: &str) -> Error {
-    Error::Other { call: "the watch", code: "cancelled".to_owned(), message: why.to_owned(), passing: true }
 }

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, Instant};
 
-use etcd_client::{LeaseGrantOptions, LeaseTimeToLiveOptions, PutOptions, Txn, TxnOp};
+use etcd_client::{
+    DeleteOptions, GetOptions, LeaseGrantOptions, LeaseTimeToLiveOptions, PutOptions, Txn, TxnOp,
+};
 
 use super::Result;
 use super::client::Client;
@@ -18,10 +20,15 @@ const TENDING: Duration = Duration::from_secs(2);
 /// The lifetime of a lease whose own is unknown, in seconds.
 const UNKNOWN_TTL_S: i64 = 60;
 
+/// From so many deletions on, a revision is tried as one deletion of a range.
+const MANY: usize = 100;
+
 /// A hash of all keys and their history at one revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[display("hash {hash} since revision {}", compacted.max(&1))]
 pub struct Hash {
+    /// The last revision that it covers.
+    pub revision: i64,
     /// The revision of the last compaction, where the history begins; 0 if there was none.
     pub compacted: i64,
     /// etcd's `HashKV`.
@@ -29,19 +36,17 @@ pub struct Hash {
 }
 
 impl Client {
-    /// This member's hash at a revision.
-    pub async fn hash_at(&self, revision: i64) -> Result<Hash> {
+    /// This member's hash at a revision, or at its present one. Only the latter is always computed: for the revision of
+    /// a compaction some versions refuse, and others give the hash from before it.
+    pub async fn hash_at(&self, revision: Option<i64>) -> Result<Hash> {
         let ask = async |revision| self.call("hash", async |mut client| client.hash_kv(revision).await).await;
-        let answer = match ask(revision).await {
-            // Some versions refuse the very revision of the compaction, unless it is asked for as the present one.
-            Err(Error::Compacted) => {
-                let present = ask(0).await?;
-                let is_it = present.header().is_some_and(|header| header.revision() == revision);
-                is_it.then_some(present).ok_or(Error::Compacted)?
-            }
-            answer => answer?,
-        };
-        Ok(Hash { compacted: answer.compact_version().max(0), hash: answer.hash() })
+        let mut answer = ask(0).await?;
+        let present = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
+        let revision = revision.unwrap_or(present);
+        if revision != present {
+            answer = ask(revision).await?;
+        }
+        Ok(Hash { revision, compacted: answer.compact_version().max(0), hash: answer.hash() })
     }
 }
 
@@ -91,17 +96,10 @@ impl Replay {
         for change in changes.iter().filter(|change| change.lease != 0) {
             self.grant(change).await?;
         }
-        // One key may be changed twice in a revision only by nested transactions.
-        let mut keys = HashSet::new();
-        let has_twins = changes.len() > 1 && !changes.iter().all(|change| keys.insert(&change.key));
-        let operations = changes.into_iter().map(|Change { key, value, lease, .. }| {
-            let operation = match value {
-                Some(value) => TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))),
-                None => TxnOp::delete(key, None),
-            };
-            if has_twins { TxnOp::txn(Txn::new().and_then([operation])) } else { operation }
+        let txn = Txn::new().and_then(match self.as_range(&changes).await? {
+            Some(deletion) => vec![deletion],
+            None => operations(changes),
         });
-        let txn = Txn::new().and_then(operations.collect::<Vec<_>>());
         let send = async |client: etcd_client::Client| {
             client.kv_client().max_decoding_message_size(usize::MAX).txn(txn).await
         };
@@ -111,6 +109,23 @@ impl Replay {
         }
         let message = format!("revision {number} has become revision {reached}");
         Err(Error::Other { call: "the replay", code: "diverged".to_owned(), message, passing: false })
+    }
+
+    /// One deletion of a range, if that is what these many changes are. Key by key they take far more time and memory.
+    async fn as_range(&self, changes: &[Change]) -> Result<Option<TxnOp>> {
+        let [first, .., last] = changes else { return Ok(None) };
+        let are_deletions = changes.iter().all(|change| change.value.is_none());
+        if changes.len() < MANY || !are_deletions || !changes.is_sorted_by(|one, next| one.key < next.key) {
+            return Ok(None);
+        }
+        let (key, end) = (first.key.clone(), [&last.key[..], &[0]].concat());
+        let options = GetOptions::new().with_range(end.clone()).with_count_only();
+        let count = self
+            .client
+            .call("count", async |mut client| client.get(key.clone(), Some(options)).await)
+            .await?;
+        let is_all = usize::try_from(count.count()) == Ok(changes.len());
+        Ok(is_all.then(|| TxnOp::delete(key, Some(DeleteOptions::new().with_range(end)))))
     }
 
     /// Ends the replay, and keeps the server at its revision during the `work`.
@@ -167,4 +182,18 @@ impl Replay {
         self.tended = Instant::now();
         Ok(())
     }
+}
+
+fn operations(changes: Vec<Change>) -> Vec<TxnOp> {
+    // One key may be changed twice in a revision only by nested transactions.
+    let mut keys = HashSet::new();
+    let has_twins = changes.len() > 1 && !changes.iter().all(|change| keys.insert(&change.key));
+    let operation = |Change { key, value, lease, .. }| {
+        let operation = match value {
+            Some(value) => TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))),
+            None => TxnOp::delete(key, None),
+        };
+        if has_twins { TxnOp::txn(Txn::new().and_then([operation])) } else { operation }
+    };
+    changes.into_iter().map(operation).collect()
 }

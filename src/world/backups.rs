@@ -9,6 +9,10 @@ use crate::relations::s3::{Bucket, Secret};
 
 /// A service that has said nothing for this many seconds does not work.
 const SILENT_S: u64 = 120;
+/// One that has just been started reports within this many.
+const STARTING_S: u64 = 60;
+/// For how many seconds log that no store has taken waits for the next one.
+pub const WAITING_S: u64 = 7 * 86_400;
 
 /// The service, as far as it is there.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,13 +26,20 @@ pub struct BackupService {
 }
 
 impl BackupService {
-    /// What is wrong with the backups, if anything.
+    /// What is wrong with the backups, if anything is known to be.
     pub fn trouble(&self, now_s: u64) -> Option<String> {
         match self.standing.as_ref().filter(|standing| standing.is_fresh(now_s)) {
-            Some(standing) => standing.trouble.as_ref().map(|_| standing.to_string()),
-            None if self.state.up_s.is_some_and(|up_s| up_s < SILENT_S) => None,
-            None => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
+            Some(standing) if standing.trouble.is_some() => Some(standing.to_string()),
+            Some(standing) if standing.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
+            _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
+            _ => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
         }
+    }
+
+    /// Whether every write that is a minute old is known to be in the store, and nothing else is wrong.
+    pub fn is_well(&self, now_s: u64) -> bool {
+        let standing = self.standing.as_ref().filter(|standing| standing.is_fresh(now_s));
+        standing.and_then(|standing| standing.well_until_s).is_some_and(|until_s| now_s <= until_s)
     }
 }
 
@@ -41,6 +52,12 @@ pub struct Settings {
     pub source: String,
     /// Only this cluster is backed up: the data of a restore may still be put back before the application agrees.
     pub cluster: ClusterId,
+    /// How many restores and recoveries of the quorum the application has been through.
+    #[serde(default)]
+    pub era: u32,
+    /// Goes into the fingerprints of revisions. All units have the same, and the store never sees it.
+    #[serde(default)]
+    pub salt: Secret,
     /// The store.
     pub location: Location,
     /// etcd's quota in bytes, for the room that a directory on its disk must leave.
@@ -97,6 +114,9 @@ impl PrivateKeys {
 pub struct Standing {
     /// When it was reported (Unix time, in seconds).
     pub at_s: u64,
+    /// Until when it vouches for the backups; `None` if it has trouble, or has not confirmed them yet.
+    #[serde(default)]
+    pub well_until_s: Option<u64>,
     /// The age of the last good full backup, in words.
     pub last_backup: String,
     /// How far the log is behind, in words.
@@ -107,6 +127,9 @@ pub struct Standing {
     pub trouble: Option<String>,
     /// Data would be lost if the cluster were lost now.
     pub is_critical: bool,
+    /// The service or its member has only just started, which may be all the trouble.
+    #[serde(default)]
+    pub may_pass: bool,
     /// The same in numbers.
     pub figures: Figures,
 }

@@ -86,6 +86,11 @@ impl Attached {
         self.rebuilt.iter().flat_map(|rebuilt| rebuilt.facts.clone())
     }
 
+    /// The public keys that the application's backups inherit from it.
+    pub fn recipients(&self) -> Vec<String> {
+        self.rebuilt.as_ref().map(|rebuilt| rebuilt.recipients.clone()).unwrap_or_default()
+    }
+
     pub fn database(&self) -> PathBuf {
         self.workshop.path().join(archive::DATABASE)
     }
@@ -116,7 +121,12 @@ impl Attached {
     pub fn warnings(&self) -> Vec<String> {
         let v2 = "only the v2 keys, and the v3 keys that the backup contains, are restored";
         let users = "the snapshot has users and roles on: the charm's own follow this application's client_access and client_prefixes, so with client_access=full nobody stays confined; an operator's stay as they are";
-        let all = [(self.v2_store().is_some(), v2), (self.contents.has_users, users)];
+        let keys = "the backup was encrypted, so this application's own are encrypted to the same key: set backup_recipients to other keys, or to none";
+        let all = [
+            (self.v2_store().is_some(), v2),
+            (self.contents.has_users, users),
+            (!self.recipients().is_empty(), keys),
+        ];
         let own = all.into_iter().filter_map(|(holds, warning)| holds.then_some(warning));
         own.chain(self.content.warning()).map(str::to_owned).collect()
     }

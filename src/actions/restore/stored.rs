@@ -9,16 +9,21 @@ use serde_json::Value;
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
-use crate::backups::catalog::{Point, Timeline};
+use crate::backups::by_time::{self, Read};
+use crate::backups::catalog::Source;
+use crate::backups::choice::{self, Living, Until};
+use crate::backups::history::{self, History};
+use crate::backups::kinship::Kinship;
+use crate::backups::listing::{self, Depth};
+use crate::backups::names::{self, Point};
+use crate::backups::plan::Plan;
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
-use crate::backups::{drill, listing, times};
+use crate::backups::{member, times};
 use crate::data::restoring::archive::DATABASE;
-use crate::decide::backups::plan::{self, Plan};
 use crate::juju::Tools;
 use crate::options::moment;
 use crate::world::World;
-use crate::world::backups::Settings;
 use crate::{clock, etcd, host};
 
 const LATEST: &str = "latest";
@@ -41,22 +46,13 @@ impl Default for Wish {
     }
 }
 
-/// How far the log is replayed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Until {
-    /// Not at all.
-    Backup,
-    Revision(i64),
-    /// In milliseconds since 1970.
-    Time(u64),
-    End,
-}
-
 /// What was rebuilt.
 pub(super) struct Rebuilt {
     /// Result keys and their values.
     pub facts: Vec<(&'static str, String)>,
     pub warning: Option<String>,
+    /// The public keys that this application's backups have to inherit.
+    pub recipients: Vec<String>,
 }
 
 impl Wish {
@@ -110,118 +106,124 @@ impl Wish {
         let (until, backup) = (self.until()?, self.backup()?);
         let version = world.installed_version().context("etcd is not installed on this unit yet")?;
         let keys = opened.keys(&self.identity, tools).await?;
-        let (mut timelines, others) = self.timelines(&opened, backup).await?;
-        let warning = match until {
-            Until::Backup => None,
-            _ => catch_up(&opened, &mut timelines, until, world).await?,
-        };
+        let mut source = self.source(&opened, backup).await?;
+        let living = living(&opened, &mut source, until, world).await?;
+        let mut histories = history::all(&source);
+        histories.retain(|history| backup.is_none_or(|id| history.fulls.iter().any(|full| full.id == id)));
         let etcd = (&*host::etcd_programs(), &version);
         let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, workshop, progress: &progress };
-        let plan = choose(&rebuild, opened.settings, &timelines, (until, backup)).await?;
+        let read = read_times(&rebuild, &histories, until).await?;
+        let (plan, warning) = choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
         // On the day of the disaster the new application has backups too, and they are the latest.
-        if self.source.is_empty() && backup.is_none() && !others.is_empty() {
+        if self.source.is_empty() && backup.is_none() && etcd::count_keys(&workshop.join(DATABASE))? == 0 {
+            let others = others(&opened).await.unwrap_or_else(|_| vec!["see list-backups".to_owned()]);
             ensure!(
-                etcd::count_keys(&workshop.join(DATABASE))? > 0,
+                others.is_empty(),
                 "that backup of this application has no keys: name another in source= ({}), or confirm with source={}",
                 others.join(", "),
                 opened.settings.source
             );
         }
         let facts = vec![
-            ("source", plan.timeline.source.clone()),
+            ("source", plan.source.clone()),
             ("backup-id", plan.full.id.to_string()),
             ("replayed-revisions", (plan.revision - plan.full.id.revision).to_string()),
             ("source-revision", reached.revision.to_string()),
             ("source-time", times::text(reached.at_ms)),
         ];
-        Ok(Rebuilt { facts, warning })
+        Ok(Rebuilt { facts, warning, recipients: inherited(&rebuild, &plan, world).await? })
     }
 
-    /// The timelines to choose from, and the names of the other applications in the store.
-    async fn timelines(
-        &self,
-        opened: &Opened<'_>,
-        backup: Option<Point>,
-    ) -> Result<(Vec<Timeline>, Vec<String>)> {
-        let Opened { settings, store } = opened;
-        let mut others = listing::sources(store).await?;
-        let named = self.source.trim_matches('/');
-        ensure!(
-            named.is_empty() || others.iter().any(|name| name == named),
-            "source: the store has no {named:?}; list-backups shows what it has"
-        );
-        let first = if named.is_empty() { &settings.source } else { named };
-        others.retain(|name| name != first);
-        let mut timelines = listing::source(store, first).await?.timelines;
-        let Some(id) = backup else { return Ok((timelines, others)) };
-        let mut rest = others.iter().filter(|_| named.is_empty());
-        loop {
-            timelines.retain(|timeline| timeline.fulls.iter().any(|full| full.id == id));
-            match rest.next() {
-                _ if !timelines.is_empty() => return Ok((timelines, Vec::new())),
-                Some(name) => timelines = listing::source(store, name).await?.timelines,
-                None => bail!(
-                    "backup-id: the store has no backup {id}, or not its manifest {id}.json; list-backups shows what it has"
-                ),
+    /// The application to restore from. Only a backup's id that its own folder lacks is looked for in the others.
+    async fn source(&self, opened: &Opened<'_>, backup: Option<Point>) -> Result<Source> {
+        let (store, named) = (&opened.store, self.source.trim_matches('/'));
+        let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
+        ensure!(named.is_empty() || names::is_source(named), unknown());
+        let first = if named.is_empty() { &opened.settings.source } else { named };
+        let source = listing::source(store, first, Depth::All).await?;
+        ensure!(named.is_empty() || !source.timelines.is_empty(), unknown());
+        let has_it =
+            |source: &Source, id| source.timelines.iter().flat_map(|it| &it.fulls).any(|full| full.id == id);
+        let Some(id) = backup.filter(|id| !has_it(&source, *id)) else { return Ok(source) };
+        for name in if named.is_empty() { others(opened).await? } else { Vec::new() } {
+            if let Some(source) =
+                listing::source(store, &name, Depth::All).await.ok().filter(|it| has_it(it, id))
+            {
+                return Ok(source);
             }
         }
+        bail!(
+            "backup-id: the store has no backup {id}, or not its manifest {id}.json; list-backups shows what it has"
+        )
     }
 }
 
-/// The last seconds of a living cluster may still be on their way to the store. Returns a warning if they do not
-/// arrive and may be wanted.
-async fn catch_up(
+/// The other applications that have something in the store.
+async fn others(opened: &Opened<'_>) -> Result<Vec<String>> {
+    let mut names = listing::sources(&opened.store).await?;
+    names.retain(|name| *name != opened.settings.source);
+    Ok(names)
+}
+
+/// What this unit's member says, if these are its backups. Its last seconds may still be on their way to the store.
+async fn living(
     opened: &Opened<'_>,
-    timelines: &mut [Timeline],
+    source: &mut Source,
     until: Until,
     world: &World,
-) -> Result<Option<String>> {
-    let Some(own) = world.own_status() else { return Ok(None) };
-    let living = timelines.iter_mut().filter(|timeline| timeline.id.cluster == own.cluster);
-    let Some(timeline) = living.max_by_key(|timeline| timeline.id) else { return Ok(None) };
-    let wanted = match until {
-        Until::Revision(revision) => revision.min(own.revision),
-        Until::Time(at_ms) if timeline.points().any(|point| point.at_ms > at_ms) => return Ok(None),
-        _ => own.revision,
+) -> Result<Option<Living>> {
+    let Opened { settings, store } = opened;
+    let Some(own) = world.own_status().filter(|_| source.name == settings.source) else { return Ok(None) };
+    let confirmed = async {
+        let client = opened.client().await?;
+        anyhow::Ok((client.confirm_quorum().await?, client))
     };
-    let has_it =
-        opened.settings.log_window_s > 0 && drill::await_log(&opened.store, timeline, wanted).await?;
-    let lacks = !has_it && timeline.restorable() < Some(wanted);
-    Ok(lacks
-        .then(|| format!("the cluster had reached revision {}, which the store does not have", own.revision)))
+    let confirmed = confirmed.await.ok();
+    let revision = confirmed.as_ref().map_or(own.revision, |(revision, _)| *revision);
+    let newest = source.timelines.last();
+    let wanted = match until {
+        Until::Revision(wanted) if source.fulls().any(|full| full.id.revision >= wanted) => None,
+        Until::Revision(wanted) => Some(wanted.min(revision)),
+        Until::Time(at_ms) if newest.is_some_and(|it| it.segments.iter().any(|it| it.last.at_ms > at_ms)) => {
+            None
+        }
+        Until::Time(_) | Until::End => Some(revision),
+        Until::Backup => None,
+    };
+    if let Some(wanted) = wanted.filter(|_| settings.log_window_s > 0) {
+        listing::await_revision(store, source, wanted, Depth::All).await?;
+    }
+    let is_proved = match confirmed.filter(|_| matches!(until, Until::Time(_) | Until::End)) {
+        Some((_, client)) => {
+            matches!(member::kinship(&client, source, settings, 0).await, Ok(Kinship::Proved))
+        }
+        None => false,
+    };
+    Ok(Some(Living { cluster: own.cluster, revision, is_proved }))
 }
 
-async fn choose<'a>(
-    rebuild: &Rebuild<'_>,
-    settings: &Settings,
-    timelines: &'a [Timeline],
-    (until, mut backup): (Until, Option<Point>),
-) -> Result<Plan<'a>> {
-    let timeline = match until {
-        Until::Revision(revision) => plan::timeline_with(timelines, revision),
-        Until::Time(at_ms) => plan::timeline_at(timelines, at_ms),
-        Until::Backup | Until::End => plan::timeline_at(timelines, u64::MAX),
-    };
-    let timeline = timeline.map_err(Error::msg)?;
-    let revision = match until {
-        Until::Backup => backup.or(timeline.fulls.last().map(|full| full.id)).map_or(0, |id| id.revision),
-        Until::Revision(revision) => revision,
-        // Not the end of the last span: a hole before the end has to be named.
-        Until::End => plan::seen_by(timeline, u64::MAX).0,
-        Until::Time(at_ms) => {
-            let living = (timeline.source == settings.source).then_some(settings.cluster);
-            if let Some(why) = plan::why_replaced((timeline, timelines), living, at_ms) {
-                bail!(why);
-            }
-            backup = backup.or(plan::full_by(timeline, at_ms));
-            let (mut revision, open) = plan::seen_by(timeline, at_ms);
-            for segment in &open {
-                revision = revision.max(rebuild.seen_by(timeline, segment, at_ms).await?);
-            }
-            plan::why_time_is_unknown(timeline, revision, at_ms)
-                .map_or(Ok(revision), |why| Err(Error::msg(why)))?
+async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Until) -> Result<Read> {
+    let mut read = Read::new();
+    if let (Until::Time(at_ms), Some(history)) = (until, histories.first()) {
+        for segment in by_time::to_read(histories, at_ms) {
+            read.insert(segment, rebuild.times(&history.source.name, &segment).await?);
         }
-    };
-    plan::to_revision(timeline, revision, backup).map_err(Error::msg)
+    }
+    Ok(read)
+}
+
+/// Data that came encrypted must not reach a store in plain unless the operator says so. Only keys count that the
+/// operator has given: a manifest may name anybody's.
+async fn inherited(rebuild: &Rebuild<'_>, plan: &Plan, world: &World) -> Result<Vec<String>> {
+    let is_said =
+        world.options.as_ref().is_ok_and(|it| it.backups.wants_plain || !it.backups.recipients.is_empty());
+    if is_said || !plan.full.is_encrypted && !plan.segments.iter().any(|segment| segment.is_encrypted) {
+        return Ok(Vec::new());
+    }
+    let mut keys =
+        rebuild.keys.public(&listing::manifest(rebuild.store, &plan.source, &plan.full).await??.recipients);
+    keys.sort();
+    keys.dedup();
+    Ok(keys)
 }

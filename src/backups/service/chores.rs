@@ -1,23 +1,28 @@
-//! The service's long work, one piece at a time: full backups, retention and drills.
+//! The service's long work, one piece at a time: full backups, retention, drills and reading back.
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
+use super::looking::Looks;
 use super::shared::{Shared, Task};
-use crate::backups::catalog::{self, Timeline};
+use crate::backups::duty::Chore;
+use crate::backups::full::Taker;
+use crate::backups::listing::{self, Depth};
+use crate::backups::names::{ACCEPTED, MEMBER};
 use crate::backups::progress::Progress;
+use crate::backups::read_back::{self, Object};
 use crate::backups::rebuild::Rebuild;
-use crate::backups::seal::Keys;
-use crate::backups::{drill, full, listing};
-use crate::clock;
-use crate::decide::backups::retention::{self, Policy};
+use crate::backups::retention::{self, Expired};
+use crate::backups::{drill, flaws, history};
 use crate::host::directory::Workshop;
 
 /// The pause after a failure doubles from this…
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// …to this.
 const PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
+/// How long objects are read back before other chores get their turn.
+const READING: Duration = Duration::from_secs(5);
 
 /// When a chore that has failed may be tried again.
 #[derive(Default)]
@@ -34,105 +39,110 @@ impl Pause {
     }
 }
 
-pub(super) async fn run(shared: &Shared) {
-    let (mut full_pause, mut drill_pause) = (Pause::default(), Pause::default());
+pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
+    let mut pauses = [Task::Full, Task::Drill, Task::ReadBack].map(|task| (task, Pause::default()));
+    let mut unread = Vec::new();
     loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        if why_full(shared).is_none() {
-            full_pause.after(shared.note(Task::Full, Ok(())));
-        } else if full_pause.is_over() {
-            full_pause
-                .after(shared.note(Task::Full, take(shared).await.context("cannot take a full backup")));
-            // After a failure too: a store that is full would otherwise stay so.
-            shared.note(Task::Prune, prune(shared).await.context("cannot delete old backups"));
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        for (task, pause) in &mut pauses {
+            let outcome = match due(shared, *task) {
+                None => Ok(()),
+                Some(_) if !pause.is_over() => continue,
+                Some(Chore::ReadBack) => {
+                    read(shared, looks, &mut unread).await.context("cannot read the backups back")
+                }
+                Some(Chore::Drill) => work(shared, looks, *task).await.context("cannot do a drill"),
+                Some(Chore::Full(_)) => {
+                    let taken = work(shared, looks, *task).await.context("cannot take a full backup");
+                    // After a failure too: a store that is full would otherwise stay so.
+                    shared.note(Task::Prune, prune(shared, looks).await.context("cannot delete old backups"));
+                    taken
+                }
+            };
+            pause.after(shared.note(*task, outcome));
         }
-        if !drills(shared) {
-            drill_pause.after(shared.note(Task::Drill, Ok(())));
-        } else if drill_pause.is_over() {
-            drill_pause.after(shared.note(Task::Drill, drill(shared).await.context("cannot begin a drill")));
-        }
-        if !shared.known.borrow().works() {
+        if !shared.duty().is_in_charge() {
             shared.note(Task::Prune, Ok(()));
         }
     }
 }
 
-fn why_full(shared: &Shared) -> Option<&'static str> {
-    let has_spooled = !shared.spool.waiting().is_ok_and(|all| all.is_empty());
-    shared.known.borrow().why_full(&shared.settings, has_spooled, clock::now_s())
+/// The chore of this task, if it is due.
+fn due(shared: &Shared, task: Task) -> Option<Chore> {
+    let can_drill = task == Task::Drill && shared.keys().is_ok();
+    let mut duty = shared.duty();
+    match task {
+        Task::Full => duty.full(),
+        Task::Drill => duty.drill(can_drill),
+        _ => duty.reading_back(),
+    }
 }
 
-fn drills(shared: &Shared) -> bool {
-    shared.known.borrow().drills(&shared.settings, clock::now_s())
-}
-
-/// Another unit or an action may have done the work since the last look.
-async fn fresh_timeline(shared: &Shared) -> Result<Timeline> {
-    shared.look(true).await?;
-    let known = shared.known.borrow();
-    Ok(known.view.as_ref().context("the store has not answered")?.timeline.clone())
-}
-
-fn workshop(shared: &Shared) -> Result<Workshop> {
-    let path = shared.places.work.join("service");
-    Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))
-}
-
-async fn take(shared: &Shared) -> Result<()> {
-    let timeline = fresh_timeline(shared).await?;
-    let Some(why) = why_full(shared) else { return Ok(()) };
-    let (client, workshop) = (shared.client().await?, workshop(shared)?);
-    let (place, recipients) = ((shared.store()?, &timeline), &shared.settings.recipients);
-    let full = full::take(place, &client, recipients, workshop.path(), &Progress::default()).await?;
-    tracing::info!("took the full backup {}: {why}", full.id);
-    // Otherwise the next one would be due at once.
-    let is_listed = fresh_timeline(shared).await?.fulls.contains(&full);
-    ensure!(is_listed, "the store does not list {}", timeline.path(&full.manifest()));
-    Ok(())
+/// A full backup or a drill.
+async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
+    // Another unit or an action may have done it since the last look.
+    looks.thoroughly().await?;
+    let Some(chore) = due(shared, task) else { return Ok(()) };
+    let (store, client, progress) = (&*shared.store()?, &shared.client().await?, &Progress::default());
+    let (settings, work) = (&shared.settings, &shared.places.work);
+    let path = work.join("service");
+    let workshop = Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
+    let workshop = workshop.path();
+    let taker = Taker { settings, store, client, work, workshop, progress, accepts_loss: false };
+    shared.save()?;
+    if let Chore::Full(why) = chore {
+        tracing::info!("took the full backup {}: {why}", taker.take().await?.id);
+        shared.duty().took_full();
+    } else {
+        let etcd = (&*(shared.places.programs)(), &client.status().await?.version);
+        let drilled =
+            drill::run(&Rebuild { store, keys: &shared.keys()?, etcd, workshop, progress }, taker).await?;
+        match drilled.failure {
+            Some(error) => tracing::error!("the drill has failed: {error:#}"),
+            None => tracing::info!("the drill has passed at revision {}", drilled.revision),
+        }
+    }
+    looks.quickly().await
 }
 
 /// Only ever in this application's folder.
-async fn prune(shared: &Shared) -> Result<()> {
-    let current = fresh_timeline(shared).await?;
-    let (store, settings) = (shared.store()?, &shared.settings);
-    let source = listing::source(store, &settings.source).await?;
-    let policy = Policy {
-        keep: settings.keep,
-        log_window_ms: settings.log_window_s * 1000,
-        now_ms: clock::now_ms(),
-        current: current.id,
-    };
-    for name in retention::expired(&source, policy) {
-        store.delete(&name).await?;
+async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
+    let store = shared.store()?;
+    let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
+    let Some(policy) = shared.duty().policy(&source) else { return Ok(()) };
+    let mut has_deleted = false;
+    for object in retention::expired(&source, policy).flat_map(|expired| Expired::objects(&expired)) {
+        store.delete(&source.path(&object)).await?;
+        has_deleted = true;
     }
-    let members = shared.client().await?.members().await?;
-    for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
-        store.delete(&format!("{}/{}", source.name, catalog::mark(*gone))).await?;
+    let (members, flaws) = (shared.client().await?.members().await?, flaws::since(&history::all(&source), 0));
+    let gone = source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id));
+    let over = source.accepted.iter().filter(|after| !flaws.iter().any(|flaw| flaw.after == **after));
+    for mark in gone.map(|id| format!("{MEMBER}{id}")).chain(over.map(|after| format!("{ACCEPTED}{after}"))) {
+        store.delete(&source.path(&mark)).await?;
     }
-    for timeline in &source.timelines {
-        store.sweep(&timeline.path("full")).await?;
-        store.sweep(&timeline.path("log")).await?;
-    }
-    Ok(())
+    store.sweep().await?;
+    drop(source);
+    if has_deleted { looks.thoroughly().await } else { Ok(()) }
 }
 
-async fn drill(shared: &Shared) -> Result<()> {
-    let timeline = fresh_timeline(shared).await?;
-    if !drills(shared) {
-        return Ok(());
+/// `unread`: what is left of the round, unless it has to be listed.
+async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> Result<()> {
+    let (store, name, since) = (shared.store()?, &shared.settings.source, Instant::now());
+    if unread.is_empty() {
+        let source = listing::source(&store, name, Depth::All).await?;
+        *unread = read_back::left(&source, shared.duty().memory.store.read_until);
     }
-    let (client, workshop) = (shared.client().await?, workshop(shared)?);
-    let rebuild = Rebuild {
-        store: shared.store()?,
-        keys: &Keys::load(shared.settings.keys.as_ref())?,
-        etcd: (&(shared.places.programs)(), &client.status().await?.version),
-        workshop: workshop.path(),
-        progress: &Progress::default(),
-    };
-    let drilled = drill::run(&rebuild, timeline, &client, &shared.settings).await?;
-    match drilled.failure {
-        Some(error) => tracing::error!("the drill has failed: {error:#}"),
-        None => tracing::info!("the drill has passed at revision {}", drilled.revision),
+    while let Some(object) = unread.last().copied().filter(|_| since.elapsed() < READING) {
+        if read_back::check(&store, name, object).await? {
+            looks.thoroughly().await?;
+        }
+        unread.pop();
+        shared.duty().read_back(Some(object.place()));
     }
-    shared.look(true).await
+    if unread.is_empty() {
+        unread.shrink_to_fit();
+        shared.duty().read_back(None);
+    }
+    Ok(())
 }

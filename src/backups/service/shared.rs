@@ -1,20 +1,20 @@
 //! What the service's loops share. Nothing here stays borrowed while a loop waits.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Instant;
 
-use anyhow::Result;
-use tokio::sync::Mutex;
+use anyhow::{Result, ensure};
 
-use crate::backups::catalog::{self, TimelineId};
+use crate::backups::duty::{Duty, Fate};
+use crate::backups::seal::Keys;
 use crate::backups::spool::Spool;
 use crate::backups::store::Store;
-use crate::backups::{listing, member};
-use crate::clock;
-use crate::decide::backups::duty::{Known, View};
+use crate::backups::{member, remembered};
 use crate::etcd::Client;
-use crate::host::record;
+use crate::paths::backups::SPOOL;
 use crate::world::backups::{Settings, Standing};
 
 /// Where the service finds and keeps its files.
@@ -37,7 +37,10 @@ pub(super) enum Task {
     Upload,
     Record,
     Full,
+    Memory,
+    List,
     Drill,
+    ReadBack,
     Prune,
 }
 
@@ -45,41 +48,50 @@ pub(super) struct Shared {
     pub settings: Settings,
     pub places: Places,
     pub spool: Spool,
-    pub known: RefCell<Known>,
     pub is_stopping: Cell<bool>,
-    /// Or why it cannot be opened, which only other settings change.
-    store: Result<Store, String>,
+    duty: RefCell<Duty>,
+    store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
-    /// The last revision that need not be recorded again. It outlasts a restart, so that recording goes on while the
-    /// store is away.
-    position: Cell<Option<(TimelineId, i64)>>,
     /// Since when each task has been failing, and why.
-    failures: RefCell<BTreeMap<Task, (u64, String)>>,
-    /// An earlier look must not replace what a later one has found.
-    looking: Mutex<()>,
+    failures: RefCell<BTreeMap<Task, (Instant, String)>>,
 }
 
 impl Shared {
     pub fn new(settings: Settings, places: Places) -> Result<Shared> {
         crate::host::files::make_dir(&places.work, 0o700)?;
-        let position: Option<(TimelineId, i64)> =
-            record::read(&position_file(&places)).ok().flatten().flatten();
+        let memory = remembered::read(&places.work);
         Ok(Shared {
-            store: Store::open(&settings).map_err(|error| format!("{error:#}")),
-            spool: Spool(places.work.join("spool")),
-            known: RefCell::new(Known { started_s: clock::now_s(), ..Known::default() }),
+            spool: Spool::open(places.work.join(SPOOL))?,
             is_stopping: Cell::new(false),
+            duty: RefCell::new(Duty::new(settings.clone(), memory, &remembered::boot(), remembered::now())),
+            store: RefCell::default(),
             client: RefCell::default(),
-            position: Cell::new(position.filter(|(timeline, _)| timeline.cluster == settings.cluster)),
             failures: RefCell::default(),
-            looking: Mutex::default(),
             settings,
             places,
         })
     }
 
-    pub fn store(&self) -> Result<&Store> {
-        self.store.as_ref().map_err(|why| anyhow::anyhow!("{why}"))
+    /// The decisions, as of now.
+    pub fn duty(&self) -> RefMut<'_, Duty> {
+        let mut duty = self.duty.borrow_mut();
+        duty.tick(remembered::now());
+        duty
+    }
+
+    pub fn save(&self) -> Result<()> {
+        remembered::write(&self.places.work, &self.duty().memory)
+    }
+
+    pub fn store(&self) -> Result<Rc<Store>> {
+        let mut store = self.store.borrow_mut();
+        let opened = store.take().map_or_else(|| Store::open(&self.settings).map(Rc::new), Ok)?;
+        Ok(store.insert(opened).clone())
+    }
+
+    /// The next use of the store reads the machine's certificate authorities again.
+    pub fn close_store(&self) {
+        self.store.take();
     }
 
     pub async fn client(&self) -> Result<Client> {
@@ -96,6 +108,20 @@ impl Shared {
         self.client.take();
     }
 
+    /// The private keys, if they open what is written now. A file is read each time.
+    pub fn keys(&self) -> Result<Keys> {
+        let recipients = &self.settings.recipients;
+        let keys = Keys::load(self.settings.keys.as_ref()).or_else(|error| match recipients.is_empty() {
+            true => Ok(Keys::default()),
+            false => Err(error),
+        })?;
+        ensure!(
+            keys.fit(recipients),
+            "it has no key for backup_recipients, so it opens no new backup: add one"
+        );
+        Ok(keys)
+    }
+
     /// Remembers how a task has ended, and logs when that changes.
     pub fn note<T>(&self, task: Task, outcome: Result<T>) -> Option<T> {
         let mut failures = self.failures.borrow_mut();
@@ -108,90 +134,48 @@ impl Shared {
                 if before.is_none() {
                     tracing::warn!("{why}");
                 }
-                failures.insert(task, (before.map_or(clock::now_s(), |(since_s, _)| since_s), why));
+                failures.insert(task, (before.map_or_else(Instant::now, |(since, _)| since), why));
             }
         }
         outcome.ok()
     }
 
     pub fn standing(&self) -> Standing {
-        let failures = self.failures.borrow();
-        let oldest = failures.values().min_by_key(|(since_s, _)| *since_s);
-        let failure = oldest.map(|(since_s, why)| (*since_s, why.as_str()));
-        self.known.borrow().standing(&self.settings, failure, clock::now_s())
+        let (failures, no_key) =
+            (self.failures.borrow(), self.keys().err().map(|error| format!("{error:#}")));
+        let all: Vec<_> =
+            failures.values().map(|(since, why)| (since.elapsed().as_secs(), why.as_str())).collect();
+        self.duty().standing(&all, no_key.as_deref())
     }
 
-    pub fn position(&self) -> Option<(TimelineId, i64)> {
-        self.position.get()
+    /// Deletes the waiting segments that nobody needs.
+    pub fn tidy_spool(&self) -> Result<()> {
+        let duty = self.duty();
+        let mut needless =
+            self.spool.waiting().into_iter().filter(|segment| duty.fate(segment) == Fate::Delete);
+        needless.try_for_each(|segment| self.spool.remove(&segment))
     }
 
-    /// Does nothing if the service has gone on to another timeline.
-    pub fn advance(&self, timeline: TimelineId, revision: i64) {
-        self.position
-            .update(|now| now.map(|(id, at)| (id, if id == timeline { at.max(revision) } else { at })));
-    }
-
-    pub fn save_position(&self) -> Result<()> {
-        record::write(&position_file(&self.places), &self.position.get())
-    }
-
+    /// Brings to the store what waits for it.
     pub async fn upload(&self) -> Result<()> {
-        self.spool.upload(self.store()?, &self.settings.source).await
-    }
-
-    /// Looks at this application's part of the store. Only a thorough look notices that a segment is gone.
-    pub async fn look(&self, is_thorough: bool) -> Result<()> {
-        let _turn = self.looking.lock().await;
-        let viewed = self.view(is_thorough).await;
-        let mut known = self.known.borrow_mut();
-        let revision = known.member.as_ref().map(|member| member.revision);
-        let outcome = viewed.map(|(view, revision)| {
-            let timeline = &view.timeline;
-            let stored = timeline.log_end().or(timeline.restorable()).unwrap_or(revision);
-            if self.position().is_none_or(|(id, _)| id != timeline.id) {
-                self.position.set(Some((timeline.id, stored)));
-            } else if let Some(end) = timeline.log_end() {
-                self.advance(timeline.id, end);
+        let source = &self.settings.source;
+        self.tidy_spool()?;
+        while let Some(origin) = { self.duty().unsent_origin() } {
+            // The timeline must outlast a kill once the store knows it.
+            self.save()?;
+            self.store()?.put(&format!("{source}/{origin}"), Vec::new()).await?;
+            self.duty().sent(origin);
+        }
+        for segment in self.spool.waiting() {
+            if self.duty().fate(&segment) == Fate::Upload {
+                self.spool.upload(&segment, &*self.store()?, source).await?;
             }
-            known.view = Some(view);
-            revision
-        });
-        known.note_lag(outcome.as_ref().ok().copied().or(revision), clock::now_s());
-        outcome.map(drop)
-    }
-
-    /// Also returns the cluster's revision.
-    async fn view(&self, is_thorough: bool) -> Result<(View, i64)> {
-        let (store, before) = (self.store()?, self.known.borrow().view.clone());
-        let mut source = listing::outline(store, &self.settings.source).await?;
-        let client = self.client().await?;
-        let own = client.status().await?.member;
-        if !source.members.contains(&own) {
-            store.put(&format!("{}/{}", source.name, catalog::mark(own)), Vec::new()).await?;
-            source.members.push(own);
         }
-        let known = before.as_ref().map(|view| view.timeline.clone());
-        let last = known.as_ref().and_then(|timeline| timeline.fulls.last()).filter(|_| is_thorough);
-        let trusted = last.map_or(i64::MAX, |full| full.id.revision);
-        let (timeline, revision) = listing::current(store, &source, &client, (known, trusted)).await?;
-        let voters = client.members().await?.into_iter().filter(|member| !member.learner);
-        let sharers = voters.map(|member| member.id).filter(|id| source.members.contains(id)).collect();
-        let mut view = View { timeline, manifest: None, drill: source.drills.pop(), sharers };
-
-        let now_s = clock::now_s();
-        if let Some(full) = view.full(now_s).copied() {
-            view.manifest = match before.filter(|before| before.full(now_s) == Some(&full)) {
-                Some(before) => before.manifest,
-                None => listing::manifest(store, &view.timeline, &full).await?.ok(),
-            };
-            // Only what follows the last backup matters here, and where the log ends.
-            let from = view.timeline.log_end().unwrap_or(0).min(full.id.revision);
-            view.timeline.segments.retain(|segment| segment.last.revision >= from);
-        }
-        Ok((view, revision))
+        Ok(())
     }
 }
 
-fn position_file(places: &Places) -> String {
-    places.reports.join("position.json").display().to_string()
+/// A number that tells this unit's next timeline from those that others found at the same time.
+pub(super) fn random_writer() -> u32 {
+    uuid::Uuid::new_v4().as_fields().0
 }

@@ -34,9 +34,10 @@ pub enum Lie {
 pub struct Oracle {
     pub lies: Vec<(Lie, String)>,
     begun_ms: u64,
-    /// When a store last lost an object, and when one was last emptied.
+    /// When a store last lost an object.
     harmed_ms: u64,
-    emptied_ms: u64,
+    /// When one was last emptied, or the cluster was set back to a state that it may never have had.
+    upset_ms: u64,
     /// The store that was emptied while every service knew its backups, until the operator accepts that.
     known_loss: Option<usize>,
     is_loss_open: bool,
@@ -44,6 +45,8 @@ pub struct Oracle {
     is_calm: bool,
     /// For each unit, when it last had a reason to be critical.
     excused_ms: Vec<u64>,
+    /// For each unit, when it was last a member of an earlier cluster, or its service believed so.
+    outdated_ms: Vec<u64>,
     /// Since when a clock has been wrong, or was last.
     skewed_ms: Option<u64>,
     /// A member has been alone with a wrong clock, and had nothing to compare it with.
@@ -56,11 +59,12 @@ impl Oracle {
             lies: Vec::new(),
             begun_ms: stage.now_ms,
             harmed_ms: 0,
-            emptied_ms: 0,
+            upset_ms: 0,
             known_loss: None,
             is_loss_open: false,
             is_calm: false,
             excused_ms: vec![0; stage.machines.len()],
+            outdated_ms: vec![0; stage.machines.len()],
             skewed_ms: None,
             are_times_unknowable: false,
         }
@@ -78,8 +82,13 @@ impl Oracle {
         match fault {
             Fault::LoseObject(_) => (self.harmed_ms, self.is_loss_open) = (now_ms, true),
             Fault::Empty(unit) => {
-                (self.emptied_ms, self.is_loss_open) = (now_ms, true);
+                (self.upset_ms, self.is_loss_open) = (now_ms, true);
                 self.known_loss = self.is_calm.then(|| stage.shelf_of(unit));
+            }
+            Fault::SetBack(..) => self.upset_ms = now_ms,
+            // Until their first look, the services repeat what they knew when the disks were copied.
+            Fault::RevertDisks(_) => {
+                (self.upset_ms, self.excused_ms) = (now_ms, vec![now_ms; stage.machines.len()])
             }
             Fault::Clock(..) => self.skewed_ms = self.skewed_ms.or(Some(now_ms)),
             // A full backup that became due in the leap is overdue until it is taken.
@@ -97,7 +106,7 @@ impl Oracle {
         let now_ms = stage.now_ms;
         self.watch_clocks(stage, services);
         let lacks: Vec<u64> = stage.shelves.iter().map(|shelf| lack_ms(stage, shelf)).collect();
-        let may_not_know = now_ms < self.harmed_ms + MISSED_MS || now_ms < self.emptied_ms + MINUTE_MS;
+        let may_not_know = now_ms < self.harmed_ms + MISSED_MS || now_ms < self.upset_ms + MINUTE_MS;
         for (unit, service) in services.iter().enumerate() {
             let (machine, lack_ms) = (&stage.machines[unit], lacks[stage.shelf_of(unit)]);
             let is_alone_and_wrong = self.skewed_ms.is_some() && self.are_times_unknowable;
@@ -108,6 +117,10 @@ impl Oracle {
             {
                 self.excused_ms[unit] = now_ms;
             }
+            if !stage.is_living(unit) || machine.told != machine.cluster {
+                self.outdated_ms[unit] = now_ms;
+            }
+            let may_not_know = may_not_know || now_ms <= self.outdated_ms[unit] + TICK_MS;
             let Some(report) = service.report(stage).filter(|_| stage.is_living(unit)) else { continue };
             // A reader takes a report's age from the same clock.
             let is_misread = machine.skew_ms != service.reported_skew_ms;
@@ -116,7 +129,11 @@ impl Oracle {
                 Lie::FalseGreen,
                 || format!("at {now_ms} unit {unit} is well, but a write has been missing for {lack_ms} ms"),
             );
-            let is_excused = now_ms < self.excused_ms[unit] + 2 * MINUTE_MS || self.is_loss_open;
+            let is_overdue = report.words.starts_with("a full backup is overdue")
+                && (stage.has_had_wrong_clock
+                    || !has_recent_full(stage, &stage.shelves[stage.shelf_of(unit)]));
+            let is_excused =
+                now_ms < self.excused_ms[unit] + 2 * MINUTE_MS || self.is_loss_open || is_overdue;
             let is_running = service.reported_ms == now_ms && stage.member(unit).is_some();
             self.demand(!report.is_critical || is_excused || !is_running, Lie::FalseRed, || {
                 format!("at {now_ms} unit {unit} is critical: {}", report.words)
@@ -182,7 +199,11 @@ impl Oracle {
             |shelf: &Shelf| -> BTreeSet<State> { shelf.listed().into_iter().flatten().flatten().collect() };
         let (gone, etcd) = (&listed(before) - &listed(after), &stage.etcd);
         let is_promised = |spell: &&Spell| {
-            stage.window_ms > 0 && replaced_ms(etcd, spell) > stage.now_ms - stage.window_ms + DOUBT_MS
+            // No service can have seen a state that a cluster was set back to before it moved on.
+            let is_first = spell.from_ms == etcd.states[spell.state].at_ms;
+            is_first
+                && stage.window_ms > 0
+                && replaced_ms(etcd, spell) > stage.now_ms - stage.window_ms + DOUBT_MS
         };
         let lost = etcd.spells.iter().filter(is_promised).find(|spell| gone.contains(&spell.state));
         self.demand(lost.is_none(), Lie::Deleted, || {
@@ -273,6 +294,11 @@ fn lack_ms(stage: &Stage, shelf: &Shelf) -> u64 {
         next += 1;
     }
     living.line.get(next).map_or(0, |state| stage.now_ms.saturating_sub(states[*state].at_ms))
+}
+
+fn has_recent_full(stage: &Stage, shelf: &Shelf) -> bool {
+    let is_recent = |full: State| shelf.stored_ms(full) + HOUR_MS > stage.now_ms;
+    shelf.fulls().any(|full| stage.etcd.living().line.contains(&full) && is_recent(full))
 }
 
 /// When a state stopped being the application's: a later era replaces it even if its cluster goes on.

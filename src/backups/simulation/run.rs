@@ -79,9 +79,7 @@ impl Run {
             service.kill();
         }
         let supervision = if machine.is_on { machine.service } else { Supervision::Stopped };
-        if supervision != Supervision::Stopped
-            && let Some(before) = service.turn(stage)
-        {
+        if let Some(before) = service.turn(stage, supervision != Supervision::Stopped) {
             self.oracle.check_retention(stage, &before, &stage.shelves[stage.shelf_of(unit)]);
         }
         if supervision != Supervision::Runs {
@@ -157,8 +155,7 @@ impl Run {
 
     fn power_off(&mut self, unit: usize) {
         self.stage.machines[unit].is_on = false;
-        self.services[unit].kill();
-        self.services[unit].standing = None;
+        self.services[unit].power_off();
     }
 
     fn boot(&mut self, unit: usize) {
@@ -212,8 +209,9 @@ impl Run {
         self.ticks(CALM_MS / TICK_MS * 2 / 3);
         self.oracle.check_loss(&self.stage, &self.services);
         for unit in 0..self.stage.shelves.len() {
-            self.services[unit].create_backup(&mut self.stage, true);
+            self.services[unit].create_backup(&self.stage, true);
         }
+        self.stage.etcd.write(self.stage.etcd.clusters.len() - 1, self.stage.now_ms);
         self.ticks(CALM_MS / TICK_MS / 3);
         self.busy = 0;
         self.ticks(4);

@@ -3,8 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::cluster::{Cluster, State};
-use crate::backups::catalog::{Full, Point, Segment, Source, Timeline, TimelineId};
-use crate::decide::backups::plan;
+use crate::backups::by_time::{self, Stretch};
+use crate::backups::catalog::{Source, Timeline};
+use crate::backups::choice::{self, Living, Until};
+use crate::backups::kinship::{self, Answer, Kinship};
+use crate::backups::names::{Full, Point, Segment, TimelineId, Tip};
+use crate::backups::plan::{self, Plan};
+use crate::backups::retention::Expired;
+use crate::backups::{duty, history};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Wish {
@@ -19,81 +25,143 @@ pub struct Restored {
     pub has_warning: bool,
 }
 
+/// One revision in a segment.
+#[derive(Debug, Clone, Copy)]
+pub struct Entry {
+    pub state: State,
+    pub after_ms: u64,
+    pub at_ms: u64,
+}
+
 #[derive(Clone, Default)]
 pub struct Shelf {
-    pub source: Source,
-    pub snapshots: BTreeMap<(TimelineId, Point), (State, u64)>,
-    pub logs: BTreeMap<(TimelineId, Segment), Vec<(State, u64)>>,
+    /// The names, as they are in the folders.
+    pub names: Source,
+    /// With the true time at which each was stored.
+    snapshots: BTreeMap<(TimelineId, Point), (State, u64)>,
+    logs: BTreeMap<Segment, Vec<Entry>>,
+    /// In how many segments each state is.
+    logged: BTreeMap<State, usize>,
+}
+
+/// What a member says about a tip. A state's fingerprint is its index.
+pub fn answer(member: &Cluster, tip: Option<Tip>) -> Answer {
+    let fingerprint = tip.and_then(|tip| member.at(tip.revision)).map(|state| state as u64);
+    Answer { revision: member.revision(), fingerprint }
 }
 
 impl Shelf {
-    pub fn timeline(&mut self, id: TimelineId) -> &mut Timeline {
-        if !self.source.timelines.iter().any(|it| it.id == id) {
-            self.source.timelines.push(Timeline::empty("", id));
+    pub fn folder(&mut self, id: TimelineId) -> &mut Timeline {
+        let timelines = &mut self.names.timelines;
+        let place = timelines.binary_search_by_key(&id, |it| it.id).unwrap_or_else(|place| {
+            timelines.insert(place, Timeline::empty(id));
+            place
+        });
+        &mut timelines[place]
+    }
+
+    pub fn put_full(&mut self, timeline: TimelineId, id: Point, state: State, now_ms: u64) {
+        self.snapshots.insert((timeline, id), (state, now_ms));
+        let fulls = &mut self.folder(timeline).fulls;
+        fulls.push(Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false });
+        fulls.sort();
+        fulls.dedup();
+    }
+
+    pub fn put_segment(&mut self, segment: Segment, entries: Vec<Entry>) {
+        if !self.logs.contains_key(&segment) {
+            entries.iter().for_each(|entry| *self.logged.entry(entry.state).or_default() += 1);
+            self.logs.insert(segment, entries);
+            self.folder(segment.timeline).segments.push(segment);
         }
-        self.source.timelines.iter_mut().find(|it| it.id == id).unwrap()
     }
 
-    pub fn put_full(&mut self, timeline: TimelineId, id: Point, content: (State, u64)) {
-        self.snapshots.insert((timeline, id), content);
-        self.timeline(timeline).fulls.push(Full { id, is_encrypted: false, bytes: Some(1) });
-        self.timeline(timeline).fulls.sort();
-    }
-
-    pub fn put_segment(&mut self, timeline: TimelineId, segment: Segment, content: Vec<(State, u64)>) {
-        self.logs.insert((timeline, segment), content);
-        self.timeline(timeline).segments.push(segment);
-        self.timeline(timeline).segments.sort();
-    }
-
-    pub fn delete(&mut self, is_gone: impl Fn(&str) -> bool) {
-        for timeline in &mut self.source.timelines {
-            let named = timeline.clone();
-            timeline.fulls.retain(|full| !is_gone(&named.path(&full.manifest())));
-            timeline.segments.retain(|segment| !is_gone(&named.path(&segment.object())));
-            self.snapshots
-                .retain(|(id, at), _| *id != named.id || timeline.fulls.iter().any(|it| it.id == *at));
-            self.logs.retain(|(id, segment), _| *id != named.id || timeline.segments.contains(segment));
+    pub fn delete(&mut self, object: Expired) {
+        match object {
+            Expired::Full(full) => {
+                self.snapshots.remove(&(full.timeline, full.id));
+                self.folder(full.timeline).fulls.retain(|other| *other != full);
+            }
+            Expired::Segment(segment) => {
+                let segment = Segment { is_damaged: false, ..segment };
+                for entry in self.logs.remove(&segment).unwrap_or_default() {
+                    *self.logged.entry(entry.state).or_default() -= 1;
+                }
+                self.folder(segment.timeline).segments.retain(|other| *other != segment);
+            }
+            Expired::Origin(origin) => self.folder(origin.timeline).origin = None,
+            Expired::Drill(drill) => self.names.drills.retain(|other| *other != drill),
         }
+        self.names.sort();
     }
 
     pub fn lose(&mut self, random: &mut fastrand::Rng) {
-        let Some((id, segment)) = random.choice(self.logs.keys()).copied() else { return };
-        self.delete(|name| name == Timeline::empty("", id).path(&segment.object()));
+        let segments = self.logs.keys().copied().map(Expired::Segment);
+        let origins = self.names.timelines.iter().filter_map(|it| it.origin).map(Expired::Origin);
+        let all: Vec<Expired> =
+            segments.chain(origins).chain(self.names.fulls().copied().map(Expired::Full)).collect();
+        // Recent objects matter most.
+        let recent =
+            self.logs.keys().next_back().copied().map(Expired::Segment).filter(|_| random.u8(..4) == 0);
+        recent.or(random.choice(all)).into_iter().for_each(|object| self.delete(object));
+    }
+
+    /// Like `listing::update`.
+    pub fn update(&self, source: &mut Source) {
+        let bare = |timeline: &Timeline| Timeline { origin: timeline.origin, ..Timeline::empty(timeline.id) };
+        let Source { timelines, drills, members, is_lost, accepted, .. } = &self.names;
+        let (drills, members, accepted) = (drills.clone(), members.clone(), accepted.clone());
+        let timelines = timelines.iter().map(bare).collect();
+        let outline = Source { name: String::new(), timelines, drills, members, is_lost: *is_lost, accepted };
+        let stale = history::update_outline(source, outline);
+        for timeline in source.timelines.iter_mut().filter(|timeline| stale.contains(&timeline.id)) {
+            let (stored, end) = (self.names.timeline(timeline.id).unwrap(), timeline.log_end());
+            timeline.fulls.clone_from(&stored.fulls);
+            timeline.segments.extend(stored.segments.iter().filter(|segment| segment.last.revision > end));
+            timeline.sort();
+        }
+        source.sort();
+    }
+
+    pub fn list(&self) -> Source {
+        let mut source = Source::default();
+        self.update(&mut source);
+        source
     }
 
     pub fn fulls(&self) -> impl Iterator<Item = State> {
         self.snapshots.values().map(|(state, _)| *state)
     }
 
+    /// When the first full backup of this state was stored.
     pub fn stored_ms(&self, full: State) -> u64 {
         self.snapshots.values().filter(|it| it.0 == full).map(|it| it.1).min().unwrap()
     }
 
     pub fn has_logged(&self, state: State) -> bool {
-        self.logs.values().rev().flatten().any(|entry| entry.0 == state)
+        self.logged.get(&state).is_some_and(|count| *count > 0)
     }
 
-    fn path(&self, timeline: &Timeline, revision: i64, base: Option<Point>) -> Result<Vec<State>, String> {
-        let plan = plan::to_revision(timeline, revision, base)?;
-        let mut path = vec![self.snapshots[&(timeline.id, plan.full.id)].0];
-        for segment in plan.segments {
-            let wanted = plan.full.id.revision + path.len() as i64..=revision;
-            let all = (segment.first.revision..).zip(&self.logs[&(timeline.id, segment)]);
-            path.extend(all.filter(|(number, _)| wanted.contains(number)).map(|(_, entry)| entry.0));
+    pub fn rebuild(&self, plan: &Plan) -> Vec<State> {
+        let mut path = vec![self.snapshots[&(plan.full.timeline, plan.full.id)].0];
+        for segment in &plan.segments {
+            let wanted = plan.full.id.revision + path.len() as i64..=plan.revision;
+            let all = (segment.first.revision..).zip(&self.logs[segment]);
+            path.extend(all.filter(|(number, _)| wanted.contains(number)).map(|(_, entry)| entry.state));
         }
-        Ok(path)
+        path
     }
 
     /// Paths that together have every revision that `list-backups` calls restorable.
     pub fn listed(&self) -> Vec<Result<Vec<State>, String>> {
-        let mut all = Vec::new();
-        for timeline in &self.source.timelines {
-            for span in timeline.spans() {
+        let (source, mut all) = (self.list(), Vec::new());
+        for history in history::all(&source) {
+            for span in history.spans() {
                 let mut revision = span.to.revision;
                 while revision >= span.from.revision {
-                    all.push(self.path(timeline, revision, None));
-                    revision -= all.last().unwrap().as_ref().map_or(1, |path| path.len() as i64);
+                    let path = plan::to_revision(&history, revision, None).map(|plan| self.rebuild(&plan));
+                    revision -= path.as_ref().map_or(1, |path| path.len() as i64);
+                    all.push(path);
                 }
             }
         }
@@ -101,29 +169,32 @@ impl Shelf {
     }
 
     pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
-        let all = &self.source.timelines;
-        let living =
-            member.and_then(|own| all.iter().filter(|it| it.id.cluster == own.id).max_by_key(|it| it.id));
-        let has_warning = living.zip(member).is_some_and(|(it, own)| it.restorable() < Some(own.revision()));
-        let path = match wish {
-            Wish::Revision(revision) => self.path(plan::timeline_with(all, revision)?, revision, None),
-            Wish::Latest => {
-                let timeline = plan::timeline_at(all, u64::MAX)?;
-                self.path(timeline, plan::seen_by(timeline, u64::MAX).0, None)
-            }
+        let (source, mut read) = (self.list(), by_time::Read::new());
+        let histories = history::all(&source);
+        let living = member.map(|member| {
+            let settings = duty::tests::settings(member.id, member.era);
+            let kinship = |newest: &Timeline| kinship::of(newest, &settings, 0, answer(member, newest.tip()));
+            let is_proved = source.timelines.last().map(kinship) == Some(Kinship::Proved);
+            Living { cluster: member.id, revision: member.revision(), is_proved }
+        });
+        let until = match wish {
+            Wish::Revision(revision) => Until::Revision(revision),
+            Wish::Latest => Until::End,
             Wish::Time(at_ms) => {
-                let timeline = plan::timeline_at(all, at_ms)?;
-                plan::why_replaced((timeline, all), member.map(|own| own.id), at_ms).map_or(Ok(()), Err)?;
-                let (mut revision, open) = plan::seen_by(timeline, at_ms);
-                for segment in open {
-                    let seen =
-                        self.logs[&(timeline.id, segment)].iter().take_while(|it| it.1 <= at_ms).count();
-                    revision = revision.max(segment.first.revision + seen as i64 - 1);
+                let stretch = |(revision, entry): (i64, &Entry)| Stretch {
+                    first: Point { revision, at_ms: entry.after_ms },
+                    last: Point { revision, at_ms: entry.at_ms },
+                };
+                for segment in by_time::to_read(&histories, at_ms) {
+                    read.insert(
+                        segment,
+                        (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
+                    );
                 }
-                plan::why_time_is_unknown(timeline, revision, at_ms).map_or(Ok(()), Err)?;
-                self.path(timeline, revision, plan::full_by(timeline, at_ms))
+                Until::Time(at_ms)
             }
         };
-        Ok(Restored { path: path?, has_warning })
+        let (plan, warning) = choice::choose(&histories, until, None, living, &read)?;
+        Ok(Restored { path: self.rebuild(&plan), has_warning: warning.is_some() })
     }
 }

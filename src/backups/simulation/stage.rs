@@ -83,6 +83,15 @@ impl Stage {
         self.now_ms.saturating_add_signed(self.machines[unit].skew_ms)
     }
 
+    pub fn up_ms(&self, unit: usize) -> u64 {
+        self.now_ms - self.machines[unit].booted_ms
+    }
+
+    /// The id of the machine's present boot.
+    pub fn boot(&self, unit: usize) -> String {
+        self.machines[unit].booted_ms.to_string()
+    }
+
     pub fn shelf_of(&self, unit: usize) -> usize {
         unit % self.shelves.len()
     }

@@ -1,0 +1,66 @@
+//! What `restore` makes of the operator's wish. Pure.
+
+use super::by_time::{self, Read};
+use super::history::History;
+use super::names::Point;
+use super::plan::{self, Plan};
+use crate::etcd::ClusterId;
+
+/// How far the log is replayed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// Not at all.
+    Backup,
+    Revision(i64),
+    /// In milliseconds since 1970.
+    Time(u64),
+    End,
+}
+
+/// The cluster of the application whose backups these are, if a member of it answers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Living {
+    pub cluster: ClusterId,
+    /// Its revision when the action began.
+    pub revision: i64,
+    /// It has a quorum, and has proved the newest timeline to be its history.
+    pub is_proved: bool,
+}
+
+/// The plan, and a warning if it may not give what was meant by the latest. `base`: the full backup that was named.
+pub(crate) fn choose(
+    histories: &[History<'_>],
+    until: Until,
+    base: Option<Point>,
+    living: Option<Living>,
+    read: &Read,
+) -> Result<(Plan, Option<String>), String> {
+    let newest = histories.first().and_then(|history| history.source.timelines.last()).map(|it| it.id);
+    let proved = newest.zip(living.filter(|living| living.is_proved).map(|living| living.revision));
+    let plan = match until {
+        Until::Backup => plan::of_backup(histories, base),
+        Until::Revision(revision) => plan::of_revision(histories, revision, base),
+        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, proved, base),
+        Until::End => plan::of_latest(histories, base),
+    }?;
+    let is_proved = proved.is_some_and(|(timeline, _)| timeline == plan.timeline);
+    let warning = match (until, living) {
+        (Until::End, Some(Living { revision, .. })) if plan.revision < revision => {
+            Some(format!("the cluster had reached revision {revision}, which the store does not have"))
+        }
+        (Until::End, Some(_)) if !is_proved => {
+            Some("the cluster could not confirm that this is its last state".to_owned())
+        }
+        (Until::End, None) => plan::why_not_last(histories, &plan),
+        (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
+            let is_earlier =
+                plan.timeline.cluster != cluster || plan.revision > revision || Some(plan.timeline) != newest;
+            is_earlier.then(|| {
+                "the cluster's present history has no backup yet: this one is of an earlier history"
+                    .to_owned()
+            })
+        }
+        _ => None,
+    };
+    Ok((plan, warning))
+}

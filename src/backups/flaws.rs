@@ -1,0 +1,89 @@
+//! What cannot be restored although the log's window promises it. Pure.
+
+use std::collections::BTreeMap;
+
+use super::history::{History, Span};
+
+/// A hole in the log, or a drill that has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Flaw {
+    /// The last revision before it, by which the operator's acceptance is recorded.
+    pub after: i64,
+    /// The full backup after it, or the one that has failed.
+    pub until: i64,
+    pub words: String,
+}
+
+/// The flaws that end after this time. The times decide only what is reported.
+pub(crate) fn since(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+    let mut flaws = Vec::new();
+    // One unit may have recorded what another has missed.
+    let mut clusters: BTreeMap<_, Vec<Span>> = BTreeMap::new();
+    for history in histories {
+        let id = history.id();
+        clusters.entry((id.era, id.cluster)).or_default().extend(
+            history
+                .spans()
+                .into_iter()
+                .filter(|_| id.is_proved() || id.era.is_none() && !history.timeline.segments.is_empty()),
+        );
+        let drills = history.drills();
+        let last_ones = drills.chunk_by(|one, next| one.backup == next.backup).filter_map(<[_]>::last);
+        flaws.extend(last_ones.filter(|drill| !drill.has_passed && drill.at_ms > start_ms).map(|drill| {
+            Flaw {
+                after: drill.backup.revision,
+                until: drill.backup.revision,
+                words: format!("the drill of the backup {} has failed", drill.backup),
+            }
+        }));
+    }
+    for spans in clusters.values_mut() {
+        spans.sort_by_key(|span| span.from);
+        let mut end = None;
+        for Span { from, to } in spans {
+            if let Some(after) = end.filter(|end| from.revision > *end && from.at_ms > start_ms) {
+                let words = format!("the log lacks revisions {} to {}", after + 1, from.revision);
+                flaws.push(Flaw { after, until: from.revision, words });
+            }
+            end = end.max(Some(to.revision));
+        }
+    }
+    flaws.sort_by_key(|flaw| flaw.after);
+    flaws.dedup();
+    flaws
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backups::catalog::Source;
+    use crate::backups::catalog::tests::{continuing, id, point, source, timeline};
+    use crate::backups::history;
+    use crate::backups::names::{Drill, TimelineId};
+
+    fn words(source: &Source, start_s: u64) -> Vec<String> {
+        since(&history::all(source), start_s * 1000).into_iter().map(|flaw| flaw.words).collect()
+    }
+
+    #[test]
+    fn holes_within_and_between_the_timelines_of_one_cluster_are_flaws_while_they_are_in_the_window() {
+        let first = timeline(id(1), &[1, 9], &[(2, 5), (8, 12)]);
+        let recovered = timeline(TimelineId { era: Some(1), ..id(4) }, &[1000], &[]);
+        let mut all = source([first, timeline(id(3), &[20], &[]), recovered]);
+        assert_eq!(words(&all, 0), ["the log lacks revisions 6 to 9", "the log lacks revisions 13 to 20"]);
+        assert_eq!(words(&all, 10), ["the log lacks revisions 13 to 20"]);
+        all.timelines.insert(1, continuing(5, timeline(id(2), &[], &[(6, 21)])));
+        assert_eq!(words(&all, 0), [""; 0], "another unit has recorded them");
+    }
+
+    #[test]
+    fn a_failed_drill_is_not_made_good_by_one_of_a_later_backup() {
+        let drill =
+            |backup, at_ms, has_passed| Drill { backup: point(backup), at_ms, scope: None, has_passed };
+        let mut all = source([timeline(id(1), &[1, 9], &[(2, 9)])]);
+        all.drills = vec![drill(1, 8000, false), drill(9, 10_000, true)];
+        assert_eq!(words(&all, 0), ["the drill of the backup 19700101T000001.000Z-1 has failed"]);
+        all.drills.push(drill(1, 9000, true));
+        assert_eq!(words(&all, 0), [""; 0]);
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads back what the log's window needs, so that damage is known before a restore. It needs no key.
+
+use std::io;
+
+use anyhow::Result;
+
+use super::catalog::Source;
+use super::listing;
+use super::names::{DAMAGED, Full, Point, Segment, TimelineId};
+use super::segment;
+use super::store::{Missing, Store};
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Object {
+    Full(Full),
+    Segment(Segment),
+}
+
+impl Object {
+    /// A round goes in this order.
+    pub fn place(&self) -> (TimelineId, Point) {
+        match self {
+            Object::Full(full) => (full.timeline, full.id),
+            Object::Segment(segment) => (segment.timeline, segment.last),
+        }
+    }
+}
+
+/// What a round has left to read after this place, the next one last. Format 1 has no checksums to compare.
+pub(super) fn left(source: &Source, after: Option<(TimelineId, Point)>) -> Vec<Object> {
+    let mut all = Vec::new();
+    for timeline in source.timelines.iter().filter(|timeline| timeline.id.is_proved()) {
+        // Earlier full backups only make up the count.
+        let logged = timeline.segments.first().map(|segment| segment.first.revision - 1);
+        let first = logged.or(timeline.fulls.last().map(|full| full.id.revision));
+        let fulls = timeline.fulls.iter().filter(|full| full.is_whole() && Some(full.id.revision) >= first);
+        all.extend(fulls.copied().map(Object::Full));
+        all.extend(timeline.segments.iter().filter(|it| !it.is_damaged).copied().map(Object::Segment));
+    }
+    all.retain(|object| Some(object.place()) > after);
+    all.sort_unstable_by_key(|object| std::cmp::Reverse(object.place()));
+    all
+}
+
+/// Marks the object in the store if it is damaged, and returns whether it is. One that has gone is not listed anyway.
+pub(super) async fn check(store: &Store, source: &str, object: Object) -> Result<bool> {
+    let checked = async {
+        let (name, sum) = match object {
+            Object::Segment(segment) => (segment.object(), segment.sums.map(|(_, sum)| sum)),
+            Object::Full(full) => {
+                (full.object(), listing::manifest(store, source, &full).await?.ok().and_then(|it| it.crc32c))
+            }
+        };
+        let bytes = match object {
+            Object::Segment(_) => segment::BYTES_MAX,
+            Object::Full(full) => full.bytes.unwrap_or(0),
+        };
+        let name = format!("{source}/{name}");
+        // A mark is for good, so a fault on the way must not cause one.
+        for _ in 0..2 {
+            if Some(store.download(&name, (&mut io::sink(), bytes), drop).await?) == sum {
+                return Ok(false);
+            }
+        }
+        tracing::error!("{name} is damaged");
+        store.put(&format!("{name}{DAMAGED}"), Vec::new()).await.map(|()| true)
+    };
+    checked.await.or_else(|error| if error.is::<Missing>() { Ok(false) } else { Err(error) })
+}

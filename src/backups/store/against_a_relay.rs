@@ -1,0 +1,1 @@
+//! What only some stores do.

@@ -1,0 +1,97 @@
+//! What a service keeps of its last look at the store. Pure.
+
+use super::catalog::{Manifest, Source};
+use super::flaws::{self, Flaw};
+use super::history::{self, History, Span};
+use super::kinship::Kinship;
+use super::names::{Drill, Full, TimelineId, Tip};
+use crate::etcd::MemberId;
+use crate::options::Calendar;
+use crate::world::backups::Settings;
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// The fields from `newest` on are about the newest history.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct View {
+    /// The members that use this very store.
+    pub members: Vec<MemberId>,
+    pub is_lost: bool,
+    /// With whether the operator has accepted each.
+    pub flaws: Vec<(Flaw, bool)>,
+    /// How many full backups are not encrypted, although new ones are.
+    pub plain: usize,
+    /// When the last one of any history was taken (Unix time, in seconds).
+    pub taken_s: u64,
+    pub newest: Option<TimelineId>,
+    pub tip: Option<Tip>,
+    /// The latest time that it names.
+    pub last_ms: u64,
+    /// `None` if the member did not answer.
+    pub kinship: Option<Kinship>,
+    pub last_span: Option<Span>,
+    pub full: Option<Full>,
+    /// That of this backup, unless it is damaged.
+    pub manifest: Option<Manifest>,
+    /// When the next one is due (Unix time, in seconds).
+    pub due_s: Option<u64>,
+    pub drills: Vec<Drill>,
+}
+
+/// The last full backup. One from the future was taken by a clock that was wrong, and would stay the last.
+pub(crate) fn last_full(history: &History<'_>, now_ms: u64) -> Option<Full> {
+    history.whole_fulls().rfind(|full| full.id.at_ms < now_ms + HOUR_MS).copied()
+}
+
+impl View {
+    /// `before`: the last view, which saves searching the calendar again.
+    pub fn of(source: &Source, settings: &Settings, before: Option<&View>, now_ms: u64) -> View {
+        let histories = history::all(source);
+        let flaws = match settings.log_window_s {
+            0 => Vec::new(),
+            window_s => flaws::since(&histories, now_ms.saturating_sub(window_s * 1000)),
+        };
+        let mut view = View {
+            members: source.members.clone(),
+            is_lost: source.is_lost,
+            flaws: flaws
+                .into_iter()
+                .map(|flaw| (flaw.clone(), source.accepted.contains(&flaw.after)))
+                .collect(),
+            plain: source
+                .fulls()
+                .filter(|full| !full.is_encrypted && !settings.recipients.is_empty())
+                .count(),
+            taken_s: source.fulls().map(|full| full.id.at_ms).filter(|it| *it <= now_ms).max().unwrap_or(0)
+                / 1000,
+            ..View::default()
+        };
+        let Some(newest) = histories.first() else { return view };
+        (view.newest, view.tip) = (Some(newest.id()), newest.timeline.tip());
+        view.last_ms = newest.timeline.points().map(|point| point.at_ms).max().unwrap_or(0);
+        (view.last_span, view.drills) = (newest.spans().pop(), newest.drills());
+        view.full = last_full(newest, now_ms);
+        view.due_s = match before.filter(|before| before.full == view.full) {
+            Some(before) => before.due_s,
+            None => {
+                view.full.and_then(|full| Calendar::parse(&settings.schedule)?.next(full.id.at_ms / 1000))
+            }
+        };
+        view
+    }
+
+    /// The highest revision that can be restored; 0 if there is none.
+    pub fn restorable(&self) -> i64 {
+        self.last_span.map_or(0, |span| span.to.revision)
+    }
+
+    /// Whether the newest history may be the member's, as far as is known.
+    pub fn is_akin(&self) -> bool {
+        !matches!(self.kinship, Some(Kinship::Foreign | Kinship::Superseded))
+    }
+
+    /// The last full backup that counts for this member.
+    pub fn own_full(&self) -> Option<Full> {
+        self.full.filter(|_| self.is_akin())
+    }
+}
