@@ -111,9 +111,10 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::UnmountStorage => Ok(storage::release().await?),
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),
         Step::StartBackupService(settings) => Ok(backups::start(settings).await?),
-        Step::RemoveBackupService => Ok(backups::remove().await?),
+        Step::RemoveBackupService => Ok(backups::remove(!world.event.is_leaving()).await?),
+        Step::DropWaitingLog => Ok(backups::drop_waiting_log()?),
         Step::StartMonitor(unit) => Ok(host::MONITOR.start(unit, unit, || Ok(())).await?),
-        Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS).await?),
+        Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
         Step::Defragment => defragment::own_member(world).await,
         Step::WriteConfig { settings, version, restart } => {
             Ok(files::write_config(settings, version, *restart, world)?)

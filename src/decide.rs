@@ -57,6 +57,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 
 /// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
 const TIMED: &[fn(&World) -> Option<u64>] = &[
+    backups::drop_s,
     ca_rotation::continues_s,
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,

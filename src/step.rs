@@ -204,6 +204,9 @@ pub enum Step {
     /// Remove that service and its keys; the store stays as it is.
     #[display("Removing the backup service")]
     RemoveBackupService,
+    /// Delete log that has waited in vain for another store.
+    #[display("Deleting the log that no store has taken")]
+    DropWaitingLog,
     /// Start the service for the charm's metrics with this unit file, in place of one that runs.
     #[display("Starting the service for the charm's metrics")]
     StartMonitor(String),

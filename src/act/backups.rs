@@ -4,23 +4,25 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::host::{self, files, record};
-use crate::paths::backups::{REPORTS, SETTINGS, STANDING, WORK};
+use crate::host::{self, directory, files, record};
+use crate::paths::backups::{MEMORY, REPORTS, SETTINGS, SPOOL, STANDING, WAITING, WORK};
 use crate::world::backups::{Location, Settings};
 
 pub(super) async fn start(settings: &Settings) -> Result<()> {
-    let directory = match &settings.location {
+    let share = match &settings.location {
         Location::Directory(path) => Some(path.as_str()),
         Location::Bucket(_) => None,
     };
     let prepare = || {
         files::make_dir(WORK, 0o700).with_context(|| format!("cannot create {WORK}"))?;
+        move_log(WAITING, WORK)?;
+        drop_waiting_log()?;
         // Its last report was about other settings.
         files::remove_if_exists(Path::new(REPORTS).join(STANDING))?;
         record::write(SETTINGS, settings)
     };
     // Tried without the directory: a share that hangs would hold up the hook.
-    host::BACKUPS.start(&unit(directory), &unit(None), prepare).await
+    host::BACKUPS.start(&unit(share), &unit(None), prepare).await
 }
 
 fn unit(directory: Option<&str>) -> String {
@@ -31,8 +33,30 @@ fn unit(directory: Option<&str>) -> String {
         .replace("{writable}", &writable)
 }
 
-/// The keys go first.
-pub(super) async fn remove() -> Result<()> {
+/// The keys go first. `keeps_log`: what has not reached the store waits for the next one.
+pub(super) async fn remove(keeps_log: bool) -> Result<()> {
     record::remove(SETTINGS)?;
-    host::BACKUPS.remove(REPORTS).await
+    let keep = || {
+        let waits = keeps_log && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
+        if waits { move_log(WORK, WAITING) } else { Ok(()) }
+    };
+    host::BACKUPS.remove(REPORTS, keep).await
+}
+
+/// Moves the waiting segments, and before them the memory that says where they belong. Each is moved only once, also
+/// if this is interrupted.
+fn move_log(from: &str, to: &str) -> Result<()> {
+    for name in [MEMORY, SPOOL] {
+        let (old, new) = (Path::new(from).join(name), Path::new(to).join(name));
+        if record::exists(&old)? && !record::exists(&new)? {
+            files::make_dir(to, 0o700)?;
+            std::fs::rename(&old, &new).with_context(|| format!("cannot move {}", old.display()))?;
+            directory::sync(to)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn drop_waiting_log() -> Result<()> {
+    directory::remove_if_exists(WAITING).with_context(|| format!("cannot remove {WAITING}"))
 }

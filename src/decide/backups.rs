@@ -3,16 +3,18 @@
 //!
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
 
+use crate::backups::times;
 use crate::decide::Next;
 use crate::etcd::quota_bytes;
 use crate::event::{Event, LeavingHook};
 use crate::juju::Databag;
 use crate::options::{KeyPlace, Options};
+use crate::paths::backups::WAITING;
 use crate::reason::Warning;
 use crate::relations::s3::{self, Bucket, Secret};
 use crate::relations::{Changes, Endpoint};
 use crate::step::{Step, StepKind};
-use crate::world::backups::{BackupService, Location, PrivateKeys, Settings};
+use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
 enum Wanted {
@@ -25,6 +27,9 @@ enum Wanted {
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (have, settings) = match (w.host.backups.as_ref(), wanted(w)) {
         (Some(_), Wanted::Nothing) => return Next::unless_failed(w, Step::RemoveBackupService),
+        (None, Wanted::Nothing) if drop_s(w).is_some_and(|drop_s| drop_s <= w.now_s) => {
+            return Next::unless_failed(w, Step::DropWaitingLog);
+        }
         (None, Wanted::Nothing) => return None,
         (have, Wanted::Unchanged(_)) => (have, Box::new(have?.settings.clone()?)),
         (have, Wanted::Service(settings)) => (have, settings),
@@ -35,6 +40,11 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         return None;
     }
     Next::unless_failed(w, Step::StartBackupService(settings))
+}
+
+/// When log that waits for the next store is deleted.
+pub(crate) fn drop_s(w: &World) -> Option<u64> {
+    w.host.waiting_log_s.map(|since_s| since_s + WAITING_S)
 }
 
 /// Whether the service gives no rule anything to do or to report.
@@ -60,10 +70,18 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
             || service.standing.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
     };
     let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
+    let waiting = || {
+        let until = times::text(drop_s(w)? * 1000);
+        Some(format!(
+            "log that the last store has not taken waits in {WAITING} for the next one, until {}",
+            &until[..10]
+        ))
+    };
     failed
         .or(waits)
         .or_else(reported)
         .or_else(|| why_no_key(w))
+        .or_else(waiting)
         .map(|why| Warning::Backups { why })
 }
 

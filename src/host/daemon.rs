@@ -82,11 +82,12 @@ impl Daemon {
         fs::rename(new, self.program())
     }
 
-    /// Removes it, with the directory to which it has written. Its home goes last: while that is there, the next
-    /// run repeats this.
-    pub async fn remove(self, output: &str) -> Result<()> {
+    /// Removes it, with the directory to which it has written. Once it has stopped, `keep` saves what is to stay. Its
+    /// home goes last: while that is there, the next run repeats this.
+    pub async fn remove(self, output: &str, keep: impl FnOnce() -> Result<()>) -> Result<()> {
         let service = Service::new(self.name);
         service.disable_now().await?;
+        keep()?;
         record::remove(&self.unit_path())?;
         service.remove_dropin(sandbox::DROP_IN)?;
         service.daemon_reload().await?;

@@ -4,7 +4,7 @@
 use anyhow::Result;
 
 use crate::host::{self, record};
-use crate::paths::backups::{REPORTS, SETTINGS, STANDING};
+use crate::paths::backups::{REPORTS, SETTINGS, STANDING, WAITING};
 use crate::world::MonitorService;
 use crate::world::backups::BackupService;
 
@@ -14,6 +14,11 @@ pub(super) async fn backups() -> Result<Option<BackupService>> {
         state,
         standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
     }))
+}
+
+pub(super) fn waiting_log_s() -> Option<u64> {
+    let changed = std::fs::metadata(WAITING).and_then(|directory| directory.modified()).ok()?;
+    Some(changed.duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs())
 }
 
 pub(super) async fn monitor() -> Result<Option<MonitorService>> {

@@ -78,6 +78,7 @@ pub(super) async fn look() -> Result<Host> {
         inherited,
         checks: checks()?,
         backups: daemons::backups().await?,
+        waiting_log_s: daemons::waiting_log_s(),
         monitor: daemons::monitor().await?,
         tracked_channel: TrackedChannel::NotAsked,
         pending_upgrade: PendingUpgrade::read()?,

@@ -88,6 +88,8 @@ pub struct Host {
     pub checks: Checks,
     /// The backup service, if any of it is there.
     pub backups: Option<BackupService>,
+    /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
+    pub waiting_log_s: Option<u64>,
     /// The service for the charm's metrics and etcd's log, likewise.
     pub monitor: Option<MonitorService>,
     /// The state of the member's data in `place`.

@@ -111,6 +111,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
                 || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
             demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
         }
+        Step::DropWaitingLog => demand(
+            w.host.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
+            "it may be the only copy of recent revisions",
+        ),
         Step::Defragment => {
             let members = w.members().unwrap_or_default();
             let are_well = members.iter().all(|one| !one.learner && w.is_healthy(one.id));

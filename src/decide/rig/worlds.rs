@@ -103,6 +103,7 @@ pub(crate) fn first_hook(number: u32) -> World {
 fn bare_machine(unit: &crate::juju::UnitName) -> Host {
     Host {
         backups: None,
+        waiting_log_s: None,
         monitor: None,
         gates: Gates::default(),
         snap: Reading::Known(None),

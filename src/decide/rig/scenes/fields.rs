@@ -42,7 +42,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             request, draft, trusted, shell_profile, place, runs_in, kept, owner, identity, log_end, old_records,
             damage, healed, is_removed, dispensable, usual_is_newer, inherited, checks, data, restore, recovery,
             root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
-            upgrade_refused, room, roster, backups, monitor, gates,
+            upgrade_refused, room, roster, backups, waiting_log_s, monitor, gates,
         }),
         texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {

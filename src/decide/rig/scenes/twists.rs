@@ -55,7 +55,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 33] = [
+pub(super) const TOLD: [Twist; 34] = [
     twist("backups go to a directory, and their key is in a secret", |w| {
         if let Ok(options) = &mut w.juju.options {
             options.backups.directory = Some("/srv/backups".into());
@@ -65,6 +65,7 @@ pub(super) const TOLD: [Twist; 33] = [
                 .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
         }
     }),
+    twist("log has long been waiting for a store", |w| w.host.waiting_log_s = Some(0)),
     twist("some of a backup service is there", |w| w.host.backups = Some(BackupService::default())),
     twist("some of a monitor service is there", |w| w.host.monitor = Some(Default::default())),
     twist("the window for defragmentation is open, and this member needs one", |w| {
