@@ -153,13 +153,14 @@ fn revision(
 }
 
 /// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1
-/// by the timeline that took over there. A backup without a log says nothing about earlier times: its own may be late.
+/// by the timeline that took over there. A backup without a log answers only for the very time in its id, which may
+/// be late.
 fn unproved_until_ms(history: &History<'_>, revision: i64, at_ms: u64) -> Option<u64> {
     let id = Some(history.id()).filter(|id| !id.is_proved())?;
     let origins = history.source.timelines.iter().filter_map(|timeline| timeline.origin);
     let heirs = origins.filter(|it| it.timeline.cluster == id.cluster).map(|it| it.point());
     let points = history.fulls.iter().map(|full| full.id).chain(heirs.filter(|_| id.era.is_none()));
-    let counts = |point: &Point| point.revision == revision && (id.era.is_none() || point.at_ms <= at_ms);
+    let counts = |point: &Point| point.revision == revision && (id.era.is_none() || point.at_ms == at_ms);
     points.filter(counts).map(|point| point.at_ms).max()
 }
 

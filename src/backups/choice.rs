@@ -37,10 +37,15 @@ pub(crate) fn choose(
 ) -> Result<(Plan, Option<String>), String> {
     let newest = histories.first().and_then(|history| history.source.timelines.last()).map(|it| it.id);
     let proved = newest.zip(living.filter(|living| living.is_proved).map(|living| living.revision));
+    // For format 1 the last state has always stood for all later times, if there is no cluster to ask.
+    let last = histories
+        .first()
+        .filter(|it| living.is_none() && newest.is_some_and(|id| id.era.is_none() && id == it.id()));
+    let assumed = last.map(|history| (history.id(), history.timeline.highest()));
     let plan = match until {
         Until::Backup => plan::of_backup(histories, base),
         Until::Revision(revision) => plan::of_revision(histories, revision, base),
-        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, proved, base),
+        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, proved.or(assumed), base),
         Until::End => plan::of_latest(histories, base),
     }?;
     let is_proved = proved.is_some_and(|(timeline, _)| timeline == plan.timeline);
@@ -51,6 +56,10 @@ pub(crate) fn choose(
         (Until::End, Some(_)) if !is_proved => {
             Some("the cluster could not confirm that this is its last state".to_owned())
         }
+        (Until::Time(_), None) if assumed == Some((plan.timeline, plan.revision)) => Some(
+            "this is the last state in the store, which may lack later writes from before that time"
+                .to_owned(),
+        ),
         (Until::End, None) => plan::why_not_last(histories, &plan),
         (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
             let is_earlier =

@@ -280,7 +280,9 @@ impl Duty {
             Some(_) => 0,
         };
         self.memory.lag.confirm(stored, at_s);
-        if let Some((timeline, full)) = view.newest.zip(view.full).filter(|_| stored > 0 && window_s > 0) {
+        if let Some((timeline, full)) =
+            view.newest.zip(view.full).filter(|_| stored > 0 && window_s > 0 && !self.has_hole)
+        {
             self.memory.note_landmark(timeline, full.id, window_s);
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::history::{History, Span};
+use super::names::TimelineId;
 
 /// A hole in the log, or a drill that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,18 +17,34 @@ pub(crate) struct Flaw {
 
 /// The flaws that end after this time. The times decide only what is reported.
 pub(crate) fn since(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
-    let mut flaws = Vec::new();
-    // One unit may have recorded what another has missed.
-    let mut clusters: BTreeMap<_, Vec<Span>> = BTreeMap::new();
-    for history in histories {
-        let id = history.id();
-        clusters.entry((id.era, id.cluster)).or_default().extend(
-            history
-                .spans()
-                .into_iter()
-                .filter(|_| id.is_proved() || id.era.is_none() && !history.timeline.segments.is_empty()),
-        );
-        let drills = history.drills();
+    let has_log =
+        |it: &&History<'_>| it.id().is_proved() || it.id().era.is_none() && it.segments().next().is_some();
+    // Histories that began as one, oldest first: one unit may have recorded what another has missed.
+    let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
+    for history in histories.iter().filter(has_log) {
+        let (id, first) = (history.id(), history.parts[0].0.id);
+        families
+            .entry((id.era, id.cluster, first))
+            .or_default()
+            .extend(history.spans().into_iter().map(|it| (it, id)));
+    }
+    let (mut flaws, mut ends) = (Vec::new(), BTreeMap::new());
+    for ((era, cluster, _), mut spans) in families {
+        spans.sort_by_key(|(span, _)| span.from);
+        let earlier: Option<(i64, TimelineId)> = ends.get(&(era, cluster)).copied();
+        let mut end = None;
+        for (Span { from, to }, id) in spans {
+            // What an earlier timeline has beyond a later one's end is from before the cluster was set back.
+            let is_hole = |(after, of): &_| from.revision > *after && id >= *of && from.at_ms > start_ms;
+            if let Some((after, _)) = end.or(earlier).filter(is_hole) {
+                let words = format!("the log lacks revisions {} to {}", after + 1, from.revision);
+                flaws.push(Flaw { after, until: from.revision, words });
+            }
+            end = end.max(Some((to.revision, id)));
+        }
+        ends.extend(end.map(|end| ((era, cluster), end)));
+    }
+    for drills in histories.iter().map(History::drills) {
         let last_ones = drills.chunk_by(|one, next| one.backup == next.backup).filter_map(<[_]>::last);
         flaws.extend(last_ones.filter(|drill| !drill.has_passed && drill.at_ms > start_ms).map(|drill| {
             Flaw {
@@ -36,17 +53,6 @@ pub(crate) fn since(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
                 words: format!("the drill of the backup {} has failed", drill.backup),
             }
         }));
-    }
-    for spans in clusters.values_mut() {
-        spans.sort_by_key(|span| span.from);
-        let mut end = None;
-        for Span { from, to } in spans {
-            if let Some(after) = end.filter(|end| from.revision > *end && from.at_ms > start_ms) {
-                let words = format!("the log lacks revisions {} to {}", after + 1, from.revision);
-                flaws.push(Flaw { after, until: from.revision, words });
-            }
-            end = end.max(Some(to.revision));
-        }
     }
     flaws.sort_by_key(|flaw| flaw.after);
     flaws.dedup();
@@ -59,7 +65,7 @@ mod tests {
     use crate::backups::catalog::Source;
     use crate::backups::catalog::tests::{continuing, id, point, source, timeline};
     use crate::backups::history;
-    use crate::backups::names::{Drill, TimelineId};
+    use crate::backups::names::Drill;
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
         since(&history::all(source), start_s * 1000).into_iter().map(|flaw| flaw.words).collect()
@@ -74,6 +80,13 @@ mod tests {
         assert_eq!(words(&all, 10), ["the log lacks revisions 13 to 20"]);
         all.timelines.insert(1, continuing(5, timeline(id(2), &[], &[(6, 21)])));
         assert_eq!(words(&all, 0), [""; 0], "another unit has recorded them");
+    }
+
+    #[test]
+    fn what_a_cluster_had_before_it_was_set_back_neither_makes_a_hole_nor_hides_one() {
+        let after = |log| source([timeline(id(1), &[30], &[(31, 60)]), timeline(id(2), &[20, 40], log)]);
+        assert_eq!(words(&after(&[(21, 45)]), 0), [""; 0]);
+        assert_eq!(words(&after(&[(21, 35)]), 0), ["the log lacks revisions 36 to 40"]);
     }
 
     #[test]

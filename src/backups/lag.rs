@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// Beyond this many, older sightings are merged.
 const SIGHTINGS_MAX: usize = 64;
 
+/// A member that has not answered for this many seconds has been away.
+const AWAY_S: u64 = 60;
+
 /// Linearizable reads that have all returned one revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Sighting {
@@ -33,6 +36,10 @@ pub(crate) struct Lag {
 impl Lag {
     /// A read that was sent at these two times has returned this revision.
     pub fn saw(&mut self, revision: i64, until_s: u64, until_ms: u64) {
+        // Whether the store had anything while the member was away is unknown, so that time does not count.
+        if self.stored == 0 && self.sightings.last().is_some_and(|last| until_s > last.until_s + AWAY_S) {
+            self.sightings.clear();
+        }
         // A lower revision than before: the cluster was set back.
         self.sightings.retain(|sighting| sighting.revision <= revision);
         let same = self.sightings.pop_if(|last| last.revision == revision);
