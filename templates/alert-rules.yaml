@@ -178,6 +178,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The backup service of {{ or $labels.juju_unit $labels.instance }} reports trouble."
+      - alert: EtcdBackupsLost
+        expr: etcd_charm_backups_lost{juju_application="etcd"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ or $labels.juju_unit $labels.instance }} has lost all backups."
       - alert: EtcdBackupOverdue
         expr: max(etcd_charm_backup_overdue_seconds{juju_application="etcd"}) > 3600
         for: 5m

@@ -56,6 +56,7 @@ fn backups(facts: &Facts, now_s: u64) -> String {
         ("backups_configured", "Whether there is a store for backups.", Some(facts.has_store.into())),
         ("backup_service_up", "Whether the backup service reports.", is_up.map(u64::from)),
         ("backups_failing", "Whether it reports trouble.", standing.map(|it| it.trouble.is_some().into())),
+        ("backups_lost", "Whether the store has lost all backups.", figures.map(|it| it.is_lost.into())),
         (
             "backup_age_seconds",
             "Age of the last good full backup.",
@@ -97,11 +98,17 @@ mod tests {
 
     #[test]
     fn ages_grow_while_the_backup_service_is_silent() {
-        let figures =
-            Figures { backup_s: Some(900), due_s: Some(1500), behind_s: 3, drill: Some((800, true)) };
+        let figures = Figures {
+            backup_s: Some(900),
+            due_s: Some(1500),
+            behind_s: 3,
+            is_lost: true,
+            drill: Some((800, true)),
+        };
         let standing = Some(Standing { at_s: 1000, figures, ..Standing::default() });
         let mut facts = Facts { has_store: true, standing, certificates: vec![] };
-        let expected = "backups_configured 1,backup_service_up 0,backups_failing 0,backup_age_seconds 1100,\
+        let expected = "backups_configured 1,backup_service_up 0,backups_failing 0,backups_lost 1,\
+                        backup_age_seconds 1100,\
                         backup_overdue_seconds 500,backup_log_lag_seconds 3,drill_age_seconds 1200,drill_passed 1";
         assert_eq!(series(&backups(&facts, 2000)).join(","), expected);
         assert!(series(&backups(&facts, 1001)).contains(&"backup_service_up 1"));

@@ -151,6 +151,9 @@ pub struct Figures {
     pub due_s: Option<u64>,
     /// How far the log is behind, in seconds.
     pub behind_s: u64,
+    /// The store has lost all backups.
+    #[serde(default)]
+    pub is_lost: bool,
     /// When the last drill was done, and whether it has passed.
     pub drill: Option<(u64, bool)>,
 }

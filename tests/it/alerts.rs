@@ -97,6 +97,7 @@ const CASES: &[Case] = &[
     ("EtcdManyOpenFiles", 20, &["process_open_fds{} ?x20", "process_max_fds{} 100x20"], "81", "79"),
     ("EtcdBackupsStopped", 6, &["etcd_charm_backup_service_up{} ?"], "0x6", "1 1 0x4"),
     ("EtcdBackupsFailing", 11, &["etcd_charm_backups_failing{} ?"], "1x11", "0 0 1x9"),
+    ("EtcdBackupsLost", 2, &["etcd_charm_backups_lost{} ?x2"], "1", "0"),
     ("EtcdBackupOverdue", 9, &["etcd_charm_backup_overdue_seconds{} ?x9"], "3601", "3600"),
     ("EtcdBackupLogBehind", 2, &["etcd_charm_backup_log_lag_seconds{} ?x2"], "301", "300"),
     ("EtcdDrillFailed", 2, &["etcd_charm_drill_passed{} ?x2"], "0", "1"),

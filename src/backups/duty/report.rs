@@ -64,9 +64,14 @@ impl Duty {
                 backup_s: full.map(|full| local_s(full.id.at_ms / 1000)),
                 due_s: due_s.map(local_s),
                 behind_s: lag.at_least_s(),
+                is_lost: self.is_lost(),
                 drill: drill.filter(|_| sees).map(|drill| (local_s(drill.at_ms / 1000), drill.has_passed)),
             },
         }
+    }
+
+    fn is_lost(&self) -> bool {
+        self.is_missing || self.view().is_some_and(|view| view.is_lost)
     }
 
     fn log_in_words(&self) -> String {
@@ -87,11 +92,10 @@ impl Duty {
     /// Data would be lost if the cluster were lost now, or has been.
     fn grave(&self, due_s: Option<u64>, cause: Option<&str>) -> Option<String> {
         let because = |what: &str| format!("{what}: {}", cause.unwrap_or("see journalctl -u etcd-backup"));
-        let is_lost = self.is_missing || self.view().is_some_and(|view| view.is_lost);
         let held = if self.is_missing { "; until then none are taken" } else { "" };
         let is_overdue = due_s.is_some_and(|due_s| self.time().earliest_ms / 1000 > due_s + OVERDUE_S);
         let all = [
-            is_lost.then(|| format!("{MISSING}{held}")),
+            self.is_lost().then(|| format!("{MISSING}{held}")),
             self.is_superseded().then(|| SUPERSEDED.to_owned()),
             (self.memory.lag.at_least_s() >= FAR_BEHIND_S)
                 .then(|| because(self.what_lacks("the log is far behind"))),
