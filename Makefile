@@ -7,7 +7,7 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 # The tests and the demo find these through their environment.
 export ETCD_CHARM := $(CURDIR)/etcd_$(ARCHITECTURE).charm
 export TEST_CHARMS := $(CURDIR)/.cache/charms
-export RELEASED_CHARM := $(CURDIR)/.cache/released.charm
+export RELEASED_CHARMS := $(CURDIR)/.cache/released
 export ETCD_BINARIES := $(CURDIR)/.cache/etcd
 export ETCD_PACKAGES := $(CURDIR)/.cache/debs
 export CHARMCRAFT := $(CURDIR)/.cache/venv/bin/charmcraft

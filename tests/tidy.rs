@@ -33,9 +33,30 @@ struct Boundary {
 const BOUNDARIES: &[Boundary] = &[
     Boundary {
         why: "decisions and their types are pure: no tool, no process, no file, no clock",
-        inside: &["src/decide", "src/reason", "src/relations", "src/step", "src/world"],
+        inside: &[
+            "src/decide",
+            "src/reason",
+            "src/relations",
+            "src/step",
+            "src/world",
+            "src/backups/by_time",
+            "src/backups/catalog",
+            "src/backups/choice",
+            "src/backups/clocks",
+            "src/backups/duty",
+            "src/backups/flaws",
+            "src/backups/history",
+            "src/backups/kinship",
+            "src/backups/lag",
+            "src/backups/memory",
+            "src/backups/names",
+            "src/backups/plan",
+            "src/backups/retention",
+            "src/backups/view",
+        ],
         forbidden: &[
             "crate::act",
+            "crate::clock",
             "crate::observe",
             "crate::juju::tools",
             "crate::juju::Tools",
@@ -51,7 +72,7 @@ const BOUNDARIES: &[Boundary] = &[
     },
     Boundary {
         why: "observing and acting ask no rule: what they need is in the step, or follows from the world",
-        inside: &["src/act", "src/observe", "src/servers", "src/world"],
+        inside: &["src/act", "src/backups", "src/observe", "src/servers", "src/world"],
         forbidden: &["crate::decide", "decide::"],
     },
     Boundary {

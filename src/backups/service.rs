@@ -6,7 +6,6 @@
 
 #[cfg(target_arch = "x86_64")]
 #[cfg(test)]
-#[cfg(any())]
 mod against_etcd;
 mod chores;
 mod looking;

@@ -119,10 +119,10 @@ mod long {
     }
 
     #[test]
-    fn a_cluster_of_the_last_release_moves_to_all_of_it_under_load() {
+    fn a_cluster_of_an_earlier_release_moves_to_all_of_it_under_load() {
         let model = Model::new(PRESENT);
         model.deploy_easyrsa();
-        model.deploy_etcd_from(&given("RELEASED_CHARM"), "etcd", 3, &[]);
+        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("615d7cb.charm"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
         moves_to_all_of_it(&model);
     }

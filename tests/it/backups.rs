@@ -1,6 +1,9 @@
 //! Backups in real S3 servers: the day on which a model is lost, and the day on which somebody deletes too much.
 //! The pages about backups cover a directory as the store.
 
+mod format_1;
+mod truth;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -23,7 +26,7 @@ fn text(value: &Value) -> &str {
 }
 
 /// Returns the revision.
-fn put(model: &Model, words: &str) -> String {
+pub fn put(model: &Model, words: &str) -> String {
     let answer: Value =
         serde_json::from_str(&model.etcdctl("etcd/0", &format!("put {words} -w json"))).unwrap();
     answer["header"]["revision"].to_string()
@@ -52,7 +55,8 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     assert!(refused(&[&from, &identity]).contains("juju grant-secret"));
 
     model.run(&["grant-secret", "backup-key", "etcd"]);
-    model.run_action("etcd/0", &["restore", "revision=latest", &from, &identity]);
+    let restored = model.run_action("etcd/0", &["restore", "revision=latest", &from, &identity]);
+    assert!(text(&restored["restore"]["warning"]).contains("encrypted to the same key"), "{restored}");
     assert_eq!(["first", "meanwhile", "last"].map(|key| model.get("etcd/0", key)), ["1", "2", "3"]);
     let held = model.etcdctl("etcd/0", &format!("lease timetolive {lease} --keys"));
     assert!(held.contains("TTL(3000s)") && held.contains("[last]"), "{held}");
@@ -63,6 +67,8 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     let now = model.await_backups("etcd/0", &format!("to {revision},"));
     let old = |listed: &str| listed.split_once(&format!("source {source}\n")).unwrap().1.to_owned();
     assert_eq!(old(&now), old(&listed));
+    let restored_data = now.split("\nsource ").next().unwrap().rsplit("  timeline ").next().unwrap();
+    assert!(restored_data.contains("  encrypted") && !restored_data.contains("PLAIN"), "{now}");
     model.remove_relation("etcd", "s3-integrator");
     let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service 2>/dev/null; true";
     wait_until("the service and its keys to go", || model.shell("etcd/0", left).is_empty());

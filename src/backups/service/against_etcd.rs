@@ -16,13 +16,15 @@ use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 
 use super::*;
-use crate::backups::catalog::{Source, Timeline};
+use crate::backups::catalog::Source;
+use crate::backups::history::{self, History};
+use crate::backups::listing::{self, Depth};
+use crate::backups::plan::{Plan, to_revision};
 use crate::backups::progress::Progress;
-use crate::backups::rebuild::Rebuild;
+use crate::backups::rebuild::{Rebuild, Unsound};
 use crate::backups::seal::Keys;
+use crate::backups::spool::Spool;
 use crate::backups::store::Store;
-use crate::backups::{drill, listing};
-use crate::decide::backups::plan::{Plan, to_revision};
 use crate::etcd::test_server::{self, Binaries, Pki, Server, eventually};
 use crate::etcd::{self, Client, Hash};
 use crate::relations::s3::{Bucket, Secret};
@@ -37,8 +39,10 @@ struct Stage {
     settings: Settings,
     store: Store,
     kills: [Notify; 3],
+    /// A service that is killed stays down meanwhile.
+    is_down: [Cell<bool>; 3],
     /// The source's hash at some of its revisions.
-    hashes: RefCell<Vec<(i64, Hash)>>,
+    hashes: RefCell<Vec<Hash>>,
     writes: Cell<bool>,
 }
 
@@ -75,6 +79,8 @@ impl Stage {
         let settings = Settings {
             source: "etcd-1".to_owned(),
             cluster: servers[0].client.status().await.unwrap().cluster,
+            era: 0,
+            salt: Secret("salt".to_owned()),
             location: Location::Bucket(Box::new(Bucket::read(&bag, &bag, "backups").unwrap())),
             quota_bytes: 0,
             proxies: Default::default(),
@@ -86,7 +92,18 @@ impl Stage {
         };
         let (store, kills, hashes) =
             (Store::open(&settings).unwrap(), Default::default(), RefCell::default());
-        Stage { home, binaries, _pki: pki, servers, settings, store, kills, hashes, writes: Cell::new(true) }
+        Stage {
+            home,
+            binaries,
+            _pki: pki,
+            servers,
+            settings,
+            store,
+            kills,
+            is_down: Default::default(),
+            hashes,
+            writes: Cell::new(true),
+        }
     }
 
     fn start_s3(&self) -> Child {
@@ -106,6 +123,9 @@ impl Stage {
     /// Dropping it is what a kill does: nothing is saved.
     async fn service(&self, unit: usize) {
         loop {
+            while self.is_down[unit].get() {
+                sleep(SECOND / 5).await;
+            }
             let (common, programs) = (self.home.path().join(unit.to_string()), self.programs());
             let (work, reports) = (common.join("work"), common.join("reports"));
             let places = Places { common, work, reports, programs: Box::new(move || programs.clone()) };
@@ -146,11 +166,8 @@ impl Stage {
             if round % 3 == 1 {
                 let _ = raw.lease_revoke(lease).await;
             }
-            if let Ok(revision) = client.confirm_quorum().await
-                && let Ok(hash) = client.hash_at(revision).await
-            {
-                self.hashes.borrow_mut().push((revision, hash));
-            }
+            let hash = client.hash_at(None).await;
+            self.hashes.borrow_mut().extend(hash.ok());
             sleep(SECOND / 4).await;
         }
     }
@@ -174,36 +191,54 @@ impl Stage {
             .await;
     }
 
-    async fn source(&self, is_ready: fn(&Source) -> bool) -> Source {
-        until("the store", async || listing::source(&self.store, "etcd-1").await.ok().filter(is_ready)).await
+    async fn source(&self, is_ready: impl Fn(&Source) -> bool) -> Source {
+        until("the store", async || {
+            listing::source(&self.store, "etcd-1", Depth::All).await.ok().filter(&is_ready)
+        })
+        .await
     }
 
-    /// Returns the timeline once it has everything.
-    async fn disturb(&self, mut s3: Child) -> (Timeline, Child) {
+    fn work(&self, unit: usize) -> PathBuf {
+        self.home.path().join(format!("{unit}/work"))
+    }
+
+    /// The unit that writes the newest timeline.
+    async fn writer(&self) -> usize {
+        let newest = self.source(|_| true).await.timelines.last().unwrap().id;
+        let writes = |unit: &usize| {
+            remembered::read(&self.work(*unit)).runs.iter().any(|it| it.origin.timeline == newest)
+        };
+        (0..3).find(writes).unwrap()
+    }
+
+    /// Returns the store once it has everything.
+    async fn disturb(&self, mut s3: Child) -> (Source, Child) {
         let source = self.source(|source| !source.drills.is_empty()).await;
         assert!(
             source.drills[0].has_passed,
             "{:?}",
             self.store.beginning(&format!("etcd-1/{}", source.drills[0]), 999).await.map(String::from_utf8)
         );
-        self.kills[self.leader().await].notify_one();
+        let first = self.writer().await;
+        self.kills[first].notify_one();
         self.rounds(6).await;
         self.move_leader().await;
-        self.rounds(6).await;
+
+        self.is_down[first].set(true);
+        self.kills[first].notify_one();
+        let continues =
+            |source: &Source| history::newest(source).is_some_and(|newest| newest.parts.len() > 1);
+        self.source(continues).await;
+        let second = self.writer().await;
+        self.is_down[first].set(false);
 
         s3.kill().await.unwrap();
-        let revision = self.hashes.borrow().last().unwrap().0;
-        self.rounds(6).await;
-        let spooled = |unit: usize| {
-            crate::backups::spool::Spool(self.home.path().join(format!("{unit}/work/spool")))
-                .waiting()
-                .unwrap()
-        };
-        let has_more =
-            || (0..3).flat_map(spooled).map(|(_, it)| it.last.revision).max().filter(|last| *last > revision);
+        let revision = self.hashes.borrow().last().unwrap().revision;
+        let spooled = || Spool::open(self.work(second).join(backups::SPOOL)).unwrap().waiting().pop();
+        let has_more = || spooled().map(|it| it.last.revision).filter(|last| *last > revision);
         let recorded = until("a spooled segment", async || has_more()).await;
         eventually(|| self.servers[0].client.compact(recorded - 1, true)).await.unwrap();
-        self.kills[self.leader().await].notify_one();
+        self.kills[second].notify_one();
         self.rounds(6).await;
         self.move_leader().await;
         self.rounds(6).await;
@@ -211,23 +246,16 @@ impl Stage {
         self.rounds(6).await;
 
         self.writes.set(false);
-        let last = self.hashes.borrow().last().unwrap().0;
-        let mut timeline = self.source(|_| true).await.timelines.remove(0);
-        let is_whole = async || {
-            let mut timeline = timeline.clone();
-            drill::await_log(&self.store, &mut timeline, last).await.ok()?;
-            timeline.spans().first().is_some_and(|span| span.to.revision >= last).then_some(timeline)
-        };
-        timeline = until("a log without a hole", is_whole).await;
-        (timeline, s3)
+        let last = self.hashes.borrow().last().unwrap().revision;
+        (self.source(|source| whole(source).is_some_and(|it| it.restorable() >= last)).await, s3)
     }
 
     /// From the first full backup, so that all of the log is used.
     async fn rebuilt<T>(
         &self,
-        timeline: &Timeline,
+        history: &History<'_>,
         revision: i64,
-        then: impl AsyncFnOnce(&Rebuild<'_>, &Plan<'_>) -> Result<T>,
+        then: impl AsyncFnOnce(&Rebuild<'_>, &Plan) -> Result<T>,
     ) -> Result<T> {
         let workshop = tempfile::tempdir().unwrap();
         let rebuild = Rebuild {
@@ -239,44 +267,54 @@ impl Stage {
         };
         then(
             &rebuild,
-            &to_revision(timeline, revision, Some(timeline.fulls[0].id)).map_err(anyhow::Error::msg)?,
+            &to_revision(history, revision, Some(history.fulls[0].id)).map_err(anyhow::Error::msg)?,
         )
         .await
     }
 
-    async fn check(&self, timeline: &Timeline) {
+    async fn check(&self, history: &History<'_>) {
         let mut hashes = self.hashes.take();
-        hashes.retain(|(revision, _)| *revision > timeline.fulls[0].id.revision);
+        hashes.retain(|hash| {
+            (history.fulls[0].id.revision + 1..=history.restorable()).contains(&hash.revision)
+        });
         // One from each tenth of the history.
         let mut seeded = TestRunner::default();
-        let any = |part: &[(i64, Hash)]| select(part.to_vec()).new_tree(&mut seeded).unwrap().current();
+        let any = |part: &[Hash]| select(part.to_vec()).new_tree(&mut seeded).unwrap().current();
         let chosen: Vec<_> = hashes.rchunks(hashes.len() / 10).take(10).map(any).collect();
         for some in chosen.chunks(5) {
-            join_all(some.iter().map(async |&(revision, wanted)| {
+            join_all(some.iter().map(async |&wanted| {
+                let revision = wanted.revision;
                 let hash = async |scratch: &Client| {
                     if wanted.compacted > 0 {
                         scratch.compact(wanted.compacted, true).await?;
                     }
-                    Ok(scratch.hash_at(revision).await?)
+                    Ok(scratch.hash_at(None).await?)
                 };
-                let replay = async |rebuild: &Rebuild<'_>, plan: &Plan<'_>| {
+                let replay = async |rebuild: &Rebuild<'_>, plan: &Plan| {
                     rebuild.unpack(plan).await?;
                     rebuild.replay(plan, hash).await
                 };
-                let (reached, found) = Box::pin(self.rebuilt(timeline, revision, replay)).await.unwrap();
+                let (reached, found) = Box::pin(self.rebuilt(history, revision, replay)).await.unwrap();
                 assert_eq!((reached.revision, found), (revision, wanted));
             }))
             .await;
         }
 
-        let name = timeline.path(&timeline.fulls[0].object());
+        let name = history.source.path(&history.fulls[0].object());
         let mut object = self.store.beginning(&name, u64::MAX).await.unwrap();
         *object.last_mut().unwrap() ^= 1;
         self.store.put(&name, object).await.unwrap();
-        let snapshot = async |rebuild: &Rebuild<'_>, plan: &Plan<'_>| rebuild.snapshot(plan).await;
-        let error = Box::pin(self.rebuilt(timeline, chosen[0].0, snapshot)).await.unwrap_err();
+        let snapshot = async |rebuild: &Rebuild<'_>, plan: &Plan| rebuild.snapshot(plan).await;
+        let error = Box::pin(self.rebuilt(history, chosen[0].revision, snapshot)).await.unwrap_err();
         assert_eq!(error.to_string(), format!("{name} is damaged"));
+        assert!(error.is::<Unsound>());
     }
+}
+
+/// A history that has no hole since the very first backup.
+fn whole(source: &Source) -> Option<History<'_>> {
+    let is_whole = |history: &History<'_>| history.spans().len() == 1 && history.parts.len() > 1;
+    history::all(source).into_iter().filter(is_whole).max_by_key(History::restorable)
 }
 
 async fn until<T>(what: &str, found: impl AsyncFn() -> Option<T>) -> T {
@@ -295,11 +333,11 @@ async fn every_revision_is_rebuilt(minor: u64) {
     let stage = Stage::new(minor).await;
     let s3 = stage.start_s3();
     let services = join_all((0..3).map(|unit| stage.service(unit)));
-    let (timeline, _s3) = tokio::select! {
+    let (source, _s3) = tokio::select! {
         _ = services => unreachable!(),
         (disturbed, ()) = Box::pin(async { tokio::join!(stage.disturb(s3), stage.write()) }) => disturbed,
     };
-    stage.check(&timeline).await;
+    stage.check(&whole(&source).unwrap()).await;
 }
 
 #[tokio::test]

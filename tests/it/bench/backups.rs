@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use super::snapshots::RECORDS;
 use super::{median, tell, verdict};
-use crate::PRESENT;
-use crate::backups::cluster;
-use crate::sim::{Bucket, Model, S3, given};
+use crate::backups::{cluster, put};
+use crate::sim::{Bucket, Kind, Model, S3, given, wait_until};
 use crate::snapshots::fill;
+use crate::{COMING_ETCD, PRESENT};
 
 const COLUMNS: [&str; 6] = ["what", "the charm", "beside", "ratio", "target", "met"];
 const UNIT: &str = "etcd/0";
@@ -51,6 +51,11 @@ fn a_large_database_is_timed_beside_the_same_work_by_hand() {
 #[test]
 fn the_log_is_timed_beside_a_bare_loop_and_beside_no_log() {
     tell("the log", &COLUMNS, &the_log());
+}
+
+#[test]
+fn a_large_deletion_is_timed_beside_a_bare_watcher() {
+    tell("a large deletion", &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
 }
 
 /// Once the service has done its first backup and drill, and is idle.
@@ -158,5 +163,52 @@ fn the_log() -> [Vec<String>; 4] {
         row("99th percentile at 1,000 writes a second", "ms", &percentiles, 1.15),
         row("from a write until the store lists it", "s", &delay, 1.0),
         memory,
+    ]
+}
+
+fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
+    let model = cluster(kind, 1, &["backup_schedule=yearly"]);
+    model.settle(1);
+    model.make_bucket(Bucket::MinioOnTrack2, None);
+    model.await_backups(UNIT, "last drill passed");
+    model.run(&["scp", &given("BENCH_LOAD").display().to_string(), &format!("{UNIT}:/root/load")]);
+    let fill = |words| model.shell(UNIT, &format!("/root/load fill {MEMBER} {words}")).trim().to_owned();
+    let stored = |revision: &str| model.await_backups(UNIT, &format!("to {revision},"));
+    let used_s = || {
+        let line =
+            format!("awk '{{ print ($14 + $15) / 100 }}' /proc/{}/stat", model.server_pid(UNIT).trim());
+        model.shell(UNIT, &line).trim().parse::<f64>().unwrap()
+    };
+    // Returns the seconds from the answer to the last write until `arrive` has returned, and etcd's processor time.
+    let delete = |arrive: &mut dyn FnMut(&str)| {
+        let before_s = used_s();
+        model.etcdctl(UNIT, "--command-timeout 60s del /registry/ --prefix");
+        let revision = put(&model, "after all");
+        (seconds(|| arrive(&revision)), used_s() - before_s)
+    };
+    let (mut delays, mut costs) = (Vec::new(), Vec::new());
+    for _ in 0..3 {
+        stored(&fill("200000 1"));
+        let (delay_s, cost_s) = delete(&mut |revision| drop(stored(revision)));
+        model.shell(UNIT, "systemctl stop etcd-backup; rm -f /root/watching");
+        fill("200000 1");
+        let mut watcher = model.start(&["ssh", UNIT, &format!("/root/load watch {MEMBER} >/dev/null")]);
+        wait_until("a watch", || model.shell(UNIT, "ls /root").contains("watching"));
+        let (_, bare_s) = delete(&mut |_| assert!(watcher.wait().unwrap().success()));
+        model.shell(UNIT, "systemctl start etcd-backup");
+        delays.push((delay_s, 10.0));
+        costs.push((cost_s, bare_s));
+    }
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    fill("200000 1");
+    model.etcdctl(UNIT, "--command-timeout 60s del /registry/ --prefix");
+    let last = fill("1000 200000");
+    model.shell(UNIT, "systemctl start etcd-backup");
+    assert!(!stored(&last).contains("hole"));
+    let version = kind.channel.trim_end_matches("/stable");
+    vec![
+        row(&format!("until the store lists it, {version}"), "s", &delays, 1.0),
+        row(&format!("etcd's processor time, {version}"), "s", &costs, 2.0),
+        memory(&model, &format!("catching up, {version}")),
     ]
 }

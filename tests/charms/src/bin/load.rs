@@ -2,13 +2,17 @@
 //!
 //! - `load fast URL COUNT CLIENTS` sends `COUNT` transactions, each client one after another; prints the last revision.
 //! - `load steady URL COUNT` sends a thousand a second, answered or not; prints their 99th percentile in milliseconds.
+//! - `load fill URL COUNT BYTES` puts `COUNT` keys like those of Kubernetes, with values of that size; prints the last revision.
+//! - `load watch URL` watches all keys until the key `after` is written; prints the number of events.
 
 use std::fs;
 use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use etcd_client::{Certificate, Client, ConnectOptions, Identity, KvClient, TlsOptions, Txn, TxnOp};
+use etcd_client::{
+    Certificate, Client, ConnectOptions, Identity, KvClient, TlsOptions, Txn, TxnOp, WatchOptions,
+};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -17,20 +21,26 @@ async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let figure = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["fast", url, count, clients] => {
-            fast(connect(url).await?, count.parse()?, clients.parse()?).await?.to_string()
+            fast(connect(url).await?.kv_client(), count.parse()?, clients.parse()?).await?.to_string()
         }
-        ["steady", url, count] => steady(connect(url).await?, count.parse()?).await?.to_string(),
-        _ => bail!("usage: load fast URL COUNT CLIENTS | load steady URL COUNT"),
+        ["steady", url, count] => steady(connect(url).await?.kv_client(), count.parse()?).await?.to_string(),
+        ["fill", url, count, bytes] => {
+            fill(connect(url).await?, count.parse()?, bytes.parse()?).await?.to_string()
+        }
+        ["watch", url] => watch(connect(url).await?).await?.to_string(),
+        _ => bail!(
+            "usage: load fast URL COUNT CLIENTS | load steady URL COUNT | load fill URL COUNT BYTES | load watch URL"
+        ),
     };
     Ok(writeln!(std::io::stdout(), "{figure}")?)
 }
 
-async fn connect(url: &str) -> Result<KvClient> {
+async fn connect(url: &str) -> Result<Client> {
     let file = |name| fs::read(format!("/var/snap/etcd/common/{name}"));
     let tls = TlsOptions::new()
         .ca_certificate(Certificate::from_pem(file("ca.crt")?))
         .identity(Identity::from_pem(file("client.crt")?, file("client.key")?));
-    let mut client = Client::connect([url], Some(ConnectOptions::new().with_tls(tls))).await?.kv_client();
+    let mut client = Client::connect([url], Some(ConnectOptions::new().with_tls(tls))).await?;
     client.get("load", None).await?;
     Ok(client)
 }
@@ -66,4 +76,35 @@ async fn steady(client: KvClient, count: u64) -> Result<f64> {
     let mut times: Vec<Duration> = all.join_all().await.into_iter().collect::<Result<_>>()?;
     times.sort();
     Ok(times[times.len() * 99 / 100].as_secs_f64() * 1000.0)
+}
+
+async fn fill(mut client: Client, count: usize, bytes: usize) -> Result<i64> {
+    let (at_once, mut revision) = ((100_000 / bytes.max(1)).clamp(1, 125), 0);
+    for first in (0..count).step_by(at_once) {
+        let key =
+            |number| format!("/registry/configmaps/a-namespace-of-many/an-object-with-a-name-{number:08}");
+        let puts = (first..count.min(first + at_once))
+            .map(|number| TxnOp::put(key(number), vec![b'x'; bytes], None));
+        revision = client
+            .txn(Txn::new().and_then(puts.collect::<Vec<_>>()))
+            .await?
+            .header()
+            .map_or(0, |it| it.revision());
+    }
+    Ok(revision)
+}
+
+async fn watch(client: Client) -> Result<usize> {
+    let mut watcher = client.watch_client().max_decoding_message_size(usize::MAX);
+    let (mut stream, mut count) = (watcher.watch("", Some(WatchOptions::new().with_all_keys())).await?, 0);
+    while let Some(response) = stream.message().await? {
+        if response.created() {
+            fs::write("/root/watching", "")?;
+        }
+        count += response.events().len();
+        if response.events().iter().any(|event| event.kv().is_some_and(|pair| pair.key() == b"after")) {
+            return Ok(count);
+        }
+    }
+    bail!("the watch has ended")
 }

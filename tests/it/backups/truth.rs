@@ -1,0 +1,256 @@
+//! Faults that could make the backups say something untrue, with a real etcd. The simulation in
+//! `src/backups/simulation.rs` has the same in every combination.
+
+use super::{cluster, put, text};
+use crate::PRESENT;
+use crate::sim::{Active, Model, wait_until};
+
+pub(super) const UNIT: &str = "etcd/0";
+/// Shell: what the service tells Nagios.
+const VERDICT: &str = "cut -d ' ' -f 2- /run/etcd-backup/nagios";
+
+/// One unit whose store is a share.
+pub(super) fn with_share(options: &[&str]) -> Model {
+    let model = cluster(PRESENT, 1, options);
+    model.settle(1);
+    model.shell(UNIT, "mkdir /srv/b; mount -t tmpfs -o size=2g share /srv/b");
+    model.configure("backup_directory=/srv/b").settle(1);
+    model.await_backups(UNIT, "last drill passed");
+    model
+}
+
+/// Writes, and returns the revision once the store has it.
+pub(super) fn store(model: &Model, words: &str) -> String {
+    let revision = put(model, words);
+    model.await_backups(UNIT, &format!("to {revision},"));
+    revision
+}
+
+/// The revision that a restore with these parameters would give, or why it is refused.
+pub(super) fn checked(model: &Model, unit: &str, words: &[&str]) -> Result<String, String> {
+    let (results, failure) = model.action(unit, &[&["restore", "check=true"], words].concat());
+    failure.map_or_else(|| Ok(text(&results["snapshot"]["source-revision"]).to_owned()), Err)
+}
+
+/// `time=` with the present time.
+pub(super) fn now(model: &Model) -> String {
+    format!("time={}", model.shell(UNIT, "date --rfc-3339=ns").trim())
+}
+
+#[track_caller]
+pub(super) fn await_health(model: &Model, unit: &str, words: &str) {
+    let state =
+        || model.action(unit, &["health"]).0["backups"]["state"].as_str().unwrap_or_default().to_owned();
+    wait_until(&format!("{words:?} in the health of the backups"), || {
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        state().starts_with(words)
+    });
+}
+
+#[test]
+fn a_restore_gives_the_true_state_or_an_error() {
+    let model = with_share(&[]);
+    a_missing_revision_is_a_hole(&model);
+    two_histories_are_never_mixed(&model);
+    a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
+    model.assert_no_hook_failed();
+}
+
+fn a_missing_revision_is_a_hole(model: &Model) {
+    let (before, lost) = (store(model, "precious old"), store(model, "precious new"));
+    let time = now(model);
+    assert_eq!(checked(model, UNIT, &[&time]), Ok(lost.clone()));
+    model.run_action(UNIT, &["create-backup"]);
+    model.shell(UNIT, &format!("rm /srv/b/*/*/log/$(printf %019d {lost})-*"));
+    let told = checked(model, UNIT, &[&time]).unwrap_err();
+    assert!(
+        told.contains(&format!("revision={before} is the last before it, and revision={lost} the first")),
+        "{told}"
+    );
+    await_health(model, UNIT, &format!("the log lacks revisions {lost} to {lost}"));
+    assert!(model.run_action(UNIT, &["create-backup", "accept-loss=true"])["backup"]["accepted"].is_string());
+    await_health(model, UNIT, "ok");
+}
+
+/// The service is held until clients have written past the store's revision.
+fn two_histories_are_never_mixed(model: &Model) {
+    let with_etcd_down = |line: &str| {
+        model.shell(UNIT, &format!("cd /var/snap/etcd/current; systemctl stop snap.etcd.etcd; {line}; systemctl start snap.etcd.etcd"));
+        wait_until("etcd", || {
+            model.attempt(&["ssh", UNIT, "bash -lc 'etcdctl get precious'"]).status.success()
+        });
+    };
+    with_etcd_down("cp -a member /root/then");
+    put(model, "undone/1 x");
+    let undone = store(model, "undone/2 x");
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    with_etcd_down("rm -r member; cp -a /root/then member");
+    let last = ["real/1 x", "real/2 x", "real/3 x"].map(|words| put(model, words))[2].clone();
+    model.shell(UNIT, "systemctl start etcd-backup");
+    assert_eq!(model.await_backups(UNIT, &format!("to {last},")).matches("  timeline ").count(), 2);
+    let keys = |revision: &str| {
+        let results = model.run_action(UNIT, &["restore", "check=true", &format!("revision={revision}")]);
+        text(&results["snapshot"]["keys"]).to_owned()
+    };
+    assert_eq!([keys("latest"), keys(&undone)], ["4", "3"]);
+}
+
+fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
+    model.etcdctl(UNIT, &format!("compact --physical {}", store(model, "compacted yes")));
+    model.shell(
+        UNIT,
+        r#"cd /srv/b; ln -s . loop; touch "$(printf 'Icon\r')" "$(printf '\334b')"; seq 10200 | xargs touch"#,
+    );
+    model.run_action(UNIT, &["create-backup"]);
+    assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["outcome"], "passed");
+    assert!(checked(model, UNIT, &["backup-id=latest"]).is_ok());
+    assert!(!text(&model.run_action(UNIT, &["list-backups"])["output"]).contains("not shown"));
+}
+
+#[test]
+fn the_service_remembers_and_reports_what_it_cannot_do() {
+    let model = with_share(&[]);
+    the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(&model);
+    a_damaged_segment_is_found(&model);
+    an_unmounted_share_is_critical_until_it_is_accepted(&model);
+    model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null");
+    let other = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
+    model.run(&[
+        "config",
+        "etcd",
+        "backup_identity=/root/key",
+        &format!("backup_recipients={}", other.trim()),
+    ]);
+    await_health(&model, UNIT, "backup_identity: it has no key for backup_recipients");
+    assert!(model.await_backups(UNIT, "  encrypted").contains("PLAIN TEXT"));
+    model.assert_no_hook_failed();
+}
+
+fn the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(model: &Model) {
+    store(model, "first 1");
+    model.shell(
+        UNIT,
+        "systemctl stop etcd-backup; rm -r /run/etcd-backup; mkdir /srv/away; mount --bind /srv/b /srv/away",
+    );
+    model.shell(UNIT, "umount /srv/b; rmdir /srv/b; systemctl start etcd-backup");
+    let wanted = put(model, "second 2");
+    assert!(model.run_action(UNIT, &["compact"])["warning"].is_null());
+    model.reset("backup_directory").wait_for(
+        UNIT,
+        Active,
+        "waits in /var/lib/etcd-charm/waiting-log for the next one",
+    );
+    model.shell(UNIT, "mkdir /srv/b; mount --bind /srv/away /srv/b");
+    model.configure("backup_directory=/srv/b").settle(1);
+    store(model, "third 3");
+    assert_eq!(checked(model, UNIT, &[&format!("revision={wanted}")]), Ok(wanted));
+}
+
+/// A drill that fails is followed by a full backup, and by a round of reading back.
+fn a_damaged_segment_is_found(model: &Model) {
+    let revision = store(model, "damaged soon");
+    model.shell(UNIT, &format!("truncate -s -1 /srv/b/*/*/log/$(printf %019d {revision})-*"));
+    let told = model.failing_action(UNIT, &["verify-backup"]);
+    assert!(told.starts_with("the drill has failed") && told.contains("/log/"), "{told}");
+    model.await_backups(UNIT, &format!("only in the log, at revision {revision}"));
+    assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["replayed-revisions"], "0");
+    await_health(model, UNIT, "the drill of the backup");
+}
+
+fn an_unmounted_share_is_critical_until_it_is_accepted(model: &Model) {
+    model.shell(UNIT, "umount -l /srv/b");
+    put(model, "meanwhile 4");
+    await_health(model, UNIT, "the store has lost all backups");
+    assert!(model.shell(UNIT, VERDICT).starts_with("CRITICAL: the store has lost"));
+    assert!(model.failing_action(UNIT, &["create-backup"]).contains("accept-loss=true"));
+    assert_eq!(model.shell(UNIT, "ls /srv/b"), "", "nothing is written to the mount point");
+    model.run_action(UNIT, &["create-backup", "accept-loss=true"]);
+    store(model, "afterwards 5");
+    await_health(model, UNIT, "ok");
+}
+
+mod long {
+    use super::*;
+    use crate::sim::{Bucket, S3};
+
+    fn with_bucket(units: u32, bucket: Bucket) -> Model {
+        let model = cluster(PRESENT, units, &[]);
+        model.settle(units as usize);
+        // Its full backups are uploaded in parts.
+        crate::snapshots::fill(&model, 0..12, "os.urandom(1 << 20)");
+        model.make_bucket(bucket, None);
+        model.await_backups(UNIT, "last drill passed");
+        await_health(&model, UNIT, "ok");
+        model
+    }
+
+    #[test]
+    fn a_store_that_hangs_and_a_service_that_keeps_dying_are_reported() {
+        let model = with_bucket(1, Bucket::SeaweedOnTrack1);
+        let signal =
+            |name| model.shell(S3, &format!("kill -{name} $(systemctl show -p MainPID --value s3-server)"));
+        signal("STOP");
+        await_health(&model, UNIT, "the store has not answered");
+        signal("CONT");
+        await_health(&model, UNIT, "ok");
+
+        let line = "until [ -e /root/enough ]; do pid=$(systemctl show -p MainPID --value etcd-backup); \
+                    [ $pid = 0 ] || { sleep 3; kill -9 $pid; touch /root/killed; }; sleep 0.2; done";
+        let mut killer = model.start(&["ssh", UNIT, line]);
+        wait_until("a kill", || model.shell(UNIT, "ls /root").contains("killed"));
+        put(&model, "never stored");
+        await_health(&model, UNIT, "the log is behind");
+        model.shell(UNIT, "touch /root/enough");
+        killer.wait().unwrap();
+        await_health(&model, UNIT, "ok");
+    }
+
+    #[test]
+    fn an_old_majority_that_returns_after_a_recovery_stops_its_backups() {
+        let model = with_bucket(3, Bucket::MinioOnTrack2);
+        model.make_leader(UNIT).wait_all_idle();
+        let (lost, status) = (["etcd/1", "etcd/2"], model.status());
+        model.kill_machines(lost);
+        model.check(UNIT).run_action(UNIT, &["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"]);
+        let revision = store(&model, "state new");
+        // Their hooks do not run, as while the controller is away.
+        model.run(&["model-config", "automatically-retry-hooks=false"]);
+        for unit in lost {
+            let address = text(&status["applications"]["etcd"]["units"][unit]["public-address"]);
+            model.shell(UNIT, &format!("ip route add blackhole {address}"));
+            model.kill_hooks(unit, &[]);
+        }
+        model.start_machines(lost);
+        let report = |unit| model.attempt(&["ssh", unit, VERDICT]).stdout;
+        wait_until("both to stop", || {
+            lost.map(report).iter().all(|told| told.starts_with(b"CRITICAL: this member predates"))
+        });
+        assert_eq!(model.await_backups(UNIT, "restorable").matches("  timeline ").count(), 2);
+        assert_eq!(checked(&model, UNIT, &["revision=latest"]), Ok(revision));
+    }
+
+    #[test]
+    fn a_time_at_which_a_unit_with_its_own_disk_was_cut_off_is_refused_there() {
+        let model = cluster(PRESENT, 3, &[]);
+        model.settle(3);
+        model.run(&["exec", "--application", "etcd", "--", "mkdir", "/srv/b"]);
+        model.configure("backup_directory=/srv/b").make_leader("etcd/2").settle(3);
+        let before = store(&model, "precious old");
+        model.await_backups("etcd/2", &format!("to {before},"));
+        model.run(&["lab", "cut", "etcd/2"]);
+        wait_until("a write", || {
+            model.attempt(&["ssh", UNIT, "bash -lc 'etcdctl put precious new'"]).status.success()
+        });
+        let after = store(&model, "more x");
+        await_health(&model, UNIT, "ok");
+        std::thread::sleep(std::time::Duration::from_secs(12));
+        let time = now(&model);
+        model.run(&["lab", "heal", "etcd/2"]);
+        model.await_backups("etcd/2", &format!("to {after},"));
+        let told = checked(&model, "etcd/2", &[&time]).unwrap_err();
+        assert!(
+            told.contains(&format!("revision={before} had happened by then, and revision={after} may have")),
+            "{told}"
+        );
+    }
+}
