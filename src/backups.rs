@@ -1,8 +1,8 @@
 //! Backups in a store: full ones on a schedule, and a log of every change in between.
 //!
 //! The [`service`] takes them, without Juju; actions use the same parts. What is in a store is described by its
-//! [`names`] alone, objects never change, and nothing that is read from a store is trusted. Every decision is in a
-//! file that says "Pure", and the simulation runs those: start with [`duty`] for the service, [`history`] for what a
+//! [`names`] alone, objects never change, and nothing that is read from a store is trusted. The rules are in the
+//! files that say "Pure", and the simulation runs those: start with [`duty`] for the service, [`history`] for what a
 //! store means, and [`choice`] for a restore.
 
 pub(crate) mod by_time;

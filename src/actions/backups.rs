@@ -70,7 +70,8 @@ impl Opened<'_> {
     async fn accept_loss(&self) -> Result<Vec<String>> {
         let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
         let mut accepted = Vec::new();
-        for flaw in flaws::since(&history::all(&source), 0) {
+        let first = remembered::read(Path::new(backups::WORK)).first_landmark();
+        for flaw in flaws::since(&history::all(&source), first, 0) {
             if !source.accepted.contains(&flaw.after) {
                 self.store.put(&source.path(&format!("{ACCEPTED}{}", flaw.after)), Vec::new()).await?;
                 accepted.push(flaw.words);
@@ -122,12 +123,15 @@ pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<Stri
     record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
     let (since, mut has_said) = (Instant::now(), false);
     loop {
-        let (_, tip) =
-            remembered::read(Path::new(backups::WORK)).position.filter(|(_, it)| it.revision < revision)?;
+        if remembered::read(Path::new(backups::WORK))
+            .position
+            .is_some_and(|(_, tip)| tip.revision >= revision)
+        {
+            return None;
+        }
         if since.elapsed() >= RECORDING {
-            let first = tip.revision + 1;
             return Some(format!(
-                "the backups' log may lack revisions {first} to {revision}, which are given up: see health"
+                "the backups' log has not reached revision {revision}, and may now have a hole: run health"
             ));
         }
         if !std::mem::replace(&mut has_said, true) {

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::history::History;
-use super::names::{Point, Segment, TimelineId};
+use super::names::{Link, Point, Segment, TimelineId};
 use super::plan::{self, Plan, SEE};
 use super::times;
 
@@ -61,18 +61,31 @@ pub(crate) fn plan(
     let why_not = match outcome {
         Err(Refusal::Contradiction(why)) => return Err(why),
         Err(Refusal::Unknown(why)) => why,
-        Ok(_) => String::new(),
+        Ok(_) => format!("two timelines differ about {}: give revision= instead; {SEE}", times::text(at_ms)),
     };
     // Two units may have recorded at once, of which one has seen more.
     let is_kin = |other: &&History<'_>| {
         let (id, own) = (other.id(), last.id());
         id.cluster == own.cluster && (id.era == own.era || id.era.is_none() && own.era.is_some())
     };
+    // A cluster that is set back to an earlier state has had others in between.
+    let is_overtaken = |known: &Point| {
+        let is_after = |it: Segment| match it.first.revision > known.revision {
+            true => it.last.at_ms > known.at_ms,
+            false => it.timeline.is_proved() && it.first.at_ms > known.at_ms + SLACK_MS,
+        };
+        histories
+            .iter()
+            .filter(is_kin)
+            .flat_map(History::segments)
+            .filter(|it| it.last.at_ms <= at_ms)
+            .any(is_after)
+    };
     let answers = histories.iter().filter(is_kin).filter_map(|it| Some((answer(it)?.ok()?, it)));
-    let plans = answers.map(|(revision, history)| {
+    let plans = answers.filter(|(known, _)| !is_overtaken(known)).map(|(Point { revision, .. }, history)| {
         // A later full backup may have the same revision, but other users.
         let by_then =
-            history.whole_fulls().rfind(|full| full.id.at_ms <= at_ms && full.id.revision == revision);
+            history.whole_fulls().rfind(|full| full.id.at_ms <= at_ms && full.id.revision <= revision);
         (revision, plan::to_revision(history, revision, base.or(by_then.map(|full| full.id))))
     });
     plans
@@ -81,17 +94,21 @@ pub(crate) fn plan(
         .map_or(Err(why_not), |(_, plan)| plan)
 }
 
-/// `None` if the history had not begun.
+/// The last revision by that time, and by when it had happened; `None` if the history had not begun.
 fn revision(
     history: &History<'_>,
     at_ms: u64,
     read: &Read,
     present: Option<(TimelineId, i64)>,
-) -> Option<Result<i64, Refusal>> {
+) -> Option<Result<Point, Refusal>> {
     let whole = |segment: Segment| vec![Stretch { first: segment.first, last: segment.last }];
     let log: Vec<Stretch> =
         history.segments().flat_map(|it| read.get(&it).cloned().unwrap_or_else(|| whole(it))).collect();
-    let founded = history.parts[0].0.origin.filter(|origin| !origin.continues).map(|origin| origin.point());
+    let founded = history.parts[0]
+        .0
+        .origin
+        .filter(|origin| origin.link != Link::Continues)
+        .map(|origin| origin.point());
     let fulls = history.fulls.iter().map(|full| full.id);
     let points: Vec<Point> = log.iter().map(|stretch| stretch.last).chain(fulls).chain(founded).collect();
     let timely = points.iter().filter(|point| point.at_ms <= at_ms);
@@ -130,7 +147,7 @@ fn revision(
     let is_present = present.is_some_and(|(id, present)| id == history.id() && revision >= present);
     let lasted_ms = next.map(|next| next.at_ms).max(unproved_until_ms(history, revision, at_ms));
     if is_present || lasted_ms.is_some_and(|lasted_ms| lasted_ms + DOUBT_MS >= at_ms) {
-        return Some(Ok(revision));
+        return Some(Ok(known));
     }
     let possible =
         log.iter().filter(|stretch| stretch.first.at_ms < at_ms).map(|stretch| stretch.last.revision);
@@ -199,6 +216,15 @@ mod tests {
             let told = at(&lines, at_s, None).unwrap_err();
             assert!(told.contains(why), "{told}");
         }
+    }
+
+    #[test]
+    fn a_later_full_backup_of_the_same_revision_is_not_used() {
+        let mut line = timeline(id(1), &[5, 9], &[(6, 9)]);
+        line.fulls[1].id.at_ms = 90_000;
+        let source = source([line]);
+        let plan = plan(&history::all(&source), 50_000, &Read::new(), Some((id(1), 9)), None).unwrap();
+        assert_eq!((plan.full.id, plan.revision), (point(5), 9));
     }
 
     #[test]

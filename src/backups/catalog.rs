@@ -185,7 +185,13 @@ pub(crate) mod tests {
     /// Makes it continue the timeline with the number before its own.
     pub(crate) fn continuing(revision: i64, timeline: Timeline) -> Timeline {
         let (parent, at_ms) = (Some(id(timeline.id.number - 1)), point(revision).at_ms);
-        let origin = Origin { timeline: timeline.id, tip: tip(revision), at_ms, parent, continues: true };
+        let origin = Origin {
+            timeline: timeline.id,
+            tip: tip(revision),
+            at_ms,
+            parent,
+            link: crate::backups::names::Link::Continues,
+        };
         Timeline { origin: Some(origin), ..timeline }
     }
 

@@ -2,7 +2,7 @@
 
 use super::by_time::{self, Read};
 use super::history::History;
-use super::names::Point;
+use super::names::{Link, Point};
 use super::plan::{self, Plan};
 use crate::etcd::ClusterId;
 
@@ -60,6 +60,10 @@ pub(crate) fn choose(
             "this is the last state in the store, which may lack later writes from before that time"
                 .to_owned(),
         ),
+        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => Some(format!(
+            "this revision is of the timeline {}, after which the cluster was set back, so it may have been undone",
+            plan.timeline
+        )),
         (Until::End, None) => plan::why_not_last(histories, &plan),
         (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
             let is_earlier =
@@ -72,4 +76,14 @@ pub(crate) fn choose(
         _ => None,
     };
     Ok((plan, warning))
+}
+
+/// Whether a later timeline of the same cluster has replaced the plan's.
+fn was_set_back(histories: &[History<'_>], plan: &Plan) -> bool {
+    let mut origins = histories.iter().filter_map(|history| history.parts[0].0.origin);
+    origins.any(|it| {
+        it.link == Link::Replaces
+            && it.timeline > plan.timeline
+            && it.timeline.cluster == plan.timeline.cluster
+    })
 }

@@ -12,7 +12,7 @@ mod report;
 #[cfg(test)]
 pub(super) mod tests;
 
-use super::catalog::{Manifest, Source};
+use super::catalog::{Manifest, Source, Timeline};
 use super::clocks::{Moment, Time};
 use super::kinship::{self, Answer, Kinship};
 use super::memory::Memory;
@@ -114,6 +114,8 @@ pub(crate) struct Duty {
     has_hole: bool,
     /// The recorder's watch is open, and has proved the position.
     is_following: bool,
+    /// The store's tip, if the member has proved it, and has been beyond it ever since.
+    proved: Option<Tip>,
     /// Since when the looks have shown that nobody brings this member's writes to the store.
     needed_s: Option<u64>,
     /// The origins of this unit's timelines that the store lacks.
@@ -143,6 +145,7 @@ impl Duty {
             is_missing: false,
             has_hole: false,
             is_following: false,
+            proved: None,
             needed_s: None,
             unsent: Vec::new(),
             full_due_s: None,
@@ -176,6 +179,7 @@ impl Duty {
 
     /// That read has returned this revision.
     pub fn member_answers(&mut self, asked: Asked, member: Member, revision: i64) {
+        self.proved.take_if(|tip| revision <= tip.revision);
         self.memory.lag.saw(revision, asked.lived_s, asked.earliest_ms);
         self.is_curious |= self.member.replace(member).is_none();
     }
@@ -185,7 +189,7 @@ impl Duty {
     }
 
     pub fn member_fails(&mut self) {
-        (self.member, self.absent_s, self.needed_s) = (None, self.now_s(), None);
+        (self.member, self.absent_s, self.needed_s, self.proved) = (None, self.now_s(), None, None);
     }
 
     /// Somebody has changed the store.
@@ -222,10 +226,15 @@ impl Duty {
         Ticket { at_s: self.now_s(), sent: own.map(|(id, end)| waiting(id).unwrap_or(end)), has_backlog }
     }
 
-    /// The tip for whose fingerprint the member is asked. A recorder that runs has proved its own timeline.
+    /// The tip for whose fingerprint the member is asked, which makes it read all later revisions.
     pub fn tip_to_prove(&self, source: &Source) -> Option<Tip> {
         let newest = source.timelines.last().filter(|newest| newest.id.cluster == self.settings.cluster)?;
-        newest.tip().filter(|_| self.settings.log_window_s > 0 && !self.follows(newest.id))
+        newest.tip().filter(|_| self.settings.log_window_s > 0 && self.known_tip(newest).is_none())
+    }
+
+    /// Its tip, if that needs no proof: a recorder that runs has proved its own timeline.
+    fn known_tip(&self, timeline: &Timeline) -> Option<Tip> {
+        timeline.tip().filter(|tip| self.follows(timeline.id) || self.proved == Some(*tip))
     }
 
     pub fn look_fails(&mut self) {
@@ -237,8 +246,10 @@ impl Duty {
     pub fn end_look(&mut self, ticket: Ticket, found: Found<'_>, spool: &[Segment], writer: u32) {
         let Found { source, manifest, answer } = found;
         self.check_runs(source, spool);
-        let mut view = View::of(source, &self.settings, self.view(), self.time().latest_ms);
+        let mut view = View::of(source, &self.settings, &self.memory, self.view(), self.time().latest_ms);
         (view.manifest, view.kinship) = (manifest, answer.map(|answer| self.kinship(source, answer)));
+        let is_beyond = |tip: &Tip| answer.is_some_and(|answer| answer.revision > tip.revision);
+        self.proved = view.tip.filter(|tip| view.kinship == Some(Kinship::Proved) && is_beyond(tip));
         self.is_missing = self.memory.misses_backups(&self.settings, source);
         if !self.is_missing {
             self.memory.check_landmarks(source);
@@ -263,7 +274,7 @@ impl Duty {
 
     fn kinship(&self, source: &Source, answer: Answer) -> Kinship {
         let Some(newest) = source.timelines.last() else { return Kinship::Foreign };
-        let own = newest.tip().filter(|_| self.follows(newest.id)).map(|tip| tip.fingerprint);
+        let own = self.known_tip(newest).map(|tip| tip.fingerprint);
         let answer = Answer { fingerprint: answer.fingerprint.or(own), ..answer };
         kinship::of(newest, &self.settings, self.memory.era(&self.settings), answer)
     }
@@ -280,10 +291,9 @@ impl Duty {
             Some(_) => 0,
         };
         self.memory.lag.confirm(stored, at_s);
-        if let Some((timeline, full)) =
-            view.newest.zip(view.full).filter(|_| stored > 0 && window_s > 0 && !self.has_hole)
-        {
-            self.memory.note_landmark(timeline, full.id, window_s);
+        let is_sound = stored > 0 && window_s > 0 && !self.has_hole && !self.is_missing;
+        if let Some((timeline, full)) = view.newest.zip(view.full).filter(|_| is_sound) {
+            self.memory.note_landmark(timeline, full, window_s);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::history::{History, Span};
-use super::names::TimelineId;
+use super::names::{Full, TimelineId};
 
 /// A hole in the log, or a drill that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,8 +15,9 @@ pub(crate) struct Flaw {
     pub words: String,
 }
 
-/// The flaws that end after this time. The times decide only what is reported.
-pub(crate) fn since(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+/// The flaws that end after this time. The times decide only what is reported. `first`: the earliest full backup that
+/// this unit has seen the window need.
+pub(crate) fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> Vec<Flaw> {
     let has_log =
         |it: &&History<'_>| it.id().is_proved() || it.id().era.is_none() && it.segments().next().is_some();
     // Histories that began as one, oldest first: one unit may have recorded what another has missed.
@@ -54,6 +55,15 @@ pub(crate) fn since(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
             }
         }));
     }
+    let (fulls, place) = (histories.iter().flat_map(History::whole_fulls), |it: &Full| (it.timeline, it.id));
+    let earliest = fulls
+        .min()
+        .filter(|it| first.is_some_and(|first| place(&first) < place(it)) && it.id.at_ms > start_ms);
+    flaws.extend(earliest.map(|full| full.id.revision).map(|until| Flaw {
+        after: until - 1,
+        until,
+        words: format!("the store has lost what came before revision {until}"),
+    }));
     flaws.sort_by_key(|flaw| flaw.after);
     flaws.dedup();
     flaws
@@ -68,7 +78,7 @@ mod tests {
     use crate::backups::names::Drill;
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
-        since(&history::all(source), start_s * 1000).into_iter().map(|flaw| flaw.words).collect()
+        since(&history::all(source), None, start_s * 1000).into_iter().map(|flaw| flaw.words).collect()
     }
 
     #[test]

@@ -115,6 +115,9 @@ impl Taker<'_> {
         let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
         loop {
             let memory = remembered::read(self.work);
+            // A new backup would hide that the earlier ones are gone.
+            let is_missing = memory.misses_backups(settings, &source);
+            ensure!(self.accepts_loss || !is_missing, "{}", kinship::MISSING);
             let home =
                 kinship::home(&source, &memory, settings, id.revision).filter(|_| settings.log_window_s > 0);
             let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
@@ -122,10 +125,8 @@ impl Taker<'_> {
             if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {
                 return Ok(timeline);
             }
-            let is_missing = memory.misses_backups(settings, &source);
             if settings.log_window_s == 0 || is_missing || since.elapsed() >= PATIENCE {
                 let kinship = member::kinship(client, &source, settings, memory.era(settings)).await?;
-                ensure!(self.accepts_loss || !is_missing, "{}", kinship::MISSING);
                 ensure!(self.accepts_loss || kinship != Kinship::Superseded, "{}", kinship::SUPERSEDED);
                 let origin = kinship::home_without_log(&source, &memory, settings, id);
                 store.create_folder().await?;

@@ -4,7 +4,7 @@
 //! every revision follow the one before, and a timeline continues another only from a tip that both have.
 
 use super::catalog::{Source, Timeline};
-use super::names::{Drill, Full, Point, Segment, TimelineId};
+use super::names::{Drill, Full, Link, Point, Segment, TimelineId};
 
 /// See the module.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ pub(crate) fn update_outline(known: &mut Source, mut outline: Source) -> Vec<Tim
 impl<'a> History<'a> {
     pub fn of(source: &'a Source, timeline: &'a Timeline) -> History<'a> {
         let parent = |&(child, last): &(&'a Timeline, i64)| {
-            let origin = child.origin.filter(|origin| origin.continues)?;
+            let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
             let parent = source.timeline(origin.parent.filter(|parent| *parent < child.id)?)?;
             Some((parent, last.min(origin.tip.revision)))
         };

@@ -3,12 +3,12 @@
 
 use super::catalog::{Source, Timeline};
 use super::memory::Memory;
-use super::names::{Origin, Point, TimelineId, Tip};
+use super::names::{Link, Origin, Point, TimelineId, Tip};
 use crate::world::backups::Settings;
 
 /// What the operator is told in place of a backup: see [`Memory::misses_backups`] and [`Kinship::Superseded`].
 pub(crate) const MISSING: &str =
-    "the store has lost all backups: mount or refill it, or run create-backup accept-loss=true";
+    "the store has lost all backups: mount their share, or run create-backup accept-loss=true";
 pub(crate) const SUPERSEDED: &str = "this member predates a restore or recovery whose backups are in the store, so it takes none: see the unit's status";
 
 /// What a member has answered after the store was listed.
@@ -79,7 +79,7 @@ pub(crate) fn home_without_log(source: &Source, memory: &Memory, settings: &Sett
             tip: Tip { revision: full.revision, fingerprint: 0 },
             at_ms: full.at_ms,
             parent: newest.map(|newest| newest.id),
-            continues: false,
+            link: Link::Follows,
         }
     })
 }

@@ -26,6 +26,8 @@ pub(crate) struct Memory {
     pub lag: Lag,
     /// The last revision that this unit has recorded, or has found both in the store and in its member.
     pub position: Option<(TimelineId, Tip)>,
+    /// The last tip after which it could not record. The next timeline does not try again from there.
+    pub dead_end: Option<Tip>,
     /// This unit's timelines, until the store has all of them.
     pub runs: Vec<Run>,
     /// The greatest timeline that it has founded or accepted, and the highest number that it has seen.
@@ -57,7 +59,7 @@ pub(crate) struct KnownStore {
     /// Its oldest full backup. Retention deletes that only once there is a later one.
     pub oldest: Option<Full>,
     /// When the newest history had which last full backup; oldest first.
-    landmarks: Vec<(u64, TimelineId, Point)>,
+    landmarks: Vec<(u64, TimelineId, Full)>,
     /// When the next round of reading back begins, and the last object of one that is under way.
     pub read_back_s: u64,
     pub read_until: Option<(TimelineId, Point)>,
@@ -68,7 +70,9 @@ impl Memory {
     pub fn wake(&mut self, settings: &Settings, boot: &str, now: Moment) {
         let has_booted = self.boot != boot;
         if has_booted {
-            (self.boot, self.up_ms, self.clocks) = (boot.to_owned(), 0, Clocks::default());
+            // A container's uptime is that of its host, so it says nothing about the time that has passed.
+            (self.boot, self.up_ms, self.clocks) = (boot.to_owned(), now.up_ms, Clocks::default());
+            self.lived_ms += 1000;
         }
         self.tick(now);
         let is_other_store = self.store.place != place(settings);
@@ -94,7 +98,7 @@ impl Memory {
         self.clocks.tick(now);
     }
 
-    /// For how long the machine has been up, over all its boots. At least so much time has passed.
+    /// For how long the service has been there, over all boots of its machine. At least so much time has passed.
     pub fn lived_s(&self) -> u64 {
         self.lived_ms / 1000
     }
@@ -120,7 +124,7 @@ impl Memory {
     }
 
     /// Takes note that this is the newest timeline now, and that the last full backup of its history.
-    pub fn note_landmark(&mut self, timeline: TimelineId, full: Point, window_s: u64) {
+    pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window_s: u64) {
         let (now_s, landmarks) = (self.lived_s(), &mut self.store.landmarks);
         let is_new =
             |&(at_s, id, point): &_| (id, point) != (timeline, full) && now_s >= at_s + window_s / LANDMARKS;
@@ -133,20 +137,20 @@ impl Memory {
 
     /// A store that has lost the last landmark may have got older timelines since.
     pub fn check_landmarks(&mut self, source: &Source) {
-        if self
-            .store
-            .landmarks
-            .last()
-            .is_some_and(|(.., point)| !source.fulls().any(|full| full.id == *point))
-        {
+        if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
             self.store.landmarks.clear();
         }
+    }
+
+    /// The earliest full backup that the log's window is known to need.
+    pub fn first_landmark(&self) -> Option<Full> {
+        self.store.landmarks.first().map(|(.., full)| *full)
     }
 
     pub fn window(&self, window_s: u64) -> Window {
         match self.store.landmarks.iter().rfind(|(at_s, ..)| at_s + window_s < self.lived_s()) {
             _ if window_s == 0 => Window::Off,
-            Some(&(_, timeline, full)) => Window::Since(timeline, full),
+            Some(&(_, timeline, full)) => Window::Since(timeline, full.id),
             None => Window::Unknown,
         }
     }

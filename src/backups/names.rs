@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! member-ID                                            this member uses this very store
-//! origin_TIMELINE_TIME-REVISION_FINGERPRINT[_continues_PARENT | _follows_PARENT]
+//! origin_TIMELINE_TIME-REVISION_FINGERPRINT[_LINK_PARENT]
 //! drill-TIME-BACKUP[_SCOPE].passed, .failed
 //! lost, accepted-REVISION                              losses, and those that the operator has accepted
 //! TIMELINE/full/BACKUP.db.zst[.age]                    BACKUP is TIME-REVISION
@@ -100,8 +100,19 @@ pub(crate) struct Origin {
     /// When it was founded.
     pub at_ms: u64,
     pub parent: Option<TimelineId>,
+    pub link: Link,
+}
+
+/// What a timeline is to its parent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Link {
     /// The parent has the same tip, so all that it has up to there belongs to this history too.
-    pub continues: bool,
+    Continues,
+    /// Whether it is the same history could not be proved.
+    Follows,
+    /// It is known to be another history.
+    Replaces,
 }
 
 impl Origin {
@@ -116,7 +127,7 @@ impl Origin {
             tip: Tip { revision, fingerprint },
             at_ms,
             parent: rest.get(1).and_then(|parent| TimelineId::parse(parent)),
-            continues: rest.first() == Some(&"continues"),
+            link: rest.first().map_or(Ok(Link::Follows), |link| link.parse()).ok()?,
         };
         (origin.to_string() == name).then_some(origin)
     }
@@ -129,8 +140,7 @@ impl Origin {
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "origin_{}_{}_{:016x}", self.timeline, self.point(), self.tip.fingerprint)?;
-        let link = if self.continues { "continues" } else { "follows" };
-        self.parent.map_or(Ok(()), |parent| write!(f, "_{link}_{parent}"))
+        self.parent.map_or(Ok(()), |parent| write!(f, "_{}_{parent}", self.link))
     }
 }
 
@@ -292,7 +302,7 @@ mod tests {
         let link = |link| Origin::parse(&format!("origin_{new}_{TIME}-5_00000000000000ab{link}"));
         let links = ["", "_follows_c-7", "_continues_c-7", "_continues"].map(link);
         let wanted = [Some((None, false)), Some((Some(old), false)), Some((Some(old), true)), None];
-        assert_eq!(links.map(|origin| origin.map(|it| (it.parent, it.continues))), wanted);
+        assert_eq!(links.map(|origin| origin.map(|it| (it.parent, it.link == Link::Continues))), wanted);
         assert!(is_source("etcd-6a5d2c1e-0") && !is_source("..") && !is_source("a/b"));
     }
 }

@@ -44,20 +44,19 @@ pub(super) fn left(source: &Source, after: Option<(TimelineId, Point)>) -> Vec<O
 
 /// Marks the object in the store if it is damaged, and returns whether it is. One that has gone is not listed anyway.
 pub(super) async fn check(store: &Store, source: &str, object: Object) -> Result<bool> {
+    let (name, bytes) = match object {
+        Object::Segment(segment) => (format!("{source}/{}", segment.object()), segment::BYTES_MAX),
+        Object::Full(full) => (format!("{source}/{}", full.object()), full.bytes.unwrap_or(0)),
+    };
     let checked = async {
-        let (name, sum) = match object {
-            Object::Segment(segment) => (segment.object(), segment.sums.map(|(_, sum)| sum)),
-            Object::Full(full) => {
-                (full.object(), listing::manifest(store, source, &full).await?.ok().and_then(|it| it.crc32c))
-            }
-        };
-        let bytes = match object {
-            Object::Segment(_) => segment::BYTES_MAX,
-            Object::Full(full) => full.bytes.unwrap_or(0),
-        };
-        let name = format!("{source}/{name}");
         // A mark is for good, so a fault on the way must not cause one.
         for _ in 0..2 {
+            let sum = match object {
+                Object::Segment(segment) => segment.sums.map(|(_, sum)| sum),
+                Object::Full(full) => {
+                    listing::manifest(store, source, &full).await?.ok().and_then(|it| it.crc32c)
+                }
+            };
             if Some(store.download(&name, (&mut io::sink(), bytes), drop).await?) == sum {
                 return Ok(false);
             }

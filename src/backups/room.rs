@@ -26,9 +26,9 @@ pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> 
         .context("the directory is on etcd's own disk")
 }
 
-/// Whether the directory is on the machine's or on etcd's own disk, as the mount point of a missing share is.
-pub(super) fn is_on_own_disk(directory: &Path) -> bool {
-    [data_disk(), disk("/")].contains(&disk(directory))
+/// Whether a file system of its own is mounted on the directory.
+pub(super) fn is_mounted(directory: &Path) -> bool {
+    disk(directory) != disk(directory.join(".."))
 }
 
 fn disk(path: impl AsRef<Path>) -> Option<u64> {

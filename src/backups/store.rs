@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PART: u64 = 5 << 20;
 /// The objects in one answer of S3.
 const PAGE: usize = 1000;
-/// The most objects in a folder; a week of log has at most 121,000.
+/// The most objects in a folder; a week of log has at most 152,000.
 const OBJECTS_MAX: usize = 2_000_000;
 /// The most entries at the top of a directory that are looked at.
 const CHILDREN_MAX: usize = 1_000_000;
@@ -94,9 +94,9 @@ impl Store {
         self.in_directory(create).await.map(drop)
     }
 
-    /// Whether it is a directory that would be lost with this machine.
-    pub async fn is_on_own_disk(&self) -> Result<bool> {
-        Ok(self.in_directory(|directory, _| Ok(room::is_on_own_disk(&directory))).await? == Some(true))
+    /// Whether it is a directory on which nothing is mounted, so that a share may be missing there.
+    pub async fn may_be_unmounted(&self) -> Result<bool> {
+        Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
     }
 
     /// A directory must have this application's folder, and room for this many bytes.

@@ -4,6 +4,7 @@ use super::catalog::{Manifest, Source};
 use super::flaws::{self, Flaw};
 use super::history::{self, History, Span};
 use super::kinship::Kinship;
+use super::memory::Memory;
 use super::names::{Drill, Full, TimelineId, Tip};
 use crate::etcd::MemberId;
 use crate::options::Calendar;
@@ -45,11 +46,19 @@ pub(crate) fn last_full(history: &History<'_>, now_ms: u64) -> Option<Full> {
 
 impl View {
     /// `before`: the last view, which saves searching the calendar again.
-    pub fn of(source: &Source, settings: &Settings, before: Option<&View>, now_ms: u64) -> View {
+    pub fn of(
+        source: &Source,
+        settings: &Settings,
+        memory: &Memory,
+        before: Option<&View>,
+        now_ms: u64,
+    ) -> View {
         let histories = history::all(source);
         let flaws = match settings.log_window_s {
             0 => Vec::new(),
-            window_s => flaws::since(&histories, now_ms.saturating_sub(window_s * 1000)),
+            window_s => {
+                flaws::since(&histories, memory.first_landmark(), now_ms.saturating_sub(window_s * 1000))
+            }
         };
         let mut view = View {
             members: source.members.clone(),

@@ -136,6 +136,8 @@ impl Bucket {
 /// region's signature, so each of the two follows from the other.
 fn regional(host: &str, region: Option<String>) -> (String, String) {
     let front = host.strip_suffix(".amazonaws.com").or(host.strip_suffix(".amazonaws.com.cn"));
+    // Load balancers and machines have names there too.
+    let front = front.filter(|front| front.split('.').any(|label| label == "s3" || label.starts_with("s3-")));
     let last = front.and_then(|front| front.rsplit('.').next());
     let is_region =
         |label: &&str| label.matches('-').count() >= 2 && label.ends_with(|c: char| c.is_ascii_digit());
@@ -182,6 +184,7 @@ mod tests {
             ("s3.eu-west-3.amazonaws.com", "", "s3.eu-west-3.amazonaws.com", "eu-west-3"),
             ("s3-us-west-2.amazonaws.com", "us-east-1", "s3-us-west-2.amazonaws.com", "us-west-2"),
             ("", "", "s3.amazonaws.com", "us-east-1"),
+            ("minio.elb.eu-west-1.amazonaws.com", "own", "minio.elb.eu-west-1.amazonaws.com", "own"),
         ] {
             let bucket =
                 read(&[("endpoint", endpoint), ("region", region), ("s3-uri-style", "host")]).unwrap();

@@ -83,11 +83,13 @@ impl Duty {
         let Some(manifest) = &view.manifest else { return Some("the last one's manifest is damaged") };
         let (has_log, era) = (self.settings.log_window_s > 0, self.memory.era(&self.settings));
         let has_failed = self.last_drill().is_some_and(|drill| !drill.has_passed && drill.backup == full.id);
+        // Units differ during an upgrade or a change of options, and would answer each other's backups for ever.
+        let is_in_charge = self.is_in_charge();
         let all = [
             (view.due_s.is_some_and(|due_s| due_s <= self.time().latest_ms / 1000), "its time has come"),
             (!has_log && full.timeline.era < Some(era), "the last one is of an earlier history"),
-            (manifest.minor() != Some(member.minor), "etcd has another minor version"),
-            (manifest.recipients != self.settings.recipients, "the recipients have changed"),
+            (is_in_charge && manifest.minor() != Some(member.minor), "etcd has another minor version"),
+            (is_in_charge && manifest.recipients != self.settings.recipients, "the recipients have changed"),
             (has_log && self.has_hole, "the log has a hole"),
             (view.restorable() - full.id.revision > REPLAY_MAX, "a restore would replay too much"),
             (has_failed, "a drill has failed"),

@@ -8,7 +8,7 @@ use crate::backups::catalog::Source;
 use crate::backups::flaws::Flaw;
 use crate::backups::kinship::Kinship;
 use crate::backups::memory::Run;
-use crate::backups::names::{Origin, Segment, TimelineId, Tip};
+use crate::backups::names::{Link, Origin, Segment, TimelineId, Tip};
 
 /// A unit that cannot see what the store has records once a write is this many seconds old.
 const BLIND_S: u64 = 30;
@@ -32,8 +32,11 @@ impl Duty {
 
     /// Ends this unit's timeline. What it has recorded goes to the store, since it may be the only copy.
     pub(super) fn close(&mut self) {
-        self.publish();
+        if self.open_run().is_some_and(|run| run.end > run.origin.tip.revision) {
+            self.publish();
+        }
         self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
+        self.proved = None;
         (self.memory.position, self.is_following, self.is_curious) = (None, false, true);
     }
 
@@ -84,23 +87,26 @@ impl Duty {
         let Some((view, at_s)) = self.view.clone().filter(|_| self.settings.log_window_s > 0) else { return };
         let Some(kinship) = view.kinship else { return };
         let behind_s = view.tip.and_then(|tip| self.memory.lag.beyond_since_s(tip.revision));
-        let is_current = kinship == Kinship::Proved && behind_s.is_none_or(|it| at_s < it + STORED_WITHIN_S);
+        let goes_on = kinship == Kinship::Proved && view.tip != self.memory.dead_end;
+        let is_current = goes_on && behind_s.is_none_or(|it| at_s < it + STORED_WITHIN_S);
         let is_catching_up = has_advanced && view.is_akin() && view.tip.is_some();
         let is_needed =
             !(is_current || is_catching_up || self.writes_newest() || kinship == Kinship::Superseded);
         self.needed_s = is_needed.then(|| self.needed_s.unwrap_or(at_s));
 
         let Some(run) = self.open_run().copied() else {
-            if kinship == Kinship::Proved {
+            if goes_on {
                 self.memory.position = view.newest.zip(view.tip);
             }
             return;
         };
         let (own, era) = (run.origin.timeline, self.memory.era(&self.settings));
         let is_outranked = view.newest > Some(own);
+        // Only a recorder without room has not started by then, and it must not keep its spool for ever.
+        let is_own = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
         if kinship == Kinship::Superseded {
             self.close();
-        } else if is_current && self.is_following && (is_outranked || !run.is_published) {
+        } else if is_current && is_own && (is_outranked || !run.is_published) {
             let first =
                 spool.iter().find(|it| it.timeline == own).map_or(run.end + 1, |it| it.first.revision);
             let fills = |(flaw, _): &(Flaw, bool)| flaw.after < run.end && first <= flaw.until;
@@ -141,7 +147,10 @@ impl Duty {
         // A time before the end of the last history then shows that one of the two clocks was wrong.
         let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
         let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.memory.last));
-        let origin = Origin { timeline, tip, at_ms, parent, continues: continued.is_some() };
+        let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
+        let link =
+            continued.map_or(if is_foreign { Link::Replaces } else { Link::Follows }, |_| Link::Continues);
+        let origin = Origin { timeline, tip, at_ms, parent, link };
         self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
         self.memory.runs.push(Run {
             origin,
@@ -204,6 +213,7 @@ impl Duty {
     /// The recorder's watch has ended. `is_broken`: at a revision that cannot be recorded.
     pub fn stop(&mut self, is_broken: bool) {
         if is_broken && self.is_following {
+            self.memory.dead_end = self.memory.position.map(|(_, tip)| tip);
             self.close();
         }
         self.is_following = false;

@@ -162,13 +162,11 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
     assert_eq!(full(&scene(0), 1000), None);
     let due = Chore::Full("its time has come");
     assert_eq!([0, 2].map(|unit| full(&scene(unit), 6 * HOUR_S)), [Some((10, due)), Some((30, due))]);
-    let changes: [(Change, &str); 7] = [
+    let changes: [(Change, &str); 5] = [
         (|it| it.source.timelines[0].fulls[0].is_damaged = true, "there is none"),
         (|it| it.source.timelines[0].fulls[0].id.at_ms = u64::MAX / 2, "there is none"),
         (|it| it.revision = 150, "there is none"),
         (|it| it.source.timelines[0] = timeline(id(1), &[100], &[(102, 200)]), "the log has a hole"),
-        (|it| it.manifest.etcd_version = "3.3.1".into(), "etcd has another minor version"),
-        (|it| it.manifest.recipients.push("age1".into()), "the recipients have changed"),
         (|it| it.drilled(900, false), "a drill has failed"),
     ];
     for (change, why) in changes {
@@ -176,6 +174,42 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
         change(&mut scene);
         assert_eq!(full(&scene, 1000), Some((10, Chore::Full(why))));
     }
+}
+
+#[test]
+fn only_the_unit_in_charge_takes_a_backup_for_its_own_version_or_recipients() {
+    let changes: [(Change, &str); 2] = [
+        (|it| it.manifest.etcd_version = "3.3.1".into(), "etcd has another minor version"),
+        (|it| it.manifest.recipients.push("age1".into()), "the recipients have changed"),
+    ];
+    for (change, why) in changes {
+        let full = |unit| {
+            let mut scene = scene(unit);
+            scene.settings.log_window_s = 0;
+            change(&mut scene);
+            scene.minutes_until(1000, Duty::full)
+        };
+        assert_eq!([0, 1].map(full), [Some((0, Chore::Full(why))), None]);
+    }
+}
+
+#[test]
+fn a_window_whose_beginning_has_gone_is_reported_until_that_is_accepted() {
+    let mut scene = scene(1);
+    let mut duty = scene.started(1000);
+    scene.source.timelines[0] = timeline(id(1), &[100, 200], &[(101, 200)]);
+    scene.look(&mut duty, 1040);
+    scene.source.timelines[0].fulls.remove(0);
+    scene.look(&mut duty, 1050);
+    assert!(
+        duty.standing(&[], None)
+            .trouble
+            .unwrap()
+            .starts_with("the store has lost what came before revision 200")
+    );
+    scene.source.accepted.push(199);
+    scene.look(&mut duty, 1060);
+    assert_eq!(duty.standing(&[], None).trouble, None);
 }
 
 #[test]

@@ -6,15 +6,15 @@ use anyhow::{Context as _, Result};
 
 use super::looking::Looks;
 use super::shared::{Shared, Task};
+use crate::backups::drill;
 use crate::backups::duty::Chore;
 use crate::backups::full::Taker;
 use crate::backups::listing::{self, Depth};
-use crate::backups::names::{ACCEPTED, MEMBER};
+use crate::backups::names::MEMBER;
 use crate::backups::progress::Progress;
 use crate::backups::read_back::{self, Object};
 use crate::backups::rebuild::Rebuild;
 use crate::backups::retention::{self, Expired};
-use crate::backups::{drill, flaws, history};
 use crate::host::directory::Workshop;
 
 /// The pause after a failure doubles from this…
@@ -115,11 +115,9 @@ async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
         store.delete(&source.path(&object)).await?;
         has_deleted = true;
     }
-    let (members, flaws) = (shared.client().await?.members().await?, flaws::since(&history::all(&source), 0));
-    let gone = source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id));
-    let over = source.accepted.iter().filter(|after| !flaws.iter().any(|flaw| flaw.after == **after));
-    for mark in gone.map(|id| format!("{MEMBER}{id}")).chain(over.map(|after| format!("{ACCEPTED}{after}"))) {
-        store.delete(&source.path(&mark)).await?;
+    let members = shared.client().await?.members().await?;
+    for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
+        store.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
     }
     store.sweep().await?;
     drop(source);
@@ -133,12 +131,12 @@ async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> R
         let source = listing::source(&store, name, Depth::All).await?;
         *unread = read_back::left(&source, shared.duty().memory.store.read_until);
     }
-    while let Some(object) = unread.last().copied().filter(|_| since.elapsed() < READING) {
+    while let Some(object) = unread.pop_if(|_| since.elapsed() < READING) {
+        // One that cannot be read is reported, but must not hold up the round.
+        shared.duty().read_back(Some(object.place()));
         if read_back::check(&store, name, object).await? {
             looks.thoroughly().await?;
         }
-        unread.pop();
-        shared.duty().read_back(Some(object.place()));
     }
     if unread.is_empty() {
         unread.shrink_to_fit();

@@ -78,7 +78,7 @@ impl<'a> Looks<'a> {
             (duty.misses_backups(), duty.member_id())
         };
         let name = match own.filter(|own| !source.members.contains(own)) {
-            _ if is_missing && store.is_on_own_disk().await? => return Ok(()),
+            _ if is_missing && store.may_be_unmounted().await? => return Ok(()),
             _ if is_missing => LOST.to_owned(),
             Some(own) => format!("{MEMBER}{own}"),
             None => return Ok(()),

@@ -54,6 +54,8 @@ impl Cluster {
 pub struct Etcd {
     pub states: Vec<Origin>,
     pub spells: Vec<Spell>,
+    /// The states whose last write is too large to be recorded.
+    pub huge: Vec<State>,
     /// The last is the application's. Earlier ones may still run, where no hook has stopped them.
     pub clusters: Vec<Cluster>,
 }

@@ -18,6 +18,8 @@ pub enum Fault {
     LoseObject(usize),
     Empty(usize),
     Compact,
+    /// A revision that is too large to be recorded.
+    HugeWrite,
     /// By so many revisions; then so many are written before any service looks.
     SetBack(i64, usize),
     /// All disks are copied, with the files of the services.
@@ -43,7 +45,7 @@ pub fn draw(stage: &mut Stage) -> Fault {
     let random = &mut stage.random;
     let unit = random.usize(..stage.machines.len());
     let link = random.choice([Link::Refuses, Link::Hangs]).unwrap();
-    match random.u32(..34) {
+    match random.u32(..35) {
         0 => Fault::Kill(unit),
         1 | 2 => Fault::Supervise(unit, random.choice([Supervision::Stopped, Supervision::Dies]).unwrap()),
         3 => Fault::PowerOff(unit),
@@ -69,6 +71,7 @@ pub fn draw(stage: &mut Stage) -> Fault {
         25 => Fault::CreateBackup(unit),
         26..=29 => Fault::Heal,
         30 | 31 => Fault::Calm,
+        32 => Fault::HugeWrite,
         _ => Fault::Days(random.usize(1..10)),
     }
 }

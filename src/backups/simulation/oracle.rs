@@ -173,6 +173,9 @@ impl Oracle {
         let (now_ms, present) = (stage.now_ms, stage.etcd.living().present());
         for (unit, service) in services.iter().enumerate() {
             let report = service.report(stage).unwrap();
+            self.demand(service.spooled() == 0, Lie::Stuck, || {
+                format!("at {now_ms} log waits on unit {unit}")
+            });
             self.demand(report.is_well || self.is_loss_open || report.is_about_clocks, Lie::Stuck, || {
                 format!("at {now_ms} unit {unit} says: {}", report.words)
             });

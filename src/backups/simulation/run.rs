@@ -7,8 +7,8 @@ use super::stage::{HOUR_MS, Link, MINUTE_MS, Stage, Supervision, TICK_MS};
 use crate::etcd::ClusterId;
 
 const FAULTS: usize = 20;
-/// Within this time after the last fault all is well again.
-const CALM_MS: u64 = 3 * MINUTE_MS;
+/// The log works again a minute after the last fault, or after several at once within this much more.
+const SETTLING_MS: u64 = 3 * MINUTE_MS;
 
 struct Run {
     stage: Stage,
@@ -80,6 +80,13 @@ impl Run {
         }
         let supervision = if machine.is_on { machine.service } else { Supervision::Stopped };
         if let Some(before) = service.turn(stage, supervision != Supervision::Stopped) {
+            if self.is_told {
+                println!(
+                    "unit {unit} prunes, with a window of {} ms:\n{before}{}",
+                    stage.window_ms,
+                    stage.shelves[stage.shelf_of(unit)]
+                );
+            }
             self.oracle.check_retention(stage, &before, &stage.shelves[stage.shelf_of(unit)]);
         }
         if supervision != Supervision::Runs {
@@ -116,6 +123,10 @@ impl Run {
                 stage.shelves[shelf] = Default::default();
             }
             Fault::Compact => stage.etcd.clusters[living].compacted = stage.etcd.living().revision(),
+            Fault::HugeWrite => {
+                stage.etcd.write(living, stage.now_ms);
+                stage.etcd.huge.push(stage.etcd.living().present());
+            }
             Fault::SetBack(by, writes) => self.set_back(self.stage.etcd.living().revision() - by, writes),
             Fault::CopyDisks => {
                 let disks = services.iter().map(|service| service.disk.clone()).collect();
@@ -206,13 +217,19 @@ impl Run {
 
     fn calm(&mut self) {
         self.heal();
-        self.ticks(CALM_MS / TICK_MS * 2 / 3);
+        self.ticks(MINUTE_MS / TICK_MS);
+        for _ in 0..SETTLING_MS / TICK_MS {
+            let is_settled = |service: &Service| service.report(&self.stage).is_some_and(|it| it.is_current);
+            if !self.services.iter().all(is_settled) {
+                self.ticks(1);
+            }
+        }
         self.oracle.check_loss(&self.stage, &self.services);
         for unit in 0..self.stage.shelves.len() {
             self.services[unit].create_backup(&self.stage, true);
         }
         self.stage.etcd.write(self.stage.etcd.clusters.len() - 1, self.stage.now_ms);
-        self.ticks(CALM_MS / TICK_MS / 3);
+        self.ticks(MINUTE_MS / TICK_MS);
         self.busy = 0;
         self.ticks(4);
         self.oracle.check_calm(&self.stage, &self.services);

@@ -18,6 +18,9 @@ use crate::backups::{flaws, history, plan, retention};
 use crate::etcd::MemberId;
 use crate::world::backups::{BackupService, Settings, Standing};
 
+/// So many segments fill a unit's spool.
+const SPOOL_MAX: usize = 60;
+
 /// What outlasts a kill.
 #[derive(Clone, Default)]
 pub struct Disk {
@@ -29,6 +32,8 @@ pub struct Disk {
 pub struct Report {
     pub is_well: bool,
     pub is_critical: bool,
+    /// The log has caught up, whatever it lacks from before.
+    pub is_current: bool,
     pub is_about_clocks: bool,
     pub words: String,
 }
@@ -94,6 +99,10 @@ impl Service {
         Service { unit, remembers_ms: u64::MAX, ..Service::default() }
     }
 
+    pub fn spooled(&self) -> usize {
+        self.disk.spool.len()
+    }
+
     pub fn kill(&mut self) {
         self.process = None;
     }
@@ -105,9 +114,16 @@ impl Service {
     pub fn report(&self, stage: &Stage) -> Option<Report> {
         let standing = self.standing.clone()?;
         let (is_critical, words) = (standing.is_critical, standing.trouble.clone().unwrap_or_default());
+        let is_current = (standing.log.starts_with("current") || standing.log == "off") && self.spooled() < 2;
         let service = BackupService { standing: Some(standing), ..BackupService::default() };
         let is_well = service.is_well(stage.wall_ms(self.unit) / 1000);
-        Some(Report { is_well, is_critical, is_about_clocks: words.starts_with("the clock"), words })
+        Some(Report {
+            is_well,
+            is_current,
+            is_critical,
+            is_about_clocks: words.starts_with("the clock"),
+            words,
+        })
     }
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
@@ -280,7 +296,8 @@ impl<'a> Turn<'a> {
         let duty = &mut process.duty;
         let Some((to, mut last, mut open)) = process.watch.take() else {
             self.disk.spool.retain(|segment, _| duty.fate(segment) != Fate::Delete);
-            let (Some(start), Some(member)) = (duty.start(), self.member()) else { return };
+            let start = duty.start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
+            let (Some(start), Some(member)) = (start, self.member()) else { return };
             let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
             let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
             if duty.begin(start, seen, self.random.u32(..)) {
@@ -288,7 +305,9 @@ impl<'a> Turn<'a> {
             }
             return;
         };
-        let Some(timeline) = duty.recording() else { return duty.stop(false) };
+        let Some(timeline) = duty.recording().filter(|_| self.disk.spool.len() < SPOOL_MAX) else {
+            return duty.stop(false);
+        };
         if let Some(end) = open.last() {
             let first = Point {
                 revision: last + 1 - open.len() as i64,
@@ -305,7 +324,15 @@ impl<'a> Turn<'a> {
             return duty.stop(false);
         }
         for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
-            let Some(state) = self.member().unwrap().at(revision) else { return duty.stop(true) };
+            let Some(state) =
+                self.member().unwrap().at(revision).filter(|it| !self.stage.etcd.huge.contains(it))
+            else {
+                // What has arrived before it is kept first.
+                if open.is_empty() {
+                    return duty.stop(true);
+                }
+                break;
+            };
             let (after_ms, at_ms) = duty.times_of(revision);
             open.push(Entry { state, after_ms, at_ms });
             last = revision;
@@ -401,7 +428,7 @@ impl<'a> Turn<'a> {
         };
         self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now_ms);
         if snapshot.accepts_loss {
-            let flaws = flaws::since(&history::all(&self.shelf.list()), 0);
+            let flaws = flaws::since(&history::all(&self.shelf.list()), self.disk.memory.first_landmark(), 0);
             self.shelf.names.accepted = flaws.into_iter().map(|flaw| flaw.after).collect();
             self.shelf.names.is_lost = false;
         }

@@ -1,6 +1,7 @@
 //! The model of a store, and what the actions make of it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::cluster::{Cluster, State};
 use crate::backups::by_time::{self, Stretch};
@@ -48,6 +49,20 @@ pub struct Shelf {
 pub fn answer(member: &Cluster, tip: Option<Tip>) -> Answer {
     let fingerprint = tip.and_then(|tip| member.at(tip.revision)).map(|state| state as u64);
     Answer { revision: member.revision(), fingerprint }
+}
+
+impl fmt::Display for Shelf {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for mut timeline in self.list().timelines {
+            timeline.fold();
+            let fulls: Vec<i64> = timeline.fulls.iter().map(|full| full.id.revision).collect();
+            let log: Vec<_> =
+                timeline.segments.iter().map(|it| it.first.revision..=it.last.revision).collect();
+            let origin = timeline.origin.map_or(timeline.id.to_string(), |origin| origin.to_string());
+            writeln!(f, "  {origin} {fulls:?} {log:?}")?;
+        }
+        writeln!(f)
+    }
 }
 
 impl Shelf {

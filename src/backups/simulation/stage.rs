@@ -84,7 +84,8 @@ impl Stage {
     }
 
     pub fn up_ms(&self, unit: usize) -> u64 {
-        self.now_ms - self.machines[unit].booted_ms
+        // Unit 0 is a container, whose uptime is that of a host that has long been running.
+        self.now_ms - if unit == 0 { 0 } else { self.machines[unit].booted_ms }
     }
 
     /// The id of the machine's present boot.

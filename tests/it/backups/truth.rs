@@ -53,6 +53,7 @@ fn a_restore_gives_the_true_state_or_an_error() {
     a_missing_revision_is_a_hole(&model);
     two_histories_are_never_mixed(&model);
     a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
+    a_full_backup_follows_a_revision_that_is_too_large(&model);
     model.assert_no_hook_failed();
 }
 
@@ -93,6 +94,8 @@ fn two_histories_are_never_mixed(model: &Model) {
         text(&results["snapshot"]["keys"]).to_owned()
     };
     assert_eq!([keys("latest"), keys(&undone)], ["4", "3"]);
+    let of_undone = model.run_action(UNIT, &["restore", "check=true", &format!("revision={undone}")]);
+    assert!(text(&of_undone["warning"]).contains("may have been undone"), "{of_undone}");
 }
 
 fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
@@ -105,6 +108,16 @@ fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
     assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["outcome"], "passed");
     assert!(checked(model, UNIT, &["backup-id=latest"]).is_ok());
     assert!(!text(&model.run_action(UNIT, &["list-backups"])["output"]).contains("not shown"));
+}
+
+fn a_full_backup_follows_a_revision_that_is_too_large(model: &Model) {
+    let line = "for n in $(seq 200); do etcdctl put large/$n$(printf %0130000d 0) x; done >/dev/null";
+    model.shell(UNIT, &format!("bash -lc '{line}'"));
+    let before = store(model, "before all");
+    model.etcdctl(UNIT, "del large/ --prefix");
+    store(model, "after all");
+    assert_eq!(model.shell(UNIT, "ls -d /srv/b/*/origin_* 2>/dev/null | grep -v loop").lines().count(), 3);
+    assert_eq!(checked(model, UNIT, &[&format!("revision={before}")]), Ok(before));
 }
 
 #[test]
