@@ -69,14 +69,16 @@ impl Opened<'_> {
     /// Ends the reports about all that is lost, and returns it in words.
     async fn accept_loss(&self) -> Result<Vec<String>> {
         let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
-        let mut accepted = Vec::new();
-        let first = remembered::read(Path::new(backups::WORK)).first_landmark();
-        for flaw in flaws::since(&history::all(&source), first, 0) {
-            if !source.accepted.contains(&flaw.after) {
-                self.store.put(&source.path(&format!("{ACCEPTED}{}", flaw.after)), Vec::new()).await?;
-                accepted.push(flaw.words);
-            }
+        let (histories, first) =
+            (history::all(&source), remembered::read(Path::new(backups::WORK)).first_landmark());
+        for after in flaws::accepted(&histories).into_iter().filter(|after| !source.accepted.contains(after))
+        {
+            self.store.put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new()).await?;
         }
+        let new = flaws::since(&histories, first, 0)
+            .into_iter()
+            .filter(|flaw| !source.accepted.contains(&flaw.after));
+        let accepted = new.map(|flaw| flaw.words).collect();
         if source.is_lost {
             self.store.delete(&source.path(LOST)).await?;
         }

@@ -28,6 +28,12 @@ pub(crate) struct Stretch {
 /// The content of the segments that [`to_read`] has named: one stretch for each revision.
 pub(crate) type Read = BTreeMap<Segment, Vec<Stretch>>;
 
+/// A revision with the time by which it had happened, and until when it is known to have been the last.
+struct Held {
+    since: Point,
+    until_ms: u64,
+}
+
 enum Refusal {
     /// Another history of the same cluster may know better.
     Unknown(String),
@@ -69,20 +75,19 @@ pub(crate) fn plan(
         id.cluster == own.cluster && (id.era == own.era || id.era.is_none() && own.era.is_some())
     };
     // A cluster that is set back to an earlier state has had others in between.
-    let is_overtaken = |known: &Point| {
-        let is_after = |it: Segment| match it.first.revision > known.revision {
-            true => it.last.at_ms > known.at_ms,
-            false => it.timeline.is_proved() && it.first.at_ms > known.at_ms + SLACK_MS,
+    let is_overtaken = |Held { since, until_ms }: &Held| {
+        let is_between = |it: Segment| match it.first.revision > since.revision {
+            true if it.last.at_ms > at_ms => it.first.at_ms < at_ms && it.last.at_ms + SLACK_MS < *until_ms,
+            true => it.last.at_ms > since.at_ms,
+            false => {
+                it.timeline.is_proved() && it.last.at_ms <= at_ms && it.first.at_ms > since.at_ms + SLACK_MS
+            }
         };
-        histories
-            .iter()
-            .filter(is_kin)
-            .flat_map(History::segments)
-            .filter(|it| it.last.at_ms <= at_ms)
-            .any(is_after)
+        histories.iter().filter(is_kin).flat_map(History::segments).any(is_between)
     };
     let answers = histories.iter().filter(is_kin).filter_map(|it| Some((answer(it)?.ok()?, it)));
-    let plans = answers.filter(|(known, _)| !is_overtaken(known)).map(|(Point { revision, .. }, history)| {
+    let plans = answers.filter(|(held, _)| !is_overtaken(held)).map(|(held, history)| {
+        let revision = held.since.revision;
         // A later full backup may have the same revision, but other users.
         let by_then =
             history.whole_fulls().rfind(|full| full.id.at_ms <= at_ms && full.id.revision <= revision);
@@ -94,13 +99,13 @@ pub(crate) fn plan(
         .map_or(Err(why_not), |(_, plan)| plan)
 }
 
-/// The last revision by that time, and by when it had happened; `None` if the history had not begun.
+/// The last revision by that time; `None` if the history had not begun.
 fn revision(
     history: &History<'_>,
     at_ms: u64,
     read: &Read,
     present: Option<(TimelineId, i64)>,
-) -> Option<Result<Point, Refusal>> {
+) -> Option<Result<Held, Refusal>> {
     let whole = |segment: Segment| vec![Stretch { first: segment.first, last: segment.last }];
     let log: Vec<Stretch> =
         history.segments().flat_map(|it| read.get(&it).cloned().unwrap_or_else(|| whole(it))).collect();
@@ -146,8 +151,8 @@ fn revision(
     let later = points.iter().map(|point| point.revision).filter(|later| *later > revision).min();
     let is_present = present.is_some_and(|(id, present)| id == history.id() && revision >= present);
     let lasted_ms = next.map(|next| next.at_ms).max(unproved_until_ms(history, revision, at_ms));
-    if is_present || lasted_ms.is_some_and(|lasted_ms| lasted_ms + DOUBT_MS >= at_ms) {
-        return Some(Ok(known));
+    if let Some(until_ms) = lasted_ms.filter(|it| it + DOUBT_MS >= at_ms).or(is_present.then_some(u64::MAX)) {
+        return Some(Ok(Held { since: known, until_ms }));
     }
     let possible =
         log.iter().filter(|stretch| stretch.first.at_ms < at_ms).map(|stretch| stretch.last.revision);

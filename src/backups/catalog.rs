@@ -112,14 +112,14 @@ impl Timeline {
     }
 
     /// Merges neighbouring segments but the last, so that a week of log takes no memory. The merged ones name no
-    /// object.
+    /// object, and have no sums.
     pub fn fold(&mut self) {
         let last = self.segments.pop();
         self.segments.dedup_by(|next, merged| {
             let joins =
                 next.first.revision == merged.last.revision + 1 && next.is_damaged == merged.is_damaged;
             if joins {
-                (merged.last, merged.sums) = (next.last, next.sums);
+                (merged.last, merged.sums) = (next.last, None);
             }
             joins
         });
@@ -211,6 +211,7 @@ pub(crate) mod tests {
     fn folding_keeps_the_holes_and_the_last_segment() {
         let mut folded = timeline(id(1), &[], &[(2, 3), (4, 5), (7, 8), (9, 9), (10, 12)]);
         folded.fold();
-        assert_eq!(folded, timeline(id(1), &[], &[(2, 5), (7, 9), (10, 12)]));
+        let left: Vec<_> = folded.segments.iter().map(|it| (it.first.revision, it.last.revision)).collect();
+        assert_eq!((left, folded.tip()), (vec![(2, 5), (7, 9), (10, 12)], Some(tip(12))));
     }
 }

@@ -265,6 +265,11 @@ impl Duty {
             view.tip.map(|tip| tip.revision).max(sent) > Some(view.restorable()) && !ticket.has_backlog;
         self.weigh_lag(&view, ticket.at_s);
 
+        // The operator has seen all of the store, and this unit may have missed a late upload.
+        let has_open_flaw = view.flaws.iter().any(|(_, is_accepted)| !is_accepted);
+        self.thorough.take_if(|_| {
+            has_open_flaw && self.view.as_ref().is_some_and(|(it, _)| it.accepted != view.accepted)
+        });
         let before = self.view.take().filter(|_| self.looked.is_some_and(|(_, has_succeeded)| has_succeeded));
         let has_advanced =
             before.is_some_and(|(before, _)| (before.newest, before.tip) != (view.newest, view.tip));

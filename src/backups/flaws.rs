@@ -69,6 +69,12 @@ pub(crate) fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u6
     flaws
 }
 
+/// What the operator accepts: every flaw, and the loss of all before the first backup, which only some units may know.
+pub(crate) fn accepted(histories: &[History<'_>]) -> Vec<i64> {
+    let earliest = histories.iter().flat_map(History::whole_fulls).min().map(|full| full.id.revision - 1);
+    since(histories, None, 0).iter().map(|flaw| flaw.after).chain(earliest).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

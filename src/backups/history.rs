@@ -69,7 +69,13 @@ impl<'a> History<'a> {
         let parent = |&(child, last): &(&'a Timeline, i64)| {
             let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
             let parent = source.timeline(origin.parent.filter(|parent| *parent < child.id)?)?;
-            Some((parent, last.min(origin.tip.revision)))
+            // The parent may have lost that tip, and have recorded its revision again after a set-back.
+            let differs = |it: &Segment| {
+                (it.first.revision..=it.last.revision).contains(&origin.tip.revision)
+                    && it.tip().is_some_and(|tip| tip != origin.tip)
+            };
+            let is_sound = parent.is_forked || !parent.segments.iter().any(differs);
+            is_sound.then_some((parent, last.min(origin.tip.revision)))
         };
         let mut parts: Vec<_> = std::iter::successors(Some((timeline, i64::MAX)), parent).collect();
         parts.reverse();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// Beyond this many, older sightings are merged.
 const SIGHTINGS_MAX: usize = 64;
 
-/// A member that has not answered for this many seconds has been away.
+/// Without a read for this many seconds, the member or the service has been away.
 const AWAY_S: u64 = 60;
 
 /// Linearizable reads that have all returned one revision.
@@ -36,9 +36,10 @@ pub(crate) struct Lag {
 impl Lag {
     /// A read that was sent at these two times has returned this revision.
     pub fn saw(&mut self, revision: i64, until_s: u64, until_ms: u64) {
-        // Whether the store had anything while the member was away is unknown, so that time does not count.
-        if self.stored == 0 && self.sightings.last().is_some_and(|last| until_s > last.until_s + AWAY_S) {
-            self.sightings.clear();
+        // Nobody has seen what the store lacked while the member or the service was away, so that time does not count.
+        let away_s = self.sightings.last().map_or(0, |last| until_s.saturating_sub(last.until_s));
+        if away_s > AWAY_S {
+            self.sightings.iter_mut().for_each(|sighting| sighting.since_s += away_s);
         }
         // A lower revision than before: the cluster was set back.
         self.sightings.retain(|sighting| sighting.revision <= revision);

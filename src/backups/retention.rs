@@ -1,4 +1,4 @@
-//! What is deleted from an application's own folder. Pure, and without a clock.
+//! What is deleted from an application's own folder. Pure. A clock can only make it keep more.
 //!
 //! Invariants: every revision within the log's window stays restorable; the newest `keep` full backups stay, and so
 //! does the last one that has passed a drill.
@@ -17,6 +17,8 @@ const DRILLS: usize = 10;
 pub(crate) struct Policy {
     pub keep: usize,
     pub window: Window,
+    /// When the window begins by the clock.
+    pub start_ms: u64,
     /// New backups are encrypted, so no plain one stays for its drill's sake.
     pub encrypts: bool,
 }
@@ -71,7 +73,7 @@ pub(crate) fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = E
     drills.truncate(drills.len().saturating_sub(DRILLS));
     drills.retain(|drill| Some(drill) != drilled.and_then(passed));
 
-    let bases = bases(source, policy.window);
+    let bases = bases(source, policy);
     // An upload that two later backups have overtaken is no longer running.
     let overtaken = source.fulls().rev().nth(1).copied();
     let of_timeline = move |timeline| {
@@ -93,7 +95,7 @@ pub(crate) fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = E
 
 /// For each timeline that the window needs, the full backup from which on it does. A timeline lives until its
 /// successor begins, and as long as a living one inherits from it.
-fn bases(source: &Source, window: Window) -> BTreeMap<TimelineId, Point> {
+fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<TimelineId, Point> {
     let all = Point { revision: 0, at_ms: 0 };
     let mut bases = BTreeMap::new();
     for timeline in &source.timelines {
@@ -103,11 +105,17 @@ fn bases(source: &Source, window: Window) -> BTreeMap<TimelineId, Point> {
             Window::Since(then, _) if timeline.id > then => {
                 timeline.origin.map_or(all, |origin| origin.point())
             }
+            // A unit that was cut off from the store may have gone on with an earlier timeline.
+            Window::Since(..) if timeline.points().any(|point| point.at_ms > start_ms) => {
+                timeline.points().filter(|point| point.at_ms <= start_ms).max().unwrap_or(all)
+            }
             Window::Since(..) | Window::Off => continue,
         };
         let history = History::of(source, timeline);
         let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(all, |full| full.id);
         for (part, _) in history.parts {
+            // All of a later timeline is within the window, also a backup from just before its origin.
+            let base = if matches!(window, Window::Since(then, _) if part.id > then) { all } else { base };
             bases.entry(part.id).and_modify(|other: &mut Point| *other = base.min(*other)).or_insert(base);
         }
     }
@@ -122,7 +130,7 @@ mod tests {
     /// The revisions of the full backups and the ends of the segments that go.
     fn gone(source: &Source, keep: usize, window: Window, encrypts: bool) -> (Vec<i64>, Vec<i64>) {
         let (mut fulls, mut segments) = (Vec::new(), Vec::new());
-        for one in expired(source, Policy { keep, window, encrypts }) {
+        for one in expired(source, Policy { keep, window, start_ms: u64::MAX, encrypts }) {
             match one {
                 Expired::Full(full) => fulls.push(full.id.revision),
                 Expired::Segment(segment) => segments.push(segment.last.revision),

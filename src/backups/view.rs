@@ -18,6 +18,8 @@ pub(crate) struct View {
     /// The members that use this very store.
     pub members: Vec<MemberId>,
     pub is_lost: bool,
+    /// How many flaws the operator has accepted.
+    pub accepted: usize,
     /// With whether the operator has accepted each.
     pub flaws: Vec<(Flaw, bool)>,
     /// How many full backups are not encrypted, although new ones are.
@@ -63,6 +65,7 @@ impl View {
         let mut view = View {
             members: source.members.clone(),
             is_lost: source.is_lost,
+            accepted: source.accepted.len(),
             flaws: flaws
                 .into_iter()
                 .map(|flaw| (flaw.clone(), source.accepted.contains(&flaw.after)))

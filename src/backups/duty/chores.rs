@@ -110,7 +110,8 @@ impl Duty {
         let ((view, _), settings) = (self.ready()?, &self.settings);
         let is_own = view.is_akin() && source.timelines.last().map(|newest| newest.id) == view.newest;
         let (window, encrypts) = (self.memory.window(settings.log_window_s), !settings.recipients.is_empty());
-        is_own.then_some(Policy { keep: settings.keep, window, encrypts })
+        let start_ms = self.time().earliest_ms.saturating_sub(settings.log_window_s * 1000);
+        is_own.then_some(Policy { keep: settings.keep, window, start_ms, encrypts })
     }
 
     /// The last drill that counts: one of this history, with these recipients and this minor version.

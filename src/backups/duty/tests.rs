@@ -229,6 +229,7 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     };
     assert_eq!(after(1, &[]), (None, false, Some(1058)));
     assert_eq!(after(45, &[]), (Some("the log is behind".into()), false, None));
+    (90..300).step_by(45).for_each(|seconds| drop(after(seconds, &[])));
     assert_eq!(after(301, &[(0, "refused")]), (Some("the log is far behind: refused".into()), true, None));
 }
 

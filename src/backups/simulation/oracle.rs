@@ -77,7 +77,7 @@ impl Oracle {
     }
 
     /// Called before the fault.
-    pub fn note(&mut self, stage: &Stage, fault: Fault) {
+    pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         let now_ms = stage.now_ms;
         match fault {
             Fault::LoseObject(_) => (self.harmed_ms, self.is_loss_open) = (now_ms, true),
@@ -89,6 +89,10 @@ impl Oracle {
             // Until their first look, the services repeat what they knew when the disks were copied.
             Fault::RevertDisks(_) => {
                 (self.upset_ms, self.excused_ms) = (now_ms, vec![now_ms; stage.machines.len()])
+            }
+            // The action has only what the service has found out about the clocks since the machine has booted.
+            Fault::CreateBackup(unit) if stage.machines[unit].skew_ms != 0 => {
+                self.are_times_unknowable |= Some(services[unit].remembers_ms) >= self.skewed_ms;
             }
             Fault::Clock(..) => self.skewed_ms = self.skewed_ms.or(Some(now_ms)),
             // A full backup that became due in the leap is overdue until it is taken.
@@ -260,7 +264,7 @@ impl Oracle {
                         shelf.fulls().all(|full| etcd.states[full].era <= etcd.states[state].era);
                     let is_so = member
                         .map_or(is_of_last_era || stage.has_untold_unit(), |own| own.present() == state);
-                    (is_so || has_warning && member.is_some(), Lie::StaleLatest)
+                    (is_so || has_warning, Lie::StaleLatest)
                 }
             };
             self.demand(holds, lie, || {

@@ -7,7 +7,7 @@ use super::stage::{HOUR_MS, Link, MINUTE_MS, Stage, Supervision, TICK_MS};
 use crate::etcd::ClusterId;
 
 const FAULTS: usize = 20;
-/// The log works again a minute after the last fault, or after several at once within this much more.
+/// Even after several faults at once, the log is steady again within about this time.
 const SETTLING_MS: u64 = 3 * MINUTE_MS;
 
 struct Run {
@@ -98,7 +98,7 @@ impl Run {
         if self.is_told {
             println!("{fault:?}");
         }
-        self.oracle.note(&self.stage, fault);
+        self.oracle.note(&self.stage, &self.services, fault);
         let Run { stage, services, .. } = self;
         let (living, units) = (stage.etcd.clusters.len() - 1, 0..services.len());
         match fault {
@@ -217,11 +217,16 @@ impl Run {
 
     fn calm(&mut self) {
         self.heal();
-        self.ticks(MINUTE_MS / TICK_MS);
-        for _ in 0..SETTLING_MS / TICK_MS {
-            let is_settled = |service: &Service| service.report(&self.stage).is_some_and(|it| it.is_current);
-            if !self.services.iter().all(is_settled) {
-                self.ticks(1);
+        self.ticks(MINUTE_MS / TICK_MS / 2 + 3);
+        let (until_ms, mut current_ms) = (self.stage.now_ms + SETTLING_MS, self.stage.now_ms);
+        while self.stage.now_ms < until_ms.min(current_ms + MINUTE_MS * 2 / 3) {
+            self.ticks(1);
+            if !self
+                .services
+                .iter()
+                .all(|service| service.report(&self.stage).is_some_and(|it| it.is_current))
+            {
+                current_ms = self.stage.now_ms;
             }
         }
         self.oracle.check_loss(&self.stage, &self.services);
@@ -242,7 +247,7 @@ impl Run {
         self.ticks(3);
         let most = self.stage.random.choice([HOUR_MS / 4, 8 * HOUR_MS, 72 * HOUR_MS]).unwrap();
         self.stage.now_ms += self.stage.random.u64(most / 2..most);
-        self.oracle.note(&self.stage, Fault::Days(1));
+        self.oracle.note(&self.stage, &self.services, Fault::Days(1));
         self.busy = busy;
         self.ticks(5);
     }

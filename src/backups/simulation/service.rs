@@ -389,6 +389,9 @@ impl<'a> Turn<'a> {
         let (source, member) = (self.shelf.list(), self.member().unwrap());
         let newest = history::newest(&source).unwrap();
         let plan = plan::to_revision(&newest, newest.restorable(), None).unwrap();
+        if plan.revision < member.first {
+            return;
+        }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
         let has_passed = is_same || self.stage.window_ms == 0;
         let (at_ms, scope) = (process.duty.time().latest_ms, manifest().scope());
@@ -428,8 +431,7 @@ impl<'a> Turn<'a> {
         };
         self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now_ms);
         if snapshot.accepts_loss {
-            let flaws = flaws::since(&history::all(&self.shelf.list()), self.disk.memory.first_landmark(), 0);
-            self.shelf.names.accepted = flaws.into_iter().map(|flaw| flaw.after).collect();
+            self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
             self.shelf.names.is_lost = false;
         }
         true
