@@ -47,6 +47,8 @@ pub struct Oracle {
     excused_ms: Vec<u64>,
     /// For each unit, when it was last a member of an earlier cluster, or its service believed so.
     outdated_ms: Vec<u64>,
+    /// When a service had last not been told of a restore or recovery. It cannot mark its backups as later ones.
+    untold_ms: u64,
     /// Since when a clock has been wrong, or was last.
     skewed_ms: Option<u64>,
     /// A member has been alone with a wrong clock, and had nothing to compare it with.
@@ -65,6 +67,7 @@ impl Oracle {
             is_calm: false,
             excused_ms: vec![0; stage.machines.len()],
             outdated_ms: vec![0; stage.machines.len()],
+            untold_ms: 0,
             skewed_ms: None,
             are_times_unknowable: false,
         }
@@ -109,6 +112,9 @@ impl Oracle {
     pub fn check_health(&mut self, stage: &Stage, services: &[Service]) {
         let now_ms = stage.now_ms;
         self.watch_clocks(stage, services);
+        if stage.has_untold_unit() {
+            self.untold_ms = now_ms;
+        }
         let lacks: Vec<u64> = stage.shelves.iter().map(|shelf| lack_ms(stage, shelf)).collect();
         let may_not_know = now_ms < self.harmed_ms + MISSED_MS || now_ms < self.upset_ms + MINUTE_MS;
         for (unit, service) in services.iter().enumerate() {
@@ -260,8 +266,8 @@ impl Oracle {
                     (self.are_times_unknowable || was_so(etcd, shelf, state, at_ms), Lie::WrongTime)
                 }
                 Wish::Latest => {
-                    let is_of_last_era =
-                        shelf.fulls().all(|full| etcd.states[full].era <= etcd.states[state].era);
+                    let mut marked = shelf.fulls().filter(|full| shelf.stored_ms(*full) > self.untold_ms);
+                    let is_of_last_era = marked.all(|full| etcd.states[full].era <= etcd.states[state].era);
                     let is_so = member
                         .map_or(is_of_last_era || stage.has_untold_unit(), |own| own.present() == state);
                     (is_so || has_warning, Lie::StaleLatest)
@@ -303,8 +309,9 @@ fn lack_ms(stage: &Stage, shelf: &Shelf) -> u64 {
     living.line.get(next).map_or(0, |state| stage.now_ms.saturating_sub(states[*state].at_ms))
 }
 
+/// The other units have a minute to see a new backup.
 fn has_recent_full(stage: &Stage, shelf: &Shelf) -> bool {
-    let is_recent = |full: State| shelf.stored_ms(full) + HOUR_MS > stage.now_ms;
+    let is_recent = |full: State| (MINUTE_MS..HOUR_MS).contains(&(stage.now_ms - shelf.stored_ms(full)));
     shelf.fulls().any(|full| stage.etcd.living().line.contains(&full) && is_recent(full))
 }
 
