@@ -1,5 +1,8 @@
 //! Writes the files for etcd's two ports, and changes etcd's users and roles.
 
+#[cfg(test)]
+mod against_etcd;
+
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
