@@ -316,7 +316,9 @@ impl Reader<'_> {
     fn access(&mut self) -> Access {
         let is_own =
             self.word("client_authority", &[("auto", None), ("own", Some(true)), ("relation", Some(false))]);
+        let errors = self.errors.len();
         let by_role = self.word("client_access", &[("full", false), ("by_role", true)]);
+        let is_full = !by_role && self.errors.len() == errors;
         let prefixes =
             self.checked("client_prefixes", access::prefixes(&self.text("client_prefixes")), [].into());
         if by_role && is_own == Some(false) {
@@ -324,7 +326,7 @@ impl Reader<'_> {
                 "with client_authority=relation anybody who gets a certificate can be any user; reset that";
             self.refuse("client_access", problem);
         }
-        if self.text("client_access") == "full" && !prefixes.is_empty() {
+        if is_full && !prefixes.is_empty() {
             self.refuse(
                 "client_prefixes",
                 "it would confine nobody; set client_access=by_role too, or reset it",

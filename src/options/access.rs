@@ -26,7 +26,10 @@ pub fn overlap(one: &str, other: &str) -> bool {
 pub(super) fn prefixes(text: &str) -> Result<BTreeMap<String, BTreeSet<String>>, String> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for item in typed::items(text) {
-        let parts = item.split_once('=').filter(|(name, prefix)| !name.is_empty() && !prefix.is_empty());
+        // Either side may have quotes of its own.
+        let parts = item
+            .split_once('=')
+            .and_then(|(name, prefix)| typed::items(name).next().zip(typed::items(prefix).next()));
         let Some((name, prefix)) = parts else {
             return Err(format!("{item:?}; accepted: pairs such as calico=/calico/, one for each prefix"));
         };
@@ -48,6 +51,9 @@ fn prefixes_are_collected_by_name_and_unclear_ones_refused() {
     let all = prefixes("calico=/calico/, calico=/a=b\nalice=/alice/").unwrap();
     assert_eq!(Vec::from_iter(&all["calico"]), ["/a=b", "/calico/"]);
     assert_eq!(all.len(), 2);
+    for text in [r#"alice="/shop/""#, "'alice'='/shop/'", r#"["alice=/shop/"]"#] {
+        assert_eq!(prefixes(text), prefixes("alice=/shop/"), "{text}");
+    }
     for text in ["calico", "calico=", "=/a", "calico=/a,/b", "a=etcd", "a=etcd-charm/restart", "a=/a/*"] {
         assert!(prefixes(text).is_err(), "{text}");
     }

@@ -125,7 +125,7 @@ pub const OPTIONS: &[Row] = &[
         "client_access: with client_authority=relation anybody who gets a certificate can be any user; reset that",
     ),
     (
-        &["client_prefixes=calico=/calico/"],
+        &["client_access=Full", "client_prefixes=calico=/calico/"],
         "client_prefixes: it would confine nobody; set client_access=by_role too, or reset it",
     ),
     (
