@@ -145,14 +145,15 @@ fn half_done(w: &World) -> Option<Next> {
     recovering::next(w).or_else(|| restoring::next(w))
 }
 
-/// The unit becomes a voting member, or one again: every planned change needs that. Then its clients get their users.
+/// Clients get their users through any voter. Then the unit becomes a voting member, or one again: every planned change
+/// needs that.
 fn serve(w: &World) -> Option<Next> {
     set_back::next(w)
+        .or_else(|| users::next(w, &ledger::current(w)).filter(|_| restoring::under_way(w).is_none()))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
         .or_else(|| membership::next(w))
         .or_else(|| restoring::under_way(w).map(Next::Done))
-        .or_else(|| users::next(w, &ledger::current(w)))
 }
 
 /// Planned changes, each of which may restart the member: other settings, another etcd, another place.

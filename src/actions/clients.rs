@@ -17,8 +17,8 @@ pub(crate) struct Revoke {
 }
 
 pub(super) fn list(world: &World) -> Report {
-    let grants = world.peers.ledger.grants.values().filter(|grant| grant.holder != Holder::Unit);
-    let mut lines: Vec<String> = grants.map(|grant| line(world, grant)).collect();
+    let grants = world.peers.ledger.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
+    let mut lines: Vec<String> = grants.map(|(key, grant)| line(world, &grant.handle(key), grant)).collect();
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
     if world.host.gates.admits(&Anchor::SignerOfClients) {
@@ -28,7 +28,7 @@ pub(super) fn list(world: &World) -> Report {
     Report::of(results)
 }
 
-fn line(world: &World, grant: &Grant) -> String {
+fn line(world: &World, handle: &str, grant: &Grant) -> String {
     let rights = match &grant.confined {
         None => "not confined".to_owned(),
         Some((_, prefixes)) if prefixes.is_empty() => "no keys".to_owned(),
@@ -38,7 +38,8 @@ fn line(world: &World, grant: &Grant) -> String {
         let word = if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" };
         Some(format!(", {word} {}", last_day(&leaf)?))
     });
-    format!("{}: {}, {rights}{}", grant.name, grant.holder, end.unwrap_or_default())
+    let user = if handle == grant.name { String::new() } else { format!(", as the user {}", grant.name) };
+    format!("{handle}: {}, {rights}{}{user}", grant.holder, end.unwrap_or_default())
 }
 
 pub(super) fn last_day(leaf: &tls::Certificate) -> Option<String> {
@@ -56,6 +57,6 @@ pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Resu
 
 /// Takes effect when the action ends.
 pub(super) async fn record(world: &World, ledger: &Ledger, tools: &Tools) -> Result<()> {
-    let written = sealing::write(world, &[ledger.write()].into(), tools).await;
+    let written = sealing::write(world, &ledger.write(), tools).await;
     written.context("cannot record it in Juju; run the action again on the leader")
 }

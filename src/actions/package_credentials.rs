@@ -11,7 +11,6 @@ use crate::data::archive;
 use crate::decide::access::people;
 use crate::issuing::access as issuing;
 use crate::juju::Tools;
-use crate::relations::access::{Grant, Holder};
 use crate::relations::certificates::Pair;
 use crate::tls::{self, Certificate};
 use crate::world::{Membership, World};
@@ -79,7 +78,7 @@ async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &To
     let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
     let (key, ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
     let (pair, mut ledger) = (issuing::client(&ca, name, Some(until_s))?, world.peers.ledger.clone());
-    let grant = ledger.grants.entry(key).or_insert_with(|| Grant::new(Holder::Person, name, name));
+    let grant = ledger.grants.entry(key).or_insert_with(|| people::first_grant(world, name));
     let longer = grant
         .certificate
         .clone()

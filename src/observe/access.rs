@@ -31,14 +31,13 @@ pub(super) fn gates(record: GateRecord) -> Gates {
     }
 }
 
-/// Each question is an entry in etcd's log. So without `by_role` each cluster is asked only until it is known to
-/// have no roles of the charm's, which a restore may have brought.
+/// Each question is an entry in etcd's log. Without `by_role` the first one settles that the cluster has no roles of
+/// the charm's, which a restore or a lost hook may have left.
 pub(super) async fn users(w: &World) -> Reading<Users> {
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
     let may_ask =
         w.writes_for_application() && w.members().is_some() && w.etcd.permission == Permission::Granted;
-    let is_open = w.host.gates.are_used() && (by_role || w.peers.ledger.without_users != w.cluster());
-    if !(may_ask && is_open) {
+    if !(may_ask && w.host.gates.are_used()) {
         return Reading::Unknown("it was not asked".to_owned());
     }
     ask_users(&Servers::voters(w), &w.host, by_role).await.into()

@@ -33,7 +33,7 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<()> {
     }
     let before = std::mem::replace(&mut world.juju.peers.ledger, ledger);
     let peers = &world.peers;
-    let mut news = changes(&peers.application, &[peers.ledger.write()].into());
+    let mut news = changes(&peers.application, &peers.ledger.write());
     let exposed = peers.exposed.iter().filter(|_| peers.ledger.is_in_use && world.version.has_secrets());
     for key in exposed {
         news.entry(key.clone()).or_insert_with(|| peers.application.get(key).cloned());

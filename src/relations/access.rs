@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::Changes;
 use super::certificates::Pair;
 use super::gates::{Anchor, OF_MEMBERS};
 use crate::etcd::ClusterId;
@@ -13,6 +14,8 @@ use crate::tls::{Certificate, shows_only};
 
 /// Its key.
 pub const KEY: &str = "access";
+/// The key of a copy without private keys. That is not encrypted, so it outlasts the loss of the Juju secret.
+const OPEN_KEY: &str = "access-without-keys";
 
 /// One generation of the application's own CAs, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +45,8 @@ pub struct Ledger {
     pub is_in_use: bool,
     /// Only the own authorities sign for clients, or will.
     pub has_own_clients: bool,
+    /// The client port has not closed yet, so the option that closes it can still be taken back.
+    pub is_closing: bool,
     /// Who has access, by a key that is unique to the holder.
     pub grants: BTreeMap<String, Grant>,
     /// Serial numbers of the certificates of grants that have ended.
@@ -50,8 +55,9 @@ pub struct Ledger {
     pub withdrawn: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
-    /// This cluster was seen to have no users of the charm's, so it need not be asked again.
-    pub without_users: Option<ClusterId>,
+    /// For each relation on `etcd-client`, when a change of its requests was granted in the last hour (Unix time, in
+    /// seconds).
+    pub changed_s: BTreeMap<String, Vec<u64>>,
 }
 
 /// Whom a grant is for.
@@ -127,6 +133,17 @@ impl Grant {
         }
     }
 
+    /// What the actions call it, given its key. A relation from the time of the Python charm shares its user with
+    /// others, so it goes by the name that a new relation would have.
+    pub fn handle(&self, key: &str) -> String {
+        let is_of_relation = matches!(self.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
+        if is_of_relation && !self.name.ends_with(key) {
+            format!("{}-{key}", self.owner).trim_start_matches('-').to_owned()
+        } else {
+            self.name.clone()
+        }
+    }
+
     /// Its newest certificate, parsed.
     pub fn leaf(&self) -> Option<Certificate> {
         Certificate::leaf(self.certificate.as_ref()?)
@@ -145,20 +162,27 @@ impl Grant {
 }
 
 impl Ledger {
-    /// From the application's databag. One that cannot be parsed is begun again, with new authorities.
+    /// From the application's databag. If only the open copy can be read, the leader creates new authorities.
     pub fn read(bag: &Databag) -> Ledger {
-        bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+        let read = |key: &str| serde_json::from_str(bag.get(key)?).ok();
+        read(KEY).or_else(|| read(OPEN_KEY)).unwrap_or_default()
     }
 
     /// To the application's databag.
-    pub fn write(&self) -> (String, Option<String>) {
-        (KEY.to_owned(), Some(serde_json::json!(self).to_string()))
+    pub fn write(&self) -> Changes {
+        let mut open = Ledger { authorities: None, ..self.clone() };
+        open.grants.values_mut().for_each(|grant| grant.key = None);
+        [(KEY, self), (OPEN_KEY, &open)]
+            .map(|(key, it)| (key.to_owned(), Some(serde_json::json!(it).to_string())))
+            .into()
     }
 
-    /// Ends a grant. A removed unit has had all data anyway, so no member restarts to end its connections.
+    /// Ends a grant. A removed unit has had all data anyway, and a client without keys has no watch, so no
+    /// member restarts to end their connections.
     pub fn end(&mut self, key: &str) {
         let Some(grant) = self.grants.remove(key) else { return };
-        self.epoch += u64::from(grant.holder != Holder::Unit && !grant.serials.is_empty());
+        let has_keys = grant.confined.as_ref().is_none_or(|(_, prefixes)| !prefixes.is_empty());
+        self.epoch += u64::from(grant.holder != Holder::Unit && has_keys && !grant.serials.is_empty());
         let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };
         ended.extend(grant.serials);
     }

@@ -3,6 +3,8 @@
 //!
 //! Source: `dpcharmlibs-interfaces`, and the charm library `data_platform_libs.v0.data_interfaces`.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -24,6 +26,15 @@ pub const CERTIFICATE: &str = "mtls-cert";
 
 /// Each one costs two secrets, a user and a hook tool call.
 const WISHES_MAX: usize = 32;
+
+/// What [`is_plain`] demands; the text continues "must ".
+pub const PLAIN: &str = "have at most 255 bytes and no control characters";
+
+/// Whether a consumer's text may go into etcd's database, the ledger and the results of actions. etcd dies of a key
+/// of more than 32 KiB.
+pub fn is_plain(text: &str) -> bool {
+    text.len() <= 255 && !text.contains(char::is_control)
+}
 
 /// One request for a user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -57,7 +68,14 @@ pub fn wishes(bag: &Databag) -> Result<Vec<Wish>, String> {
     if all.len() > WISHES_MAX {
         return Err(format!("it makes more than {WISHES_MAX} requests"));
     }
-    Ok(all.into_iter().filter(|wish| wish.request_id.is_some()).collect())
+    let all: Vec<Wish> = all.into_iter().filter(|wish| wish.request_id.is_some()).collect();
+    if all.iter().flat_map(|wish| [&wish.request_id, &wish.salt]).flatten().any(|text| !is_plain(text)) {
+        return Err(format!("the id and the salt of a request must {PLAIN}"));
+    }
+    if BTreeSet::from_iter(all.iter().map(|wish| &wish.request_id)).len() < all.len() {
+        return Err("two of its requests have the same id".to_owned());
+    }
+    Ok(all)
 }
 
 /// The content of the two secrets for a user. Version 1 parses `tls` as JSON.

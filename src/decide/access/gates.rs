@@ -8,21 +8,26 @@
 
 use std::collections::BTreeSet;
 
-use super::{handed, ledger, trust};
+use super::{handed, ledger, requests, trust};
 use crate::decide::Next;
 use crate::decide::certificates::ca_rotation::who_does_not;
 use crate::etcd::Permission;
 use crate::relations::access::{Authorities, Holder, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
-use crate::step::{Step, StepKind};
+use crate::step::Step;
 use crate::tls::{self, Certificate};
-use crate::world::{Data, GateChange, GateRecord, Identity, Service, World};
+use crate::world::{Data, GateChange, GateRecord, Identity, World};
 
-/// Without its revocation list etcd admits nobody, not even this charm, so this comes before anything that needs it.
+/// Without its revocation list etcd admits nobody, not even this charm, and nothing may hold up a revocation. So this
+/// comes before any rule that can end the hook.
 pub(crate) fn mend(w: &World) -> Option<Next> {
     let gates = &w.host.gates;
-    let is_due = !gates.has_its_list() && w.host.credentials.is_some() && w.host.pending_upgrade.is_none();
-    if is_due { Next::unless_failed(w, Step::WriteRevoked(gates.record.revoked.clone())) } else { None }
+    if !gates.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
+        return None;
+    }
+    let serials = revoked(w, &ledger::current(w));
+    let is_due = gates.revoked.as_ref() != Some(&serials);
+    if is_due { Next::unless_failed(w, Step::WriteRevoked(serials)) } else { None }
 }
 
 /// The leader creates the authorities before a new cluster starts, while an existing one is well, and when they are
@@ -158,19 +163,13 @@ fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     if !may_drop && !begins {
         all.extend(w.host.gates.record.trust.iter().cloned());
     }
-    all.retain(|anchor| {
-        !matches!(anchor, Anchor::Single(_)) || (ledger.authorities.is_none() && !is_choking(w))
-    });
-    let requests =
-        ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient && !is_choking(w));
+    all.retain(|anchor| !matches!(anchor, Anchor::Single(_)) || ledger.authorities.is_none());
+    let requests = ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
     all.extend(requests.filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
+    // A leader of an earlier revision may have granted one that stops etcd.
+    let is_safe = |pem: &str| Certificate::leaf(pem).is_some_and(|leaf| tls::why_not_single(&leaf).is_none());
+    all.retain(|anchor| !matches!(anchor, Anchor::Single(pem) if !is_safe(pem)));
     all
-}
-
-/// etcd does not start because it cannot parse a certificate. No consumer's is worth that.
-fn is_choking(w: &World) -> bool {
-    let failing = if let Service::Failing(words) = &w.host.service { Some(words.as_str()) } else { None };
-    failing.into_iter().chain(w.attempts.failed(StepKind::RestartService)).any(|words| words.contains("x509"))
 }
 
 /// What this unit has once refused stays refused, even if the ledger is lost. etcd compares serial numbers whoever
@@ -215,5 +214,5 @@ pub(crate) fn due_s(w: &World) -> Option<u64> {
     let renewal_s = ca.filter(|_| w.leads()).and_then(|ca| u64::try_from(ca.due_s()).ok());
     // No hook says that a departing unit is gone.
     let departure_s = ledger::awaits_departure(w, &ledger).then_some(w.now_s);
-    [renewal_s, departure_s, handed::until_s(w, &ledger)].into_iter().flatten().min()
+    [renewal_s, departure_s, handed::until_s(w, &ledger), requests::due_s(w)].into_iter().flatten().min()
 }

@@ -122,8 +122,10 @@ pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<u64>) {
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
     }
-    // A time in the future was recorded by a clock that has been corrected since.
-    let told_s = before.told_s.filter(|told_s| *told_s <= w.now_s).unwrap_or(w.now_s);
+    // The time begins anew whenever this hook takes something from a client. A time in the future was recorded by a
+    // clock that has been corrected since.
+    let takes_nothing = anchors(w, ledger, false).difference(&now).all(stays);
+    let told_s = before.told_s.filter(|told_s| *told_s <= w.now_s && takes_nothing).unwrap_or(w.now_s);
     if w.now_s >= told_s.saturating_add(delay_s(w)) { (now, None) } else { (all, Some(told_s)) }
 }
 

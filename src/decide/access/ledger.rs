@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{handed, requests, users};
+use super::{handed, requests, trust, users};
 use crate::relations::access::{Grant, Holder, Ledger};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::certificates::Pair;
@@ -30,8 +30,12 @@ pub(crate) fn current(w: &World) -> Ledger {
         return ledger;
     }
     ledger.is_in_use |= w.host.gates.member.as_ref().is_some_and(|own| generation(own).is_some());
-    ledger.has_own_clients =
-        w.options.as_ref().ok().and_then(|it| it.access.is_own).unwrap_or(ledger.has_own_clients);
+    ledger.is_closing &= !trust::has_left_the_signer(w);
+    if let Ok(options) = &w.options {
+        let is_own = options.access.is_own.unwrap_or(ledger.has_own_clients && !ledger.is_closing);
+        ledger.is_closing = is_own && (ledger.is_closing || !ledger.has_own_clients);
+        ledger.has_own_clients = is_own;
+    }
     if ledger.has_own_clients && !ledger.grants.contains_key(SHARED) {
         ledger.grants.insert(SHARED.to_owned(), Grant::new(Holder::Shared, &shared_name(w), ""));
     }

@@ -1,9 +1,9 @@
 //! What the actions for people's credentials may do.
 
-use super::{ledger, requests, trust};
-use crate::relations::access::{Holder, Ledger};
+use super::{ledger, requests, trust, users};
+use crate::relations::access::{Grant, Holder, Ledger};
 use crate::relations::certificates::Pair;
-use crate::relations::gates::generation;
+use crate::relations::gates::{Anchor, generation};
 use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 use crate::world::World;
 
@@ -48,29 +48,44 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(String, Pair, u64), St
     Ok((key, own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
 
-/// The ledger without the grant of this name. Relations from the time of the Python charm have the shared pair's name
-/// but not its key, and stay.
+/// A person's first grant. Her user is confined from its creation on, so no member has to restart for that.
+pub fn first_grant(w: &World, name: &str) -> Grant {
+    let grant = Grant::new(Holder::Person, name, name);
+    let is_refused = w.etcd.users.known().is_some_and(|users| users.is_on && !users.users.contains_key(name));
+    let options = w.options.as_ref().ok().filter(|_| is_refused);
+    Grant { confined: w.cluster().zip(options.and_then(|it| users::prefixes(&it.access, &grant))), ..grant }
+}
+
+/// The ledger without the grant that `list-clients` shows by this name, provided that the members then refuse every
+/// pair that its holder was given.
 pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
     if name.is_empty() {
         return Err("name: needed; the action list-clients shows the names".to_owned());
     }
-    let mut ledger = w.peers.ledger.clone();
-    let named =
-        w.peers.ledger.grants.iter().filter(|(_, grant)| grant.name == name && grant.holder != Holder::Unit);
-    let mut meant = named.filter(|(key, grant)| {
-        matches!(grant.holder, Holder::Shared | Holder::Person | Holder::EtcdClient)
-            || name.ends_with(key.as_str())
-    });
-    if let Some((key, grant)) = meant.next() {
-        if grant.holder == Holder::EtcdClient || grant.certificate.is_none() {
-            return Err(format!(
-                "name: {name} has no certificate of this application's; remove its relation instead"
-            ));
-        }
-        ledger.end(key);
-    }
-    if ledger == w.peers.ledger {
+    let mut all = w.peers.ledger.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
+    let Some((key, grant)) = all.find(|(key, grant)| grant.handle(key) == name) else {
         return Err(format!("name: there is no client {name:?}; the action list-clients shows their names"));
+    };
+    if grant.holder == Holder::EtcdClient {
+        return Err(format!(
+            "name: {name} has no certificate of this application's; remove its relation instead"
+        ));
     }
+    let may_have_signers = match grant.holder {
+        Holder::Person => false,
+        Holder::Proxy => w.host.gates.record.trust.contains(&Anchor::SignerOfMembers),
+        _ => !w.peers.ledger.has_own_clients || !trust::has_left_the_signer(w),
+    };
+    if may_have_signers {
+        return Err(format!(
+            "name: {name} may have a pair from the authority of the server certificates, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"
+        ));
+    }
+    // To write a ledger without its keys would destroy them.
+    if w.peers.ledger.authorities.is_none() {
+        return Err(NOT_YET.to_owned());
+    }
+    let mut ledger = w.peers.ledger.clone();
+    ledger.end(key);
     Ok(ledger)
 }

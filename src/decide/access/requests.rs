@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::handed::knows_its_relations;
 use super::{trust, users};
+use crate::decide::wording;
 use crate::etcd::ROOT;
 use crate::options::{OWN_KEYS, overlap};
 use crate::relations::Endpoint;
@@ -19,6 +20,12 @@ use crate::world::{Related, World};
 const KUBERNETES: [&str; 2] = ["/registry/", "compact_rev_key"];
 /// The library rollingops has several applications share one prefix below this.
 const SHARED: &str = "/rollingops/";
+
+/// Each handshake names the subjects of all, and has room for 64 KiB.
+const GRANTS_MAX: usize = 100;
+/// A new certificate or prefix restarts the members, so one relation gets only so many changes in an hour.
+const CHANGES_MAX: usize = 6;
+const HOUR_S: u64 = 3600;
 
 enum Verdict {
     Granted(Box<Certificate>),
@@ -43,7 +50,8 @@ fn wishes(one: &Related) -> Result<Vec<Wish>, String> {
 /// Why nobody may choose this name: it is, or may one day be, somebody else's user. `key`: that of the own grant.
 pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &str) -> Option<String> {
     let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    let is_of_relation = ["db-", "proxy-", "prometheus-"].iter().any(|end| stem.ends_with(end));
+    let is_of_relation =
+        ["-db-", "-proxy-", "-prometheus-"].iter().any(|end| format!("-{stem}").ends_with(end));
     let is_of_unit = stem == "member " || stem == format!("{}-", w.unit.application());
     let is_reserved =
         ["", ROOT, SHARED_NAME].contains(&name) || (stem != name && (is_of_relation || is_of_unit));
@@ -51,8 +59,8 @@ pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &st
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
-/// Without a word of the operator's, only what touches nobody else's keys, as far as those are known. Of two requests
-/// that overlap, the one that `is_granted` stays.
+/// Without a word of the operator's, only what touches nobody else's keys, as far as those are known. A request that
+/// `is_granted` stays, whoever is given the same keys later.
 fn why_prefix_is_refused(
     w: &World,
     ledger: &Ledger,
@@ -69,7 +77,7 @@ fn why_prefix_is_refused(
     let asked = others
         .filter_map(|it| it.prefix.as_deref())
         .filter(|other| *other != prefix || !other.starts_with(SHARED));
-    let given = confined.values().flatten().map(String::as_str);
+    let given = confined.values().flatten().map(String::as_str).filter(|_| !is_granted);
     let other = KUBERNETES
         .into_iter()
         .chain([OWN_KEYS])
@@ -99,10 +107,16 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
         return Verdict::Refused(format!("its certificate must {what}"));
     }
     let (key, name) = (key(one, wish), leaf.common_name.clone().unwrap_or_default());
-    let is_same = ledger
-        .grants
-        .get(&key)
-        .is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
+    if !etcd_client::is_plain(&name) || !etcd_client::is_plain(&wish.resource) {
+        return Verdict::Refused(format!("its common name and its prefix must {}", etcd_client::PLAIN));
+    }
+    let before = ledger.grants.get(&key);
+    let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
+    let granted = ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
+    if before.is_none() && granted.count() >= GRANTS_MAX {
+        return Verdict::Refused(format!("{GRANTS_MAX} requests are granted already, which is the limit"));
+    }
+    let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
     let why = why_name_is_taken(w, ledger, &key, &name);
     if let Some(why) = why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource, is_same)) {
         return Verdict::Refused(why);
@@ -111,9 +125,32 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
         Some(known) if users::is_operators(known, &name) => {
             Verdict::Refused(format!("the name {name:?} is taken"))
         }
-        Some(_) => Verdict::Granted(Box::new(leaf)),
+        Some(_) => match held_until_s(w, one).filter(|_| is_news) {
+            Some(until_s) => Verdict::Unknown(Some(format!(
+                "it has changed its requests {CHANGES_MAX} times in an hour; the next change is taken at {}",
+                wording::moment(until_s)
+            ))),
+            None => Verdict::Granted(Box::new(leaf)),
+        },
         None => Verdict::Unknown(None),
     }
+}
+
+/// A time in the future was recorded by a clock that has been corrected since.
+fn is_recent(w: &World, at_s: u64) -> bool {
+    w.now_s.checked_sub(at_s).is_some_and(|age_s| age_s < HOUR_S)
+}
+
+/// Until when this relation's changes wait, if earlier hooks have taken too many (Unix time, in seconds).
+fn held_until_s(w: &World, one: &Related) -> Option<u64> {
+    let all = w.peers.ledger.changed_s.get(&one.relation.tag())?;
+    let recent: Vec<&u64> = all.iter().filter(|at_s| is_recent(w, **at_s)).collect();
+    (recent.len() >= CHANGES_MAX).then(|| recent[0] + HOUR_S)
+}
+
+/// When the leader has to look again.
+pub(super) fn due_s(w: &World) -> Option<u64> {
+    askers(w).filter(|_| w.leads()).filter_map(|one| held_until_s(w, one)).min()
 }
 
 /// Brings the grants for requests up to date.
@@ -122,16 +159,20 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for one in askers(w) {
         let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
+        let mut has_changed = false;
         for wish in wishes.unwrap_or_default() {
             let key = key(one, &wish);
             match verdict(w, ledger, one, &wish) {
-                Verdict::Granted(leaf) => grant(ledger, &key, (one, &wish), &leaf),
+                Verdict::Granted(leaf) => has_changed |= grant(ledger, &key, (one, &wish), &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
                 Verdict::Unknown(_) => {}
             }
             kept.insert(key);
         }
+        ledger.changed_s.entry(one.relation.tag()).or_default().extend(has_changed.then_some(w.now_s));
     }
+    ledger.changed_s.values_mut().for_each(|all| all.retain(|at_s| is_recent(w, *at_s)));
+    ledger.changed_s.retain(|_, all| !all.is_empty());
     // With `full`, users and roles are about to be turned off.
     let is_off = w.options.as_ref().is_ok_and(|options| !options.access.by_role);
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
@@ -143,8 +184,9 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     ended.iter().for_each(|key| ledger.end(key));
 }
 
-/// A request keeps its secrets when its name changes.
-fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) {
+/// A request keeps its secrets when its name changes. Returns whether its grant has changed.
+fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) -> bool {
+    let before = ledger.grants.get(key).cloned();
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = ledger.grants.get(key).and_then(|grant| grant.answer.clone());
     if ledger.grants.get(key).is_some_and(|grant| grant.name != name) {
@@ -154,6 +196,7 @@ fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &
     let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
     grant.prefix = Some(wish.resource.clone());
     grant.renew(leaf.to_pem(), None);
+    before.as_ref() != Some(grant)
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant.

@@ -1,16 +1,17 @@
 //! Three units whose hooks run in any order and may be discarded, with real certificates. After every step all
 //! members must trust each other, and every pair that a client has or has just had.
 
+mod clients;
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
-use super::{gates, handed, ledger, people, requests, users};
+use super::{gates, handed, ledger, people};
 use crate::decide::Next;
 use crate::decide::rig::check::enforce;
 use crate::decide::rig::worlds::{consumer, settled, three};
-use crate::etcd::{UserChange, Users};
 use crate::issuing::access as issuing;
 use crate::juju::Databag;
 use crate::paths::gates::MEMBER;
@@ -309,103 +310,66 @@ fn a_new_unit_starts_with_what_the_cluster_uses() {
     assert_eq!(gates::mend(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
 }
 
-/// The leader of a cluster with `by_role`, in which etcd has these users.
-fn by_role(all: &[(&str, &[&str])]) -> World {
+#[test]
+fn a_second_move_gets_the_whole_delay() {
+    let mut cluster = Cluster::inherited();
+    let before = cluster.given(0);
+    cluster.settle();
+    cluster.wait(590);
+    cluster.set(true);
+    cluster.settle();
+    cluster.wait(599);
+    assert_eq!(cluster.admits(1, &before), 3);
+    cluster.wait(1);
+    assert_eq!(cluster.admits(1, &before), 0);
+}
+
+#[test]
+fn the_client_port_stays_open_if_the_option_is_taken_back_in_time() {
+    for (seconds, admitting) in [(599, 3), (600, 0)] {
+        let mut cluster = Cluster::inherited();
+        let before = cluster.given(0);
+        cluster.set(true);
+        cluster.settle();
+        cluster.wait(seconds);
+        cluster.change(|w| w.juju.options.as_mut().unwrap().access.is_own = None);
+        (0..3).for_each(|_| cluster.wait(600));
+        assert_eq!(cluster.admits(1, &before), admitting);
+    }
+}
+
+#[test]
+fn a_revocation_is_reported_only_if_the_pair_that_the_client_has_is_refused() {
+    let mut cluster = Cluster::inherited();
+    cluster.change(|w| {
+        w.peers.units.values_mut().for_each(|peer| peer.record.inherited.extend(["db-7".to_owned()]));
+    });
+    let revoke = |cluster: &Cluster| people::revoke(&cluster.units[0], "client-db-7");
+    cluster.settle();
+    assert!(revoke(&cluster).unwrap_err().contains("client_authority=own"));
+    cluster.set(true);
+    cluster.settle();
+    assert!(revoke(&cluster).unwrap_err().contains("still admit"));
+    cluster.wait(600);
+    let (stolen, ledger) = (cluster.given(0), revoke(&cluster).unwrap());
+    assert_eq!(Certificate::leaf(&stolen).unwrap().common_name.as_deref(), Some("client"));
+    for w in &mut cluster.units[1..] {
+        // No later rule is reached.
+        w.peers.ledger = ledger.clone();
+        let Some(Next::Do(Step::WriteRevoked(serials))) = gates::mend(w) else { panic!() };
+        assert!(serials.contains(&Certificate::leaf(&stolen).unwrap().serial));
+    }
+}
+
+#[test]
+fn revocations_and_grants_outlast_the_loss_of_the_keys() {
     let mut w = Cluster::own().units.remove(0);
-    w.related.truncate(1);
-    w.juju.options.as_mut().unwrap().access.by_role = true;
-    let users =
-        all.iter().map(|(name, roles)| (name.to_string(), roles.iter().map(ToString::to_string).collect()));
-    w.etcd.users = Reading::Known(Users { is_on: true, users: users.collect(), ..Users::default() });
-    w
-}
-
-fn changes(w: &World) -> Vec<UserChange> {
-    let next = users::next(w, &ledger::current(w)).unwrap();
-    enforce(w, &next);
-    let Next::Do(Step::ChangeUsers(changes)) = next else { panic!() };
-    changes
-}
-
-#[test]
-fn a_relation_is_confined_by_either_of_its_names_but_not_by_the_shared_one() {
-    use crate::relations::access::{Grant, Holder};
-    let is_confined = |entry: &str, user: &str| {
-        let prefixes = [(entry.to_owned(), ["/c/".to_owned()].into())].into();
-        let access = crate::options::Access { by_role: true, prefixes, is_own: None };
-        users::prefixes(&access, &Grant::new(Holder::Db, user, "calico")).is_some()
-    };
-    assert!(is_confined("calico", "calico-db-3") && is_confined("calico-db-3", "calico-db-3"));
-    assert!(!is_confined("client", "client"));
-}
-
-#[test]
-fn only_the_charms_own_users_are_changed() {
-    let mut w =
-        by_role(&[("client", &["theirs"]), ("gone-db-3", &["etcd-charm/managed"]), ("bob", &["root"])]);
-    let names = |w: &World| format!("{:?}", changes(w));
-    assert!(
-        names(&w).contains(r#"Grant("client-db-7", "root")"#)
-            && names(&w).contains(r#"DeleteUser("gone-db-3")"#)
-    );
-    assert!(!names(&w).contains("bob") && !names(&w).contains("\"client\""), "{}", names(&w));
-    w.juju.options.as_mut().unwrap().access.prefixes =
-        [("client".to_owned(), ["/a/".to_owned()].into())].into();
-    assert!(
-        names(&w).contains(r#"Permit("etcd-charm/keys-of-client-db-7", "/a/")"#)
-            && !names(&w).contains("\"root\"")
-    );
-    // The operator had turned them on.
-    w.juju.options.as_mut().unwrap().access = Default::default();
-    assert!(!changes(&w).contains(&UserChange::Disable));
-}
-
-#[test]
-fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
-    let refusal = |name: &str, prefix: &str, pem: Option<String>| {
-        let mut w = by_role(&[("bob", &["root"])]);
-        let said = bag(&[("prefix", prefix), ("secret-mtls", "secret:a")]);
-        let pem = pem.unwrap_or_else(|| signed(&signer(), name, &[]).certificate);
-        w.secrets.insert("secret:a".into(), SecretContent(Reading::Known(bag(&[("mtls-cert", &pem)]))));
-        w.related.push(Related { said_by_application: Reading::Known(said), ..consumer("etcd-client:9") });
-        let ledger = ledger::current(&w);
-        let why = requests::note(&w, &ledger);
-        assert_eq!(ledger.grants.contains_key("etcd-client-9/"), why.is_none());
-        why.unwrap_or_default()
-    };
-    assert_eq!(refusal("shop", "/shop/", None), "");
-    for name in ["root", "client", "bob", "client-db-7", "later-db-99", "etcd-4"] {
-        assert!(refusal(name, "/shop/", None).contains("is taken"), "{name}");
-    }
-    for prefix in ["", "/", "/registry/secrets/", "etcd", "compact"] {
-        assert!(refusal("shop", prefix, None).contains("overlaps"), "{prefix}");
-    }
-    assert!(refusal("shop", "/shop/", Some(signer().certificate_pem)).contains("CA:FALSE"));
-}
-
-#[test]
-fn nobody_is_given_the_charms_own_pair_or_name() {
-    let mut w = by_role(&[]);
-    w.related[0].application = "calico".to_owned();
-    let shared = people::shared(&w).unwrap();
-    assert_eq!(Certificate::leaf(&shared.certificate).unwrap().common_name.as_deref(), Some("client"));
-    assert!(people::admit(&w, "alice", 30).is_ok());
-    for (name, days) in [
-        ("calico", 1),
-        ("alice", -1),
-        ("root", 1),
-        ("a b", 1),
-        ("client-db-7", 1),
-        ("alice", 0),
-        ("alice", 1096),
-    ] {
-        assert!(people::admit(&w, name, days).is_err(), "{name} {days}");
-    }
-    assert!(people::revoke(&w, "etcd/1").is_err() && people::revoke(&w, "").is_err());
-    assert!(
-        people::revoke(&w, "client")
-            .unwrap()
-            .revoked
-            .contains(&Certificate::leaf(&shared.certificate).unwrap().serial)
-    );
+    let ledger = people::revoke(&w, "client-db-7").unwrap();
+    let mut bag: Databag = ledger.write().into_iter().map(|(key, value)| (key, value.unwrap())).collect();
+    assert_eq!(Ledger::read(&bag), ledger);
+    bag.retain(|_, value| !value.contains("PRIVATE KEY"));
+    w.peers.ledger = Ledger::read(&bag);
+    assert!(!ledger.revoked.is_empty() && w.peers.ledger.revoked == ledger.revoked);
+    assert!(w.peers.ledger.grants.keys().eq(ledger.grants.keys()));
+    assert!(people::revoke(&w, "client").is_err());
 }

@@ -17,6 +17,9 @@ use crate::world::World;
 
 /// A role without permissions that each of the charm's users has.
 const MARK: &str = "etcd-charm/managed";
+/// A role that exists from before a user is added until it has that mark, since a hook may die between the two; the
+/// user's name follows.
+const ADDING: &str = "etcd-charm/adding-";
 /// A role that exists while the charm has turned users and roles on.
 const SWITCH: &str = "etcd-charm/enabled";
 /// The role with a user's prefixes; its name follows.
@@ -35,14 +38,15 @@ pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String
     }
 }
 
-/// By which `client_prefixes` may name it: the one that `list-clients` shows counts too, unless it is the shared one.
+/// By which `client_prefixes` may name it: that of its user counts too, unless it is the shared one.
 fn names(grant: &Grant) -> impl Iterator<Item = &String> {
     [&grant.name, &grant.owner].into_iter().filter(|name| **name == grant.owner || *name != SHARED_NAME)
 }
 
-/// One without any role counts as the charm's: a hook may have died before it was marked.
+/// Whether there is such a user, and the charm has not added it.
 pub(super) fn is_operators(users: &Users, name: &str) -> bool {
-    users.users.get(name).is_some_and(|roles| !roles.is_empty() && !roles.contains(MARK))
+    users.users.get(name).is_some_and(|roles| !roles.contains(MARK))
+        && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
 pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
@@ -71,15 +75,19 @@ fn changes(w: &World, ledger: &Ledger) -> Option<Vec<UserChange>> {
     Some(all)
 }
 
-/// A user gets its new rights before it loses the old ones.
+/// Users whose access has ended go first, so that no refusal holds that up. A user gets its new rights before it loses
+/// the old ones.
 fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<UserChange> {
     let grants = ledger.grants.values().filter(|it| it.holder != Holder::Unit && it.name != ROOT);
     let wanted: BTreeMap<&String, _> = grants
         .filter(|it| !is_operators(users, &it.name))
         .map(|it| (&it.name, prefixes(access, it)))
         .collect();
-    let mut all =
-        Vec::from_iter((!users.roles.contains_key(MARK)).then(|| UserChange::AddRole(MARK.to_owned())));
+    let ended = users.users.keys().filter(|name| !is_operators(users, name) && !wanted.contains_key(name));
+    let mut all: Vec<UserChange> = ended.map(|name| UserChange::DeleteUser(name.clone())).collect();
+    all.extend((!users.roles.contains_key(MARK)).then(|| UserChange::AddRole(MARK.to_owned())));
+    let mut adding: BTreeSet<String> =
+        users.roles.keys().filter(|role| role.starts_with(ADDING)).cloned().collect();
     let none = BTreeSet::new();
     for (name, prefixes) in &wanted {
         let role = if prefixes.is_some() { format!("{KEYS_OF}{name}") } else { ROOT.to_owned() };
@@ -89,7 +97,11 @@ fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<UserChange> {
             all.extend(prefixes.difference(has).map(|new| UserChange::Permit(role.clone(), new.clone())));
             all.extend(has.difference(prefixes).map(|old| UserChange::Forbid(role.clone(), old.clone())));
         }
-        all.extend((!users.users.contains_key(*name)).then(|| UserChange::AddUser((*name).clone())));
+        if !users.users.contains_key(*name) {
+            let role = format!("{ADDING}{name}");
+            all.extend(adding.insert(role.clone()).then_some(UserChange::AddRole(role)));
+            all.push(UserChange::AddUser((*name).clone()));
+        }
         let has = users.users.get(*name).unwrap_or(&none);
         let lacks = [MARK, &role].into_iter().filter(|role| !has.contains(*role));
         all.extend(lacks.map(|role| UserChange::Grant((*name).clone(), role.to_owned())));
@@ -98,8 +110,7 @@ fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<UserChange> {
                 .then(|| UserChange::Revoke((*name).clone(), ROOT.into())),
         );
     }
-    let ended = users.users.iter().filter(|(name, roles)| roles.contains(MARK) && !wanted.contains_key(name));
-    all.extend(ended.map(|(name, _)| UserChange::DeleteUser(name.clone())));
+    all.extend(adding.into_iter().map(UserChange::DeleteRole));
     let is_unused = |role: &&String| {
         role.strip_prefix(KEYS_OF).is_some_and(|name| !matches!(wanted.get(&name.to_owned()), Some(Some(_))))
     };
@@ -112,7 +123,7 @@ fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<UserChange> {
 fn take_back(users: &Users) -> Vec<UserChange> {
     let stays_on = users.is_on && !users.roles.contains_key(SWITCH);
     let mut all = Vec::from_iter((users.is_on && !stays_on).then_some(UserChange::Disable));
-    for (name, roles) in users.users.iter().filter(|(_, roles)| roles.contains(MARK)) {
+    for (name, roles) in users.users.iter().filter(|(name, _)| !is_operators(users, name)) {
         match stays_on {
             true if roles.contains(ROOT) => {}
             true => all.push(UserChange::Grant(name.clone(), ROOT.to_owned())),
@@ -133,7 +144,6 @@ fn take_back(users: &Users) -> Vec<UserChange> {
 pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let (Ok(options), Some(users)) = (&w.options, w.etcd.users.known()) else { return };
     let (access, Some(cluster)) = (&options.access, w.cluster()) else { return };
-    ledger.without_users = (!access.by_role && users.roles.is_empty()).then_some(cluster);
     let is_enforced = access.by_role && users.is_on;
     if is_enforced && !keep(access, ledger, users).is_empty() {
         return;
@@ -142,7 +152,9 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     for (key, grant) in &mut ledger.grants {
         let now = prefixes(access, grant).filter(|_| is_enforced && !is_operators(users, &grant.name));
         let had = grant.confined.as_ref().filter(|(of, _)| *of == cluster).map(|(_, had)| had);
-        let is_less = now.as_ref().is_some_and(|now| had.is_none_or(|had| !had.is_subset(now)));
+        let is_less = now.as_ref().is_some_and(|now| {
+            had.is_none_or(|had| had.iter().any(|old| !now.iter().any(|new| old.starts_with(new))))
+        });
         let is_known = w.peers.ledger.grants.get(key).is_some_and(|before| before.certificate.is_some());
         narrows |= is_less && is_known && grant.holder != Holder::Prometheus;
         grant.confined = now.map(|now| (cluster, now));
@@ -169,6 +181,12 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
         return Some(format!(
             "client_prefixes confines nobody by the name {name}: it takes related applications and people"
         ));
+    }
+    let mut named = ledger.grants.values().filter(|it| !matches!(it.holder, Holder::Shared | Holder::Unit));
+    if let Some(Grant { name, .. }) =
+        named.find(|it| users.users.get(&it.name).is_some_and(BTreeSet::is_empty))
+    {
+        return Some(format!("{name} gets no keys, since that user has no role: etcdctl user delete {name}"));
     }
     let mut confined =
         ledger.grants.values().filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));

@@ -25,12 +25,14 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     let others = w.peers.existing().flat_map(|(_, peer)| &peer.gates.trusted);
     let trusted: Vec<&Anchor> = others.chain(&w.host.gates.record.trust).collect();
     changes.iter().try_for_each(|change| match change {
-        UserChange::DeleteUser(name) => {
-            let roles = users.and_then(|users| users.users.get(name));
-            demand(
-                roles.is_some_and(|roles| roles.contains("etcd-charm/managed")),
-                "this user is the operator's",
-            )
+        // etcd demands that the user `root` has its role.
+        UserChange::Grant(name, _) if name == "root" => Ok(()),
+        UserChange::DeleteUser(name) | UserChange::Grant(name, _) | UserChange::Revoke(name, _) => {
+            let is_marked = users.is_some_and(|users| {
+                users.users.get(name).is_none_or(|roles| roles.contains("etcd-charm/managed"))
+                    || users.roles.contains_key(&format!("etcd-charm/adding-{name}"))
+            });
+            demand(is_marked, "this user is the operator's")
         }
         UserChange::Enable => {
             demand(!trusted.contains(&&Anchor::SignerOfClients), "anybody could be any user")
