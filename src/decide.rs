@@ -148,8 +148,11 @@ fn half_done(w: &World) -> Option<Next> {
 /// Clients get their users through any voter. Then the unit becomes a voting member, or one again: every planned change
 /// needs that.
 fn serve(w: &World) -> Option<Next> {
+    // A unit that has never been a member may not see all the others yet.
+    let keeps_users =
+        (w.own_voter().is_some() || w.own_record().was_member()) && restoring::under_way(w).is_none();
     set_back::next(w)
-        .or_else(|| users::next(w, &ledger::current(w)).filter(|_| restoring::under_way(w).is_none()))
+        .or_else(|| users::next(w, &ledger::current(w)).filter(|_| keeps_users))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
         .or_else(|| membership::next(w))

@@ -26,13 +26,14 @@ const SEALED: &str = "sealed:";
 /// The key that this run has found or put in Juju: not every Juju shows a secret before its hook has ended.
 static STORED: OnceLock<String> = OnceLock::new();
 
-fn is_private(value: &str) -> bool {
-    value.contains("PRIVATE KEY")
+/// The open copy of the ledger has no key, whatever a consumer has put into it.
+fn is_private(name: &str, value: &str) -> bool {
+    value.contains("PRIVATE KEY") && name != access::OPEN_KEY
 }
 
 /// The keys of the values that should be sealed and are not.
 pub(crate) fn exposed(bag: &Databag) -> BTreeSet<String> {
-    bag.iter().filter(|(_, value)| is_private(value)).map(|(key, _)| key.clone()).collect()
+    bag.iter().filter(|(name, value)| is_private(name, value)).map(|(key, _)| key.clone()).collect()
 }
 
 /// Opens the sealed values. Those whose key is certainly lost are left out, and the leader creates them again.
@@ -76,7 +77,7 @@ pub(crate) async fn write(world: &World, changes: &Changes, tools: &Tools) -> Re
     };
     let mut changes = changes.clone();
     for (name, value) in &mut changes {
-        if let Some(text) = value.as_mut().filter(|text| is_private(text) && may_seal(name)) {
+        if let Some(text) = value.as_mut().filter(|text| is_private(name, text) && may_seal(name)) {
             *text = sealed(key(tools).await?, name, text).context("cannot seal a value")?;
         }
     }
@@ -131,7 +132,7 @@ fn opened(key: &str, name: &str, value: &str) -> Option<String> {
 fn a_value_opens_only_with_its_key_and_under_its_name() {
     let (key, other) = (STANDARD.encode([1; 32]), STANDARD.encode([2; 32]));
     let value = sealed(&key, "client-key", "PRIVATE KEY").unwrap();
-    assert!(!is_private(&value));
+    assert!(!is_private("client-key", &value) && !is_private(access::OPEN_KEY, "/PRIVATE KEY/"));
     assert_eq!(opened(&key, "client-key", &value).as_deref(), Some("PRIVATE KEY"));
     assert_eq!([opened(&other, "client-key", &value), opened(&key, "access", &value)], [None, None]);
 }

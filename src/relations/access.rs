@@ -15,7 +15,7 @@ use crate::tls::{Certificate, shows_only};
 /// Its key.
 pub const KEY: &str = "access";
 /// The key of a copy without private keys. That is not encrypted, so it outlasts the loss of the Juju secret.
-const OPEN_KEY: &str = "access-without-keys";
+pub const OPEN_KEY: &str = "access-without-keys";
 
 /// One generation of the application's own CAs, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub struct Ledger {
     pub withdrawn: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
-    /// For each relation on `etcd-client`, when a change of its requests was granted in the last hour (Unix time, in
+    /// For each relation on `etcd-client`, when its grants have changed in the last hour (Unix time, in
     /// seconds).
     pub changed_s: BTreeMap<String, Vec<u64>>,
 }
@@ -99,6 +99,9 @@ pub struct Grant {
     pub serials: BTreeSet<String>,
     /// The prefix that it has requested on `etcd-client`.
     pub prefix: Option<String>,
+    /// An entry of `client_prefixes` has allowed that prefix.
+    #[serde(default)]
+    pub is_allowed: bool,
     /// The secrets with which that request was answered.
     pub answer: Option<Answer>,
     /// The prefixes to which etcd was last seen to confine it, and in which cluster.
@@ -128,6 +131,7 @@ impl Grant {
             key: None,
             serials,
             prefix: None,
+            is_allowed: false,
             answer: None,
             confined: None,
         }

@@ -6,7 +6,7 @@
 use x509_parser::num_bigint::BigUint;
 use yasna::models::TaggedDerValue;
 use yasna::tags::{TAG_GENERALIZEDTIME, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_UTCTIME};
-use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReader, PCBit, Tag, TagClass, parse_der};
+use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReader, PCBit, Tag, TagClass};
 
 type Reader<'a, 'b> = BERReader<'a, 'b>;
 
@@ -57,8 +57,32 @@ pub(super) fn why_not_plain(der: &[u8]) -> Option<&'static str> {
     read.err().map(|_| why)
 }
 
+/// The library takes long tags and lengths with leading zeros, which Go refuses, and overflows on huge lengths. So the
+/// framing is checked first.
+fn parse_der<T>(der: &[u8], read: impl FnOnce(Reader) -> ASN1Result<T>) -> ASN1Result<T> {
+    let mut unread = vec![der];
+    while let Some(bytes) = unread.pop() {
+        let (tag, length, rest) = match *bytes {
+            [] => continue,
+            [tag, low @ 0..=0x7f, ref rest @ ..] | [tag, 0x81, low @ 0x80..=0xff, ref rest @ ..] => {
+                (tag, [0, low], rest)
+            }
+            [tag, 0x82, high @ 1..=0xff, low, ref rest @ ..] => (tag, [high, low], rest),
+            _ => return Err(invalid()),
+        };
+        let parts = rest.split_at_checked(u16::from_be_bytes(length).into()).filter(|_| tag & 31 != 31);
+        let (content, rest) = parts.ok_or_else(invalid)?;
+        unread.extend([rest].into_iter().chain((tag & 32 != 0).then_some(content)));
+    }
+    yasna::parse_der(der, read)
+}
+
+fn invalid() -> ASN1Error {
+    ASN1Error::new(ASN1ErrorKind::Invalid)
+}
+
 fn demand(holds: bool) -> ASN1Result<()> {
-    holds.then_some(()).ok_or(ASN1Error::new(ASN1ErrorKind::Invalid))
+    holds.then_some(()).ok_or_else(invalid)
 }
 
 /// Go takes no arc that needs more than 31 bits.
@@ -69,11 +93,7 @@ fn oid(reader: Reader) -> ASN1Result<Vec<u64>> {
 
 /// Its name, and its parameters as they are encoded.
 fn algorithm(reader: Reader) -> ASN1Result<(Vec<u64>, Option<Vec<u8>>)> {
-    reader.read_sequence(|parts| {
-        let (name, parameters) = (oid(parts.next())?, parts.read_optional(|it| it.read_der())?);
-        // Go reads no tag that takes more than one byte.
-        demand(parameters.as_ref().is_none_or(|der| der[0] & 31 != 31)).map(|()| (name, parameters))
-    })
+    reader.read_sequence(|parts| Ok((oid(parts.next())?, parts.read_optional(|it| it.read_der())?)))
 }
 
 /// The content of a bit string.

@@ -40,6 +40,7 @@ fn only_what_etcd_reads_as_one_client_is_accepted() {
         ("-addext extendedKeyUsage=serverAuth", "for clients"),
         ("-addext subjectAltName=URI:10.0.0.5:8080", "URIs with a scheme"),
         ("-addext nameConstraints=permitted;DNS:example", "usual extensions"),
+        ("-addext 2.5.29.35=DER:300a8088ffffffffffffffff", "usual extensions"),
         (&format!("-subj /CN=shop{}", "/OU=department".repeat(20)), "400 bytes"),
         (&format!("-addext nsComment={}", "a".repeat(9000)), "8 KiB"),
     ];
@@ -48,6 +49,8 @@ fn only_what_etcd_reads_as_one_client_is_accepted() {
         assert!(told.is_some_and(|told| told.contains(why)), "{change:.60}: {told:?}");
     }
     let mut first = made(P_256);
+    // The same length with a leading zero.
+    assert_eq!(judged(&[&[0x30, 0x83, 0], &first[2..]].concat()), Err("be strict DER"));
     let version = first.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
     first[version + 4] = 0;
     assert!(judged(&first).is_err());

@@ -71,12 +71,10 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
             "name: {name} has no certificate of this application's; remove its relation instead"
         ));
     }
-    let may_have_signers = match grant.holder {
-        Holder::Person => false,
-        Holder::Proxy => w.host.gates.record.trust.contains(&Anchor::SignerOfMembers),
-        _ => !w.peers.ledger.has_own_clients || !trust::has_left_the_signer(w),
-    };
-    if may_have_signers {
+    let is_open = !w.peers.ledger.has_own_clients
+        || !trust::has_left_the_signer(w)
+        || (grant.holder == Holder::Proxy && w.host.gates.record.trust.contains(&Anchor::SignerOfMembers));
+    if is_open && grant.holder != Holder::Person {
         return Err(format!(
             "name: {name} may have a pair from the authority of the server certificates, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"
         ));

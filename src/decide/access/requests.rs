@@ -118,7 +118,9 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
     }
     let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
     let why = why_name_is_taken(w, ledger, &key, &name);
-    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource, is_same)) {
+    // What an entry of `client_prefixes` has allowed is judged anew once that is gone.
+    let stays = is_same && before.is_some_and(|it| !it.is_allowed);
+    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource, stays)) {
         return Verdict::Refused(why);
     }
     match w.etcd.users.known().filter(|users| users.is_on) {
@@ -145,7 +147,7 @@ fn is_recent(w: &World, at_s: u64) -> bool {
 fn held_until_s(w: &World, one: &Related) -> Option<u64> {
     let all = w.peers.ledger.changed_s.get(&one.relation.tag())?;
     let recent: Vec<&u64> = all.iter().filter(|at_s| is_recent(w, **at_s)).collect();
-    (recent.len() >= CHANGES_MAX).then(|| recent[0] + HOUR_S)
+    (recent.len() >= CHANGES_MAX).then(|| recent[recent.len() - CHANGES_MAX] + HOUR_S)
 }
 
 /// When the leader has to look again.
@@ -159,20 +161,16 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for one in askers(w) {
         let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
-        let mut has_changed = false;
         for wish in wishes.unwrap_or_default() {
             let key = key(one, &wish);
             match verdict(w, ledger, one, &wish) {
-                Verdict::Granted(leaf) => has_changed |= grant(ledger, &key, (one, &wish), &leaf),
+                Verdict::Granted(leaf) => grant(w, ledger, &key, (one, &wish), &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
                 Verdict::Unknown(_) => {}
             }
             kept.insert(key);
         }
-        ledger.changed_s.entry(one.relation.tag()).or_default().extend(has_changed.then_some(w.now_s));
     }
-    ledger.changed_s.values_mut().for_each(|all| all.retain(|at_s| is_recent(w, *at_s)));
-    ledger.changed_s.retain(|_, all| !all.is_empty());
     // With `full`, users and roles are about to be turned off.
     let is_off = w.options.as_ref().is_ok_and(|options| !options.access.by_role);
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
@@ -182,11 +180,26 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
         ledger.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient).map(|(key, _)| key);
     let ended: Vec<String> = all.filter(has_ended).cloned().collect();
     ended.iter().for_each(|key| ledger.end(key));
+    count_changes(w, ledger);
 }
 
-/// A request keeps its secrets when its name changes. Returns whether its grant has changed.
-fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) -> bool {
-    let before = ledger.grants.get(key).cloned();
+/// Notes the relations whose grants this hook changes. An end is never held up, but it counts.
+fn count_changes(w: &World, ledger: &mut Ledger) {
+    let of = |ledger: &Ledger, tag: &str| -> Vec<(Option<String>, Option<String>)> {
+        let own = ledger.grants.iter().filter(|(key, _)| key.split('/').next() == Some(tag));
+        own.map(|(_, grant)| (grant.certificate.clone(), grant.prefix.clone())).collect()
+    };
+    for tag in askers(w).map(|one| one.relation.tag()) {
+        if of(ledger, &tag) != of(&w.peers.ledger, &tag) {
+            ledger.changed_s.entry(tag).or_default().push(w.now_s);
+        }
+    }
+    ledger.changed_s.values_mut().for_each(|all| all.retain(|at_s| is_recent(w, *at_s)));
+    ledger.changed_s.retain(|_, all| !all.is_empty());
+}
+
+/// A request keeps its secrets when its name changes.
+fn grant(w: &World, ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = ledger.grants.get(key).and_then(|grant| grant.answer.clone());
     if ledger.grants.get(key).is_some_and(|grant| grant.name != name) {
@@ -196,7 +209,7 @@ fn grant(ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &
     let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
     grant.prefix = Some(wish.resource.clone());
     grant.renew(leaf.to_pem(), None);
-    before.as_ref() != Some(grant)
+    grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant.

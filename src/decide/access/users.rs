@@ -182,7 +182,7 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
             "client_prefixes confines nobody by the name {name}: it takes related applications and people"
         ));
     }
-    let mut named = ledger.grants.values().filter(|it| !matches!(it.holder, Holder::Shared | Holder::Unit));
+    let mut named = ledger.grants.values().filter(|it| it.holder != Holder::Unit);
     if let Some(Grant { name, .. }) =
         named.find(|it| users.users.get(&it.name).is_some_and(BTreeSet::is_empty))
     {

@@ -123,6 +123,11 @@ fn a_granted_request_stays_when_a_person_is_given_its_keys() {
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
     confine(&mut w, "alice", "/shop/");
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
+    // An allowance that is taken away is another matter.
+    confine(&mut w, "shop", "/shop/");
+    assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
+    confine(&mut w, "alice", "/shop/");
+    assert!(ask(&mut w, &[("prefix", "/shop/")], &pem).contains("overlaps"));
 }
 
 #[test]
@@ -136,7 +141,7 @@ fn a_consumer_causes_few_restarts_whatever_it_sends() {
         ask(&mut w, &[("prefix", "/shop/")], &pem);
         ask(&mut w, &[("prefix", "/")], &pem);
     }
-    assert_eq!(w.peers.ledger.epoch - epoch, 6);
+    assert_eq!(w.peers.ledger.epoch - epoch, 3);
     assert!(ask(&mut w, &[("prefix", "/shop/")], &pem).contains("6 times in an hour"));
     w.now_s = gates::due_s(&w).unwrap();
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
