@@ -75,15 +75,13 @@ fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
     // It does request one for a new application.
     model.make_consumer("late");
     model.assert_known_by_their_own(&["late"]);
-    assert_eq!(
-        (asked("etcd/1").matches("sans").count(), model.agreed().matches("consumer-").count()),
-        (1, 3)
-    );
+    let kept = || model.agreed().lines().filter(|line| line.starts_with("consumer-")).count();
+    assert_eq!((asked("etcd/1").matches("sans").count(), kept()), (1, 3));
     writers.into_iter().for_each(|writer| writer.stop(RESTART_MS));
     model.remove_relation("late", "etcd");
     model.remove_relation("other", "etcd");
     model.wait_all_idle();
-    assert_eq!((asked("etcd/1").trim(), model.agreed().matches("consumer-").count()), ("", 1));
+    assert_eq!((asked("etcd/1").trim(), kept()), ("", 1));
     model.assert_no_hook_failed();
 }
 
