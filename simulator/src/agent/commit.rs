@@ -20,6 +20,7 @@ pub fn flush(model: &mut Model, context: &Context) -> Result<(), String> {
     if writes_for_application(model, context) && !model.is_leader(unit) {
         return Err(format!("{unit:?} is not leader of {application:?}"));
     }
+    check_secrets(model, context)?;
     refresh_addresses(model, context);
     let mut written = context.writes.keys().filter_map(|(id, _)| model.relations.get(id));
     if written.any(|relation| relation.is_hidden) {
@@ -56,6 +57,32 @@ pub fn flush(model: &mut Model, context: &Context) -> Result<(), String> {
     let mut secrets = std::mem::take(&mut model.secrets);
     apply_secret_changes(&mut secrets, &context.secrets, unit);
     model.secrets = secrets;
+    Ok(())
+}
+
+/// Juju accepts these requests from the tools, and refuses them only now.
+fn check_secrets(model: &Model, context: &Context) -> Result<(), String> {
+    for change in &context.secrets {
+        match change {
+            SecretChange::Put(secret) => {
+                let before = model.secrets.get(&secret.id).map(|old| &old.grants);
+                let new =
+                    secret.grants.iter().filter(|(who, _)| before.is_none_or(|all| !all.contains_key(*who)));
+                let is_over = |id: &u64| model.relations.get(id).is_none_or(|one| one.life != Life::Alive);
+                if let Some(id) = new.filter_map(|(_, scope)| *scope).find(is_over) {
+                    return Err(format!(
+                        "cannot grant access to secret in scope of \"relation-{id}\" which is not alive"
+                    ));
+                }
+            }
+            SecretChange::Remove { id, revision: Some(revision) } => {
+                if model.secrets.get(id).is_some_and(|secret| !secret.revisions.contains_key(revision)) {
+                    return Err(format!("secret revision {id}/{revision} not found"));
+                }
+            }
+            SecretChange::Remove { .. } | SecretChange::Pin { .. } => {}
+        }
+    }
     Ok(())
 }
 
