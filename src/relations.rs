@@ -24,7 +24,7 @@ pub mod requests;
 pub mod rollout;
 pub mod s3;
 
-pub use databag::changes;
+pub use databag::{PLAIN, changes, is_plain};
 pub use description::{Description, PairIn, Part, Role};
 
 pub use crate::juju::Changes;

@@ -18,6 +18,15 @@ pub fn changes(current: &Databag, wanted: &Changes) -> Changes {
     wanted.iter().filter(|(key, value)| differs(key, value)).map(|(k, v)| (k.clone(), v.clone())).collect()
 }
 
+/// What [`is_plain`] demands; the text continues "must ".
+pub const PLAIN: &str = "have at most 255 bytes and no control characters";
+
+/// Whether a related application's text may go into etcd's database, a file, the ledger and the results of actions.
+/// etcd dies of a key of more than 32 KiB.
+pub fn is_plain(text: &str) -> bool {
+    text.len() <= 255 && !text.contains(char::is_control)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,8 +5,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Changes;
 use super::description::{Description, Part, Role};
+use super::{Changes, is_plain};
 use crate::juju::Databag;
 use crate::paths::{NRPE_COMMANDS, NRPE_PLUGINS};
 use crate::yaml;
@@ -53,7 +53,7 @@ impl Check {
 
 /// This machine's name in Nagios, from the agent's databag.
 pub fn host_name(bag: &Databag) -> Option<String> {
-    bag.get("nagios_hostname").filter(|name| !name.is_empty()).cloned()
+    bag.get("nagios_hostname").filter(|name| !name.is_empty() && is_plain(name)).cloned()
 }
 
 /// To this unit's databag. Checks in `published` that are not this charm's stay.

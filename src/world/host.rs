@@ -134,11 +134,11 @@ impl Host {
                 }
             }
         }
-        // The JSON gateway of 3.4 connects with the server's certificate. It stays after an upgrade, to save a restart.
+        // The JSON gateway of 3.4 connects with the server's certificate.
         let server =
             Certificate::leaf(&signed.server_certificate).map(|leaf| leaf.to_pem()).unwrap_or_default();
         let is_old = self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
-        if !trust.contains(&Anchor::SignerOfClients) && (is_old || self.gates.files[1].contains(&server)) {
+        if !trust.contains(&Anchor::SignerOfClients) && is_old {
             clients += &server;
         }
         [peers, clients]

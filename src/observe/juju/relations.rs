@@ -67,7 +67,7 @@ async fn one(
     let (published, units, application) = (published?, units?, application?);
     let (said, said_by_application) = tokio::join!(bags(tools, relation, units), async {
         match application.as_ref().filter(|_| reads(Part::TheirApplication)) {
-            Some(name) => tools.relation_get_app(relation, name).await.into(),
+            Some(name) => bounded(tools.relation_get_app(relation, name).await),
             None => Reading::Known(Databag::new()),
         }
     });
@@ -99,13 +99,25 @@ pub(super) async fn read_shared(related: &mut [Related], unit: &UnitName, tools:
     failed
 }
 
+/// No interface needs more than a small part of this many bytes in one databag.
+const BAG_BYTES_MAX: usize = 4 << 20;
+
+/// A related application's databag. The rules read it many times in each hook, so a huge one counts as unreadable.
+fn bounded(bag: Result<Databag, ToolError>) -> Reading<Databag> {
+    let bytes = bag.iter().flatten().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+    if bytes > BAG_BYTES_MAX { Reading::Unknown("it has more than 4 MiB".to_owned()) } else { bag.into() }
+}
+
 /// The databags of remote units. An unreadable one, whose unit may be leaving, counts as empty.
 async fn bags(tools: &Tools, relation: &RelationId, units: Vec<UnitName>) -> Vec<Databag> {
     let read = units.into_iter().map(|unit| async move {
-        let bag = tools.relation_get(relation, &unit).await.unwrap_or_else(|error| {
-            tracing::warn!(unit = %unit, error = %error, "cannot read a databag");
-            Databag::new()
-        });
+        let bag = match bounded(tools.relation_get(relation, &unit).await) {
+            Reading::Known(bag) => bag,
+            Reading::Unknown(error) => {
+                tracing::warn!(unit = %unit, error = %error, "cannot read a databag");
+                Databag::new()
+            }
+        };
         (unit, bag)
     });
     join_all(read).await.into_iter().collect::<BTreeMap<_, _>>().into_values().collect()
