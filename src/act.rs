@@ -84,7 +84,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
             Ok(authority::make_request(common_name, sans, *key, world).await?)
         }
         Step::RenewClientRequests { make, forget } => Ok(authority::for_clients(make, forget, world).await?),
-        Step::MakeAuthority => Ok(StateFile::Draft.write_record(&issuing::make(world.unit.application())?)?),
+        Step::MakeAuthority => {
+            Ok(StateFile::Draft.write_record(&issuing::server_ca(world.unit.application())?)?)
+        }
         Step::SignOwn => Ok(authority::sign_own(world, tools).await?),
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),
         Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials, world)?),

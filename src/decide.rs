@@ -8,12 +8,14 @@ pub(crate) mod access;
 pub(crate) mod backups;
 pub(crate) mod certificates;
 pub(crate) mod data;
+mod delay;
 pub(crate) mod disasters;
 pub(crate) mod members;
 mod outcome;
 pub(crate) mod reports;
 #[cfg(test)]
 pub(crate) mod rig;
+mod rotation;
 pub(crate) mod server;
 pub(crate) mod steady;
 #[cfg(test)]

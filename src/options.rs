@@ -14,7 +14,7 @@ mod sans;
 mod snapd;
 pub mod typed;
 
-pub use access::{Access, OWN_KEYS, overlap};
+pub use access::{ALL, Access, OWN_KEYS, overlap};
 pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
 pub use compaction::AutoCompaction;

@@ -2,6 +2,7 @@
 
 mod access;
 mod authority;
+pub mod secrets;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +13,7 @@ use crate::decide::members::leaving;
 use crate::decide::reports::publication::{self, Publication};
 use crate::juju::{RelationId, Status, StatusKind, Tools};
 use crate::options::CertificateAuthority;
-use crate::reason::{CertificateReason, Reason};
+use crate::reason::{CertificateReason, Reason, Warning};
 use crate::relations::cluster::{INQUIRY, LOG, RECOVERY};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::sealing;
@@ -32,7 +33,7 @@ pub enum Published {
 ///
 /// # Errors
 /// A hook tool fails. Juju then retries the hook and drops what had not taken effect.
-pub async fn publish(mut world: World, reason: Reason, tools: &Tools) -> Result<Published> {
+pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Result<Published> {
     let token = uuid::Uuid::new_v4().simple().to_string();
     let recorded = unless_deposed(access::record(&mut world, tools).await, tools).await;
     let issued = unless_deposed(authority::issue(&world, tools).await, tools).await;
@@ -54,6 +55,9 @@ pub async fn publish(mut world: World, reason: Reason, tools: &Tools) -> Result<
         }
     }
     databags(&world, &publication, tools).await?;
+    if let (Ok(Some(Some(why))), Reason::Healthy { warnings, .. }) = (&recorded, &mut reason) {
+        warnings.insert(0, Warning::Access { why: why.clone() });
+    }
     let unrecorded = recorded.err().map(|error| CertificateReason::NotShared { error: format!("{error:#}") });
     let reason = match issued.err().or(unrecorded) {
         Some(trouble) => with_trouble(reason, trouble.into()),

@@ -2,6 +2,10 @@
 //! continues from what it observes. Its [`Display`](std::fmt::Display) is the line that operators see in the
 //! log.
 
+mod last;
+
+pub use last::LastStep;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -107,9 +111,9 @@ pub enum Step {
     /// Write the revocation list again, with these serial numbers.
     #[display("Repairing the revocation list")]
     WriteRevoked(BTreeSet<String>),
-    /// Change etcd's users and roles, in this order.
+    /// Change etcd's users and roles, in this order. If etcd refuses a change, only the rest of its group is left out.
     #[display("Changing etcd's users and roles: {_0:?}")]
-    ChangeUsers(Vec<UserChange>),
+    ChangeUsers(Vec<Vec<UserChange>>),
     /// Make every program on the host trust this CA.
     #[display("Adding the certificate authority to the host's trust store")]
     TrustAuthority(String),

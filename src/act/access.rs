@@ -12,7 +12,7 @@ use super::files::{mark_restart, write};
 use super::membership::cluster;
 use crate::etcd::UserChange;
 use crate::host::files;
-use crate::issuing::access as issuing;
+use crate::issuing;
 use crate::paths::COMMON;
 use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::gates::Trust;
@@ -21,7 +21,7 @@ use crate::tls;
 use crate::world::{GateChange, GateDraft, GateRecord, World};
 
 pub(super) fn make_authorities(signers: &Trust, world: &World) -> Result<()> {
-    let draft = Some(GateDraft { authorities: issuing::make(world.now_s)?, signers: signers.clone() });
+    let draft = Some(GateDraft { authorities: issuing::generation(world.now_s)?, signers: signers.clone() });
     StateFile::Gates.write_record(&GateRecord { draft, ..world.host.gates.record.clone() })
 }
 
@@ -56,10 +56,6 @@ pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn change_users(changes: &[UserChange], world: &World) -> Result<(), StepError> {
-    let client = cluster(world).await?;
-    for change in changes {
-        client.change_users(change).await?;
-    }
-    Ok(())
+pub(super) async fn change_users(groups: &[Vec<UserChange>], world: &World) -> Result<(), StepError> {
+    Ok(cluster(world).await?.change_users(groups).await?)
 }

@@ -62,7 +62,7 @@ pub(super) async fn for_clients(
 /// Signs this unit's certificate without waiting for another unit.
 pub(super) async fn sign_own(world: &World, tools: &Tools) -> Result<()> {
     let own = world.host.request.as_ref().context("cannot sign without a request")?;
-    let authority = issuing::at_hand(world, tools).await?;
-    let certificate = Some(issuing::member(&authority, &own.request)?);
+    let authority = issuing::key::at_hand(world, tools).await?;
+    let certificate = Some(issuing::server(&authority, &own.request)?);
     StateFile::OwnRequest.write_record(&OwnRequest { certificate, ..own.clone() })
 }

@@ -9,10 +9,10 @@ use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 use crate::data::archive;
 use crate::decide::access::people;
-use crate::issuing::access as issuing;
+use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::certificates::Pair;
-use crate::tls::{self, Certificate};
+use crate::tls::Certificate;
 use crate::world::{Membership, World};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
@@ -76,18 +76,9 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
 async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &Tools) -> Result<Pair> {
     let whole = days.as_f64().filter(|days| days.fract() == 0.0);
     let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
-    let (key, ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
-    let (pair, mut ledger) = (issuing::client(&ca, name, Some(until_s))?, world.peers.ledger.clone());
-    let grant = ledger.grants.entry(key).or_insert_with(|| people::first_grant(world, name));
-    let longer = grant
-        .certificate
-        .clone()
-        .filter(|_| grant.leaf().is_some_and(|it| it.not_after_s > tls::seconds(until_s)));
-    // The ledger shows the one that lasts longest.
-    [pair.certificate.clone()]
-        .into_iter()
-        .chain(longer)
-        .for_each(|certificate| grant.renew(certificate, None));
+    let (ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
+    let pair = issuing::client(&ca, name, Some(until_s))?;
+    let ledger = people::with_certificate(world, name, &pair.certificate);
     clients::record(world, &ledger, tools).await?;
     Ok(pair)
 }

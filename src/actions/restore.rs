@@ -23,6 +23,7 @@ use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
+use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
 use crate::host;
@@ -169,13 +170,14 @@ fn patience(bytes: u64) -> Duration {
 
 /// Builds the new data directory beside the attached file, and returns where.
 async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
-    let user = world.host.user();
+    let (user, mend) = (world.host.user(), users::for_restored(world));
     let member = v3::Member {
         programs: &host::etcd_programs(),
         name: &plan.name,
         peer_url: &plan.peer_url,
         token,
         user: user.as_deref(),
+        users: mend.as_ref().map(|mend| mend as v3::Mend<'_>),
         revision: plan.revision,
         patience: patience(attached.content.bytes()),
     };

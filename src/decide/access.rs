@@ -4,6 +4,7 @@
 
 pub(crate) mod gates;
 pub(crate) mod handed;
+pub(crate) mod last_steps;
 pub(crate) mod ledger;
 pub(crate) mod people;
 pub(crate) mod requests;

@@ -64,18 +64,19 @@ impl Client {
     /// roles.
     pub async fn make_root(&self, user: &str) -> Result<()> {
         if !self.user_names().await?.iter().any(|name| name == user) {
-            self.change_users(&UserChange::AddUser(user.to_owned())).await?;
+            self.change(&UserChange::AddUser(user.to_owned())).await?;
         }
-        self.change_users(&UserChange::Grant(user.to_owned(), ROOT.to_owned())).await
+        self.change(&UserChange::Grant(user.to_owned(), ROOT.to_owned())).await
     }
 
     async fn user_names(&self) -> Result<Vec<String>> {
         Ok(self.call("user list", async |mut client| client.user_list().await).await?.users().to_vec())
     }
 
-    /// The names of all roles.
-    pub async fn role_names(&self) -> Result<Vec<String>> {
-        Ok(self.call("role list", async |mut client| client.role_list().await).await?.roles().to_vec())
+    /// The names of the roles that begin with this.
+    pub async fn role_names(&self, prefix: &str) -> Result<Vec<String>> {
+        let all = self.call("role list", async |mut client| client.role_list().await).await?;
+        Ok(all.roles().iter().filter(|role| role.starts_with(prefix)).cloned().collect())
     }
 
     /// All users, and these roles. Each costs an entry in the log.
@@ -107,8 +108,24 @@ impl Client {
         }
     }
 
-    /// Makes one change.
-    pub async fn change_users(&self, change: &UserChange) -> Result<()> {
+    /// Makes the changes of each group, up to the first that etcd refuses, and then returns the first refusal.
+    pub async fn change_users(&self, groups: &[Vec<UserChange>]) -> Result<()> {
+        let mut refusal = None;
+        for group in groups {
+            for change in group {
+                match self.change(change).await {
+                    Err(error @ Error::Other { .. }) => {
+                        refusal.get_or_insert(error);
+                        break;
+                    }
+                    outcome => outcome?,
+                }
+            }
+        }
+        refusal.map_or(Ok(()), Err)
+    }
+
+    async fn change(&self, change: &UserChange) -> Result<()> {
         let make = async |mut client: etcd_client::Client| match change.clone() {
             UserChange::AddUser(user) => {
                 client.user_add(user, "", Some(UserAddOptions::new().with_no_pwd())).await.map(drop)

@@ -1,71 +1,89 @@
-//! Creates the own authorities for members and clients, and signs with them. Their certificates can be revoked, so
-//! all but a person's last as long as their CA: no renewal can be missed, and none restarts a client.
+//! Where the key of the internal server CA is kept.
+//!
+//! It is in a secret owned by the application, which is read only to sign something. Juju 2.9 has no secrets: there
+//! it is in the application's peer databag. Until Juju has stored it, it is in the leader's draft.
 
-use anyhow::{Context as _, Result};
+use std::collections::BTreeMap;
 
-use crate::etcd::ROOT;
-use crate::relations::access::Authorities;
+use anyhow::{Context as _, Result, bail};
+
+use crate::juju::Tools;
+use crate::relations::authority::KEY;
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{OF_CLIENTS, OF_MEMBERS};
-use crate::tls::{self, Authority, Certificate, Request, Validity};
-use crate::world::{Identity, World};
+use crate::tls;
+use crate::world::World;
 
-const DAY_S: i64 = 86_400;
-/// Renewed after two thirds of this.
-const DAYS: i64 = 3650;
-/// They are valid from this long before they are created, so that no clock is too far behind for them.
-const BEFORE_DAYS: i64 = 30;
+/// The secret's label. Its content: the certificate and the key.
+const LABEL: &str = "certificate-authority";
+const SECRET_CERTIFICATE: &str = "certificate";
+const SECRET_KEY: &str = "key";
+/// What an operator can do if the authority's key is lost.
+const REPLACE: &str = "to replace the authority, relate another one and set certificate_authority=relation; setting it to internal again creates a new one";
 
-/// A new generation.
-pub(crate) fn make(now_s: u64) -> Result<Authorities> {
-    let (id, now_s) = (uuid::Uuid::new_v4().simple().to_string(), tls::seconds(now_s));
-    let validity = Validity { not_before_s: now_s - BEFORE_DAYS * DAY_S, not_after_s: now_s + DAYS * DAY_S };
-    let make = |name: &str| {
-        let made =
-            Authority::create(&format!("{name}{id:.16}"), validity).context("cannot create an authority")?;
-        anyhow::Ok(Pair { certificate: made.certificate_pem, key: made.key_pem })
+/// The authority with its key, for a unit that has something to sign.
+pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
+    let record = &world.peers.authority;
+    if let Some(draft) = &world.host.draft
+        && record.is_replaced_by(draft, world.now_s)
+    {
+        return Ok(Pair { certificate: draft.certificate.clone(), key: draft.key.clone() });
+    }
+    let certificate = record.certificate.as_ref().context("cannot sign without an authority")?;
+    let key = match world.peers.application.get(KEY) {
+        Some(key) => key.clone(),
+        None if world.juju.version.has_secrets() => {
+            let secret = tools.secret_get(LABEL).await.context("cannot read the authority's secret")?;
+            let key = secret.and_then(|mut content| content.remove(SECRET_KEY));
+            key.with_context(|| {
+                format!("cannot find the secret {LABEL:?} with the authority's key ({REPLACE})")
+            })?
+        }
+        None => bail!("cannot find the authority's key in the application's databag ({REPLACE})"),
     };
-    Ok(Authorities { members: make(OF_MEMBERS)?, clients: make(OF_CLIENTS)? })
+    tls::key_matches(certificate, &key)
+        .with_context(|| format!("cannot sign with the stored key ({REPLACE})"))?;
+    Ok(Pair { certificate: certificate.clone(), key })
 }
 
-/// A client's pair, which ends with its CA unless `until_s` is earlier (Unix time, in seconds).
-pub(crate) fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
-    sign(ca, (name, &[]), until_s, None)
+/// Stores the key in Juju. If Juju has secrets, the databag gets no key; returns what to write there.
+pub(crate) async fn keep(ca: &Pair, world: &World, tools: &Tools) -> Result<Option<String>> {
+    if !world.juju.version.has_secrets() {
+        return Ok(Some(ca.key.clone()));
+    }
+    let content = BTreeMap::from([
+        (SECRET_CERTIFICATE.to_owned(), ca.certificate.clone()),
+        (SECRET_KEY.to_owned(), ca.key.clone()),
+    ]);
+    tools.secret_put(LABEL, &content).await.context("cannot write the authority's secret")?;
+    Ok(None)
 }
 
-fn sign(
-    ca: &Pair,
-    (name, sans): (&str, &[String]),
-    until_s: Option<u64>,
-    serial: Option<&str>,
-) -> Result<Pair> {
-    let own = Certificate::leaf(&ca.certificate).context("cannot read the authority's certificate")?;
-    let not_after_s = until_s.map_or(i64::MAX, tls::seconds).min(own.not_after_s);
-    let request = Request::new(name, sans)?;
-    let validity = Validity { not_before_s: own.not_before_s, not_after_s };
-    let certificate = Authority::from_pem(&ca.certificate, &ca.key)?.sign(
-        &request.csr_pem,
-        (name, sans),
-        validity,
-        serial,
-    )?;
-    Ok(Pair { certificate, key: request.key_pem })
+/// Deletes the key from Juju, when nobody trusts its authority any more.
+pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
+    if world.juju.version.has_secrets()
+        && let Some(id) = tools.secret_id(LABEL).await.context("cannot look up the authority's secret")?
+    {
+        tools.secret_remove(&id, None).await.context("cannot remove the authority's secret")?;
+    }
+    Ok(())
 }
 
-/// This unit's pairs as a member and as a client. The first has the names of its server certificate. The second is
-/// etcd's user `root`, which exists whenever users and roles are on, so nothing in the data can lock the charm out.
-pub(crate) fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
-    let signed = w.host.credentials.as_ref().context("this unit has no server certificate")?;
-    let Identity::Own(authorities) = identity else {
-        let server = Pair { certificate: signed.server_certificate.clone(), key: signed.server_key.clone() };
-        return Ok([server, signed.shared()]);
-    };
-    let server =
-        Certificate::leaf(&signed.server_certificate).context("cannot read the server certificate")?;
-    let sans = Vec::from_iter(server.names());
-    let (name, serial) = (format!("member {}", w.unit.number()), w.unit_serial(w.unit.number()));
-    Ok([
-        sign(&authorities.members, (&name, &sans), None, Some(&serial))?,
-        sign(&authorities.clients, (ROOT, &[]), None, Some(&serial))?,
-    ])
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::juju::FakeTools;
+
+    #[tokio::test]
+    async fn a_lost_key_comes_with_its_remedy() {
+        let mut w = settled(0, &three());
+        w.peers.authority.certificate = Some(crate::issuing::server_ca("etcd").unwrap().certificate);
+        let juju = FakeTools::new().tool("secret-get", "echo 'ERROR secret not found' >&2; exit 1");
+        let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());
+        assert!(why.contains("relate another one and set certificate_authority=relation"), "{why}");
+        // Juju 2.9 has no secrets.
+        w.juju.version = "2.9.0".parse().unwrap();
+        let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());
+        assert!(why.contains("relate another one and set certificate_authority=relation"), "{why}");
+    }
 }

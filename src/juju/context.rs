@@ -77,6 +77,8 @@ pub struct Context {
     pub action_name: Option<String>,
     /// In relation hooks.
     pub relation: Option<RelationContext>,
+    /// In `secret-remove`: the id of a secret, and its revision that nobody reads any more.
+    pub unused_secret: Option<(String, u64)>,
     /// The model's UUID.
     pub model_uuid: Option<String>,
     /// The model's name.
@@ -105,7 +107,9 @@ impl Context {
         });
         let linked_hook = || linked_from("hooks", argv0).filter(|_| action_name.is_none());
         let hook = dispatch_path.or_else(|| var("JUJU_HOOK_NAME")).or_else(linked_hook).unwrap_or_default();
+        let revision = var("JUJU_SECRET_REVISION").and_then(|text| text.parse().ok());
         Ok(Context {
+            unused_secret: var("JUJU_SECRET_ID").zip(revision).filter(|_| hook.ends_with("secret-remove")),
             juju: var("JUJU_VERSION").with_context(|| absent("JUJU_VERSION"))?.parse()?,
             unit: name(&var, "JUJU_UNIT_NAME")?.with_context(|| absent("JUJU_UNIT_NAME"))?,
             charm_dir: var("JUJU_CHARM_DIR")

@@ -193,6 +193,12 @@ impl Tools {
         Ok(GoalState { units: units.map_err(|error| unreadable("goal-state", error))? })
     }
 
+    /// Whether the goal state says that this application's relation on this endpoint is being removed.
+    pub async fn is_broken(&self, endpoint: &str, application: &str) -> Result<bool, ToolError> {
+        let goal: Value = self.ask("goal-state", [], parse::typed).await?;
+        Ok(goal["relations"][endpoint][application]["status"] == "broken")
+    }
+
     /// Sets this unit's status immediately.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-set/>
     pub async fn status_set(&self, status: &Status) -> Result<(), ToolError> {

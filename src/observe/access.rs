@@ -47,7 +47,6 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
 pub(crate) async fn ask_users(servers: &Servers, host: &Host, in_any_case: bool) -> Result<Users> {
     let client =
         servers.any_voter(&host.client_credentials().context("this unit has no certificates")?).await?;
-    let mut roles = client.role_names().await?;
-    roles.retain(|role| role.starts_with(crate::options::OWN_KEYS));
+    let roles = client.role_names(crate::options::OWN_KEYS).await?;
     Ok(if in_any_case || !roles.is_empty() { client.users(&roles).await? } else { Users::default() })
 }

@@ -18,6 +18,23 @@ pub struct Access {
     pub prefixes: BTreeMap<String, BTreeSet<String>>,
 }
 
+/// As a name, everybody who is not named; as a prefix, all keys.
+pub const ALL: &str = "*";
+
+impl Access {
+    /// The prefixes that stand with exactly this name, unless it is given all keys.
+    pub fn entry(&self, name: &str) -> Option<&BTreeSet<String>> {
+        self.prefixes.get(name).filter(|prefixes| !prefixes.contains(ALL))
+    }
+
+    /// The prefixes to which a client with these names is confined, if it is.
+    pub fn prefixes_of<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Option<&BTreeSet<String>> {
+        self.entry(
+            names.into_iter().find(|name| self.prefixes.contains_key(*name)).map_or(ALL, String::as_str),
+        )
+    }
+}
+
 /// Whether some key begins with both.
 pub fn overlap(one: &str, other: &str) -> bool {
     one.starts_with(other) || other.starts_with(one)
@@ -38,7 +55,7 @@ pub(super) fn prefixes(text: &str) -> Result<BTreeMap<String, BTreeSet<String>>,
                 "{prefix:?} overlaps {OWN_KEYS}, where the charm has its locks; choose another"
             ));
         }
-        if prefix.contains('*') {
+        if prefix.contains(ALL) && prefix != ALL {
             return Err(format!("{prefix:?} is taken literally; leave out the asterisk"));
         }
         all.entry(name.to_owned()).or_default().insert(prefix.to_owned());
@@ -51,6 +68,9 @@ fn prefixes_are_collected_by_name_and_unclear_ones_refused() {
     let all = prefixes("calico=/calico/, calico=/a=b\nalice=/alice/").unwrap();
     assert_eq!(Vec::from_iter(&all["calico"]), ["/a=b", "/calico/"]);
     assert_eq!(all.len(), 2);
+    let access = Access { prefixes: prefixes("*=/sandbox/ k8s=* alice=/a/").unwrap(), ..Access::default() };
+    let first = |name: &str| access.prefixes_of([&name.to_owned()]).and_then(|all| all.first().cloned());
+    assert_eq!(["k8s", "alice", "alcie"].map(first), [None, Some("/a/".into()), Some("/sandbox/".into())]);
     for text in [r#"alice="/shop/""#, "'alice'='/shop/'", r#"["alice=/shop/"]"#] {
         assert_eq!(prefixes(text), prefixes("alice=/shop/"), "{text}");
     }

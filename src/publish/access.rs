@@ -1,34 +1,45 @@
-//! The leader signs what the ledger lacks, answers the requests on `etcd-client`, and writes the ledger.
+//! The leader performs its last steps, and writes the ledger.
 
 use anyhow::{Context as _, Result};
 
-use crate::data::archive::sha256;
-use crate::decide::access::{ledger, requests};
-use crate::decide::reports::publication::client_urls;
-use crate::issuing::access as issuing;
-use crate::juju::Tools;
-use crate::relations::access::{Answer, Grant, Ledger};
-use crate::relations::{Endpoint, changes, etcd_client};
-use crate::sealing;
-use crate::world::{Related, World};
+use super::secrets;
+use crate::decide::access::{last_steps, ledger};
+use crate::juju::{Tools, one_line};
+use crate::relations::changes;
+use crate::step::LastStep;
+use crate::world::World;
+use crate::{issuing, sealing};
 
 /// Afterwards the world has the ledger that the databag will have, since the leader gets no hook for its own writes.
-/// Private keys that an earlier revision has left in the open are sealed on the way.
-pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<()> {
+/// Private keys that an earlier revision has left in the open are sealed on the way. Returns which consumer could not
+/// be answered, and why: that must not hold up a revocation.
+pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<String>> {
     let mut ledger = ledger::current(world);
     if ledger.authorities.is_none() || !world.writes_for_application() {
-        return Ok(());
+        return Ok(None);
     }
-    for (key, ca) in ledger::to_sign(&ledger) {
-        let Some(grant) = ledger.grants.get_mut(&key) else { continue };
-        let pair = issuing::client(&ca, &grant.name, None)
-            .with_context(|| format!("cannot sign for {}", grant.name))?;
-        grant.renew(pair.certificate, Some(pair.key));
-    }
-    for one in world.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient) {
-        // One consumer's trouble must not hold up a revocation.
-        if let Err(error) = answer(world, one, &mut ledger, tools).await {
-            tracing::error!(error = %format!("{error:#}"), "could not answer {}", one.application);
+    let (mut trouble, mut ended) = (None, Vec::new());
+    for step in last_steps::all(world, &ledger) {
+        match step {
+            LastStep::Sign { grant, name, ca } => {
+                let pair = issuing::client(&ca, &name, None)?;
+                ledger.grants.entry(grant).and_modify(|grant| grant.renew(pair.certificate, Some(pair.key)));
+            }
+            LastStep::Answer { grant: key, relation, contents } => {
+                let Some(grant) = ledger.grants.get_mut(&key) else { continue };
+                // A retry of this hook has the same name, and a hook five minutes later another.
+                let attempt = format!("{key} {} {}", ledger.epoch, world.now_s / 300);
+                let request = secrets::Request { key: &key, grant, relation: &relation, attempt };
+                match secrets::answer(&request, &contents, tools).await {
+                    Ok(answer) => grant.answer = Some(answer),
+                    Err(error) => {
+                        let why = one_line(&format!("{error:#}"), 160);
+                        tracing::error!(error = %why, "could not answer {}", grant.owner);
+                        trouble.get_or_insert(format!("{} is not served: {why}", grant.owner));
+                    }
+                }
+            }
+            LastStep::RemoveSecret(id) => ended.push(id),
         }
     }
     let before = std::mem::replace(&mut world.juju.peers.ledger, ledger);
@@ -42,37 +53,8 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<()> {
         world.juju.peers.ledger = before;
         return Err(error).context("cannot write who has access to the application's databag");
     }
-    let ended = before.grants.iter().filter(|(key, _)| !peers.ledger.grants.contains_key(*key));
-    for id in ended.filter_map(|(_, grant)| grant.answer.as_ref()).flat_map(|answer| &answer.secrets) {
-        if let Err(error) = tools.secret_remove(id).await {
-            tracing::warn!(%error, "could not remove the secret of a request that has ended");
-        }
+    for id in ended {
+        secrets::remove(&id, None, tools).await;
     }
-    Ok(())
-}
-
-/// A request keeps its two secrets, since consumers take new ones for a new user.
-async fn answer(world: &World, one: &Related, ledger: &mut Ledger, tools: &Tools) -> Result<()> {
-    let Some((urls, signed)) = client_urls(world, one).zip(world.host.credentials.as_ref()) else {
-        return Ok(());
-    };
-    for (_, key) in requests::answerable(world, ledger, one).unwrap_or_default() {
-        let Some(Grant { name, answer, .. }) = ledger.grants.get_mut(&key) else { continue };
-        let contents = etcd_client::secrets(name, &urls, &signed.ca);
-        let digest = sha256(&serde_json::to_vec(&contents)?);
-        if answer.as_ref().is_some_and(|answer| answer.digest == digest) {
-            continue;
-        }
-        let mut secrets = answer.clone().map(|answer| answer.secrets).unwrap_or_default();
-        for (id, content) in secrets.iter_mut().zip(&contents) {
-            if id.is_empty() {
-                *id = tools.secret_add(&format!("etcd-client.{}", uuid::Uuid::new_v4()), content).await?;
-                tools.secret_grant(id, &one.relation).await?;
-            } else {
-                tools.secret_set(id, content).await?;
-            }
-        }
-        *answer = Some(Answer { secrets, digest });
-    }
-    Ok(())
+    Ok(trouble)
 }

@@ -22,7 +22,7 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
     let (record, done) = if let Some(record) = to_share(world) {
         // The application's own authority is deleted with its key once nobody trusts it.
         if forgets_authority(world, &record) {
-            issuing::forget(world, tools).await?;
+            issuing::key::forget(world, tools).await?;
             key = Some((KEY.to_owned(), None));
         }
         (record, "Shared client certificates")
@@ -30,18 +30,18 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
         let Some(issue) = to_issue(world) else { return Ok(None) };
         let Issue { mut record, units, client, consumers, keep } = issue;
         if keep || client || !units.is_empty() || !consumers.is_empty() {
-            let authority = issuing::at_hand(world, tools).await?;
+            let authority = issuing::key::at_hand(world, tools).await?;
             if client {
-                record.client = Some(issuing::client_pair(&authority, SHARED_NAME)?);
+                record.client = Some(issuing::yearly_client(&authority, SHARED_NAME)?);
             }
             for (tag, request) in units {
-                record.issued.insert(tag, issuing::member(&authority, &request)?);
+                record.issued.insert(tag, issuing::server(&authority, &request)?);
             }
             for (tag, name) in consumers {
-                record.consumers.insert(tag, issuing::client_pair(&authority, &name)?);
+                record.consumers.insert(tag, issuing::yearly_client(&authority, &name)?);
             }
             if keep {
-                key = Some((KEY.to_owned(), issuing::keep(&authority, world, tools).await?));
+                key = Some((KEY.to_owned(), issuing::key::keep(&authority, world, tools).await?));
             }
         }
         (record, "Issued certificates")

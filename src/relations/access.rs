@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use super::Changes;
 use super::certificates::Pair;
@@ -16,6 +17,19 @@ use crate::tls::{Certificate, shows_only};
 pub const KEY: &str = "access";
 /// The key of a copy without private keys. That is not encrypted, so it outlasts the loss of the Juju secret.
 pub const OPEN_KEY: &str = "access-without-keys";
+
+/// The key of a grant that another has replaced begins with this, and goes on with that one's key.
+const EARLIER: &str = "earlier ";
+
+/// The key of the grant that the one with this key has replaced.
+pub fn earlier(key: &str) -> String {
+    format!("{EARLIER}{key}")
+}
+
+/// The key of the grant that has replaced the one with this key, if any has.
+pub fn successor(key: &str) -> Option<&str> {
+    key.strip_prefix(EARLIER)
+}
 
 /// One generation of the application's own CAs, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +120,9 @@ pub struct Grant {
     pub answer: Option<Answer>,
     /// The prefixes to which etcd was last seen to confine it, and in which cluster.
     pub confined: Option<(ClusterId, BTreeSet<String>)>,
+    /// Of an earlier grant: since when its holder can use the new one on every member (Unix time, in seconds).
+    #[serde(default)]
+    pub told_s: Option<u64>,
 }
 
 shows_only!(Grant, name);
@@ -117,6 +134,13 @@ pub struct Answer {
     pub secrets: [String; 2],
     /// A digest of their content.
     pub digest: String,
+}
+
+impl Answer {
+    /// The digest of this content.
+    pub fn digest(contents: &[Databag; 2]) -> String {
+        format!("{:x}", Sha256::digest(serde_json::json!(contents).to_string()))
+    }
 }
 
 impl Grant {
@@ -134,12 +158,16 @@ impl Grant {
             is_allowed: false,
             answer: None,
             confined: None,
+            told_s: None,
         }
     }
 
     /// What the actions call it, given its key. A relation from the time of the Python charm shares its user with
     /// others, so it goes by the name that a new relation would have.
     pub fn handle(&self, key: &str) -> String {
+        if let Some(key) = successor(key) {
+            return format!("{} (earlier)", self.handle(key));
+        }
         let is_of_relation = matches!(self.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
         if is_of_relation && !self.name.ends_with(key) {
             format!("{}-{key}", self.owner).trim_start_matches('-').to_owned()
@@ -181,10 +209,22 @@ impl Ledger {
             .into()
     }
 
-    /// Ends a grant. A removed unit has had all data anyway, and a client without keys has no watch, so no
+    /// Keeps a copy of a grant that is about to change, so that its certificates work until its holder has had time to
+    /// load the new one. A grant has only one such copy.
+    pub fn keep_earlier(&mut self, key: &str, holder: Holder) {
+        self.end(&earlier(key));
+        if let Some(grant) = self.grants.get_mut(key) {
+            let serials = std::mem::take(&mut grant.serials);
+            let copy = Grant { holder, key: None, answer: None, serials, ..grant.clone() };
+            self.grants.insert(earlier(key), copy);
+        }
+    }
+
+    /// Ends a grant, and the earlier one. A removed unit has had all data anyway, and a client without keys has no watch, so no
     /// member restarts to end their connections.
     pub fn end(&mut self, key: &str) {
         let Some(grant) = self.grants.remove(key) else { return };
+        self.end(&earlier(key));
         let has_keys = grant.confined.as_ref().is_none_or(|(_, prefixes)| !prefixes.is_empty());
         self.epoch += u64::from(grant.holder != Holder::Unit && has_keys && !grant.serials.is_empty());
         let ended = if grant.holder == Holder::EtcdClient { &mut self.withdrawn } else { &mut self.revoked };

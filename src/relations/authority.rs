@@ -103,10 +103,11 @@ pub struct Draft {
 
 shows_only!(Draft, certificate);
 
+#[cfg(test)]
 impl Draft {
     /// The authority, for signing with it.
-    pub fn authority(&self) -> Authority {
-        Authority { certificate_pem: self.certificate.clone(), key_pem: self.key.clone() }
+    pub fn authority(&self) -> crate::tls::Authority {
+        crate::tls::Authority { certificate_pem: self.certificate.clone(), key_pem: self.key.clone() }
     }
 }
 

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::Changes;
 use super::db::sorted;
 use super::description::{Description, Part, Role};
+use super::{Changes, PLAIN, is_plain};
 use crate::etcd::Version;
 use crate::juju::Databag;
 
@@ -26,15 +26,6 @@ pub const CERTIFICATE: &str = "mtls-cert";
 
 /// Each one costs two secrets, a user and a hook tool call.
 const WISHES_MAX: usize = 32;
-
-/// What [`is_plain`] demands; the text continues "must ".
-pub const PLAIN: &str = "have at most 255 bytes and no control characters";
-
-/// Whether a consumer's text may go into etcd's database, the ledger and the results of actions. etcd dies of a key
-/// of more than 32 KiB.
-pub fn is_plain(text: &str) -> bool {
-    text.len() <= 255 && !text.contains(char::is_control)
-}
 
 /// One request for a user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]

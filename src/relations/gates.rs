@@ -69,6 +69,8 @@ pub struct UnitGates {
     pub handed: Trust,
     /// Since when they have had newer ones (Unix time, in seconds, by that unit's clock).
     pub told_s: Option<u64>,
+    /// The tags of the relations with an earlier grant to which it hands the new grant's pair.
+    pub replaced: BTreeSet<String>,
 }
 
 impl UnitGates {

@@ -92,6 +92,9 @@ pub enum StateFile {
     Gates,
     /// A copy of the key that opens the sealed values of the application's databag.
     SealingKey,
+    /// The last requests about secrets that Juju may refuse after their hook has ended.
+    #[strum(serialize = "secret-requests.json")]
+    SecretRequests,
     /// The storage that was found empty and is being formatted.
     #[strum(serialize = "storage-formatting")]
     Formatting,

@@ -1,5 +1,5 @@
 //! Turns a database into a member's data directory with etcd's own tool, and makes it fit to serve: at a higher
-//! revision, without the old cluster's alarms, and open to the charm.
+//! revision, without the old cluster's alarms, open to the charm, and with its clients' users.
 //!
 //! A private server runs on it only if the tool leaves something to do, since that loads all keys again. Members
 //! that join get the whole database, because the new log starts with a raft snapshot.
@@ -13,12 +13,16 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use crate::data::private::{self, Private};
-use crate::etcd::{self, Client};
+use crate::etcd::{self, Client, UserChange, Users};
 use crate::host::directory::{self, Workshop};
+use crate::options::OWN_KEYS;
 use crate::process::Run;
 
+/// The changes that a database with these users needs.
+pub type Mend<'a> = &'a dyn Fn(&Users) -> Vec<Vec<UserChange>>;
+
 /// The only member of the new cluster.
-#[derive(Debug)]
+#[expect(missing_debug_implementations, reason = "it holds a function")]
 pub struct Member<'a> {
     /// The directory with the programs of the etcd that will run on the data.
     pub programs: &'a Path,
@@ -30,6 +34,8 @@ pub struct Member<'a> {
     pub token: &'a str,
     /// The common name of the client pair that the charm uses on all units, if it has one.
     pub user: Option<&'a str>,
+    /// How to put the charm's users in place, if it keeps any.
+    pub users: Option<Mend<'a>>,
     /// It serves at this revision or above, with everything before it compacted.
     pub revision: i64,
     /// Time limit for each step.
@@ -47,7 +53,8 @@ pub struct Built {
 /// checked the database's digest, if it has one.
 pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<Built> {
     let contents = etcd::describe(database).context("cannot read the snapshot; nothing was changed")?;
-    let is_fit = member.locked_out(database)?.is_none() && contents.alarms.is_empty();
+    let is_fit =
+        member.locked_out(database)?.is_none() && contents.alarms.is_empty() && member.users.is_none();
     // The tool counts from the last key, which a compaction may have left far behind.
     let bump = private::revision_for(&contents, member.revision) - contents.last_key_revision;
     let is_raised = run_tool(member, database, data, bump).await?
@@ -81,8 +88,16 @@ pub async fn on_scratch<T>(
     let home = Workshop::open(data).with_context(|| format!("cannot create {}", data.display()))?;
     let (data, workshop) = (&home.path().join("data"), &home.path().join("private"));
     let peer_url = &etcd::loopback(1);
-    let member =
-        Member { programs, name: "private", peer_url, token: "scratch", user: None, revision: 0, patience };
+    let member = Member {
+        programs,
+        name: "private",
+        peer_url,
+        token: "scratch",
+        user: None,
+        users: None,
+        revision: 0,
+        patience,
+    };
     run_tool(&member, database, data, 0).await?;
     Private { programs, data, workshop, patience }.during(etcd::Purpose::Replay, work).await
 }
@@ -135,7 +150,7 @@ impl Member<'_> {
         Private { programs: self.programs, data, workshop, patience: self.patience }.run(work).await
     }
 
-    /// Disarms all alarms of the private server on `data`, and lets the charm in.
+    /// Disarms all alarms of the private server on `data`, lets the charm in, and confines its clients.
     pub(super) async fn prepare(&self, client: &Client, data: &Path) -> Result<Built> {
         for alarm in client.alarms().await? {
             client.disarm(&alarm).await?;
@@ -143,6 +158,10 @@ impl Member<'_> {
         let admitted = self.locked_out(&private::database(data))?;
         if let Some(user) = admitted {
             client.make_root(user).await.with_context(|| format!("cannot give {user} the role root"))?;
+        }
+        if let Some(mend) = self.users {
+            let users = client.users(&client.role_names(OWN_KEYS).await?).await?;
+            client.change_users(&mend(&users)).await.context("cannot put the clients' users in place")?;
         }
         Ok(Built { admitted: admitted.map(str::to_owned) })
     }

@@ -124,6 +124,7 @@ mod tests {
                 peer_url: &wanted.initial_advertise_peer_urls[0],
                 token: "restored",
                 user: None,
+                users: None,
                 revision: 1000,
                 patience: Duration::from_secs(60),
             };

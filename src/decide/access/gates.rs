@@ -1,7 +1,5 @@
-//! What etcd's two ports trust, and with which certificates this unit gets in. The three rules of
-//! [`ca_rotation`](crate::decide::certificates::ca_rotation) hold here too, for the move from the signer to the own
-//! authorities, for the way back at the client port, and for each new generation: trust whatever any unit needs;
-//! switch once every member trusts the new; drop what no unit needs.
+//! What etcd's two ports trust, and with which certificates this unit gets in. The rules of [`rotation`] cover the
+//! move from the signer to the own authorities, the way back at the client port, and each new generation.
 //!
 //! Each unit signs its own certificates, so none waits for the leader. A missing or damaged file is written again
 //! from this unit's own record.
@@ -9,8 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::{handed, ledger, requests, trust};
-use crate::decide::Next;
-use crate::decide::certificates::ca_rotation::who_does_not;
+use crate::decide::{Next, rotation};
 use crate::etcd::Permission;
 use crate::relations::access::{Authorities, Holder, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
@@ -151,13 +148,9 @@ fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
 /// Something is dropped only when every member has said what it needs, and the ledger is known. A new unit may not
 /// see all the others yet, so it starts with what those that it sees trust. Single certificates follow the ledger alone.
 fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
-    let mut all = needs(w, ledger, identity);
-    for (_, peer) in w.peers.existing() {
-        all.extend(
-            peer.gates.needed.iter().chain(peer.gates.trusted.iter().filter(|_| is_fresh(w))).cloned(),
-        );
-    }
-    let is_certain = w.own_voter().is_some() && who_does_not(w, |peer| peer.gates.are_known()).is_none();
+    let mut all = rotation::needed(w, needs(w, ledger, identity));
+    all.extend(w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.gates.trusted.clone()));
+    let is_certain = w.own_voter().is_some() && rotation::who_needs_more(w, &all).is_none();
     let may_drop = is_certain && identity.is_none() && trust::goal(w, ledger).is_some();
     let begins = is_fresh(w) && w.host.service.is_stopped();
     if !may_drop && !begins {
@@ -197,13 +190,14 @@ pub(crate) fn own(w: &World) -> Option<UnitGates> {
         return None;
     }
     let ledger = ledger::current(w);
-    let (handed, told_s) = handed::lately(w, &ledger);
+    let (handed, delay) = handed::lately(w, &ledger);
     Some(UnitGates {
         trusted: trust::here(w),
         is_restart_due: w.host.restart_due.is_some(),
         needed: needs(w, &ledger, None),
         handed,
-        told_s,
+        told_s: delay.map(|delay| delay.since_s),
+        replaced: handed::replaced(w),
     })
 }
 
@@ -214,5 +208,6 @@ pub(crate) fn due_s(w: &World) -> Option<u64> {
     let renewal_s = ca.filter(|_| w.leads()).and_then(|ca| u64::try_from(ca.due_s()).ok());
     // No hook says that a departing unit is gone.
     let departure_s = ledger::awaits_departure(w, &ledger).then_some(w.now_s);
-    [renewal_s, departure_s, handed::until_s(w, &ledger), requests::due_s(w)].into_iter().flatten().min()
+    let all = [renewal_s, departure_s, handed::until_s(w, &ledger), requests::due_s(w)];
+    all.into_iter().flatten().min()
 }

@@ -1,11 +1,14 @@
 //! Which pair each related application is handed, and the time that it gets to load another one. It gets a pair only
 //! once every member trusts it, and what it had stays trusted for `ca_change_delay`.
 
+use std::collections::BTreeSet;
+
 use super::trust;
 use crate::decide::certificates::client_certificates;
+use crate::decide::delay::Delay;
 use crate::decide::wording;
 use crate::relations::Endpoint;
-use crate::relations::access::{Holder, Ledger};
+use crate::relations::access::{Holder, Ledger, earlier};
 use crate::relations::certificates::Pair;
 use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
 use crate::tls::{self, Certificate};
@@ -106,7 +109,7 @@ fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
 }
 
 /// The same with what they may still be using, and since when they have had something else.
-pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<u64>) {
+pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<Delay>) {
     let (before, now) = (UnitGates::read(&w.peers.own), anchors(w, ledger, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
     let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, ledger, false) };
@@ -122,16 +125,21 @@ pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<u64>) {
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
     }
-    // The time begins anew whenever this hook takes something from a client. A time in the future was recorded by a
-    // clock that has been corrected since.
+    // The time begins anew whenever this hook takes something from a client.
     let takes_nothing = anchors(w, ledger, false).difference(&now).all(stays);
-    let told_s = before.told_s.filter(|told_s| *told_s <= w.now_s && takes_nothing).unwrap_or(w.now_s);
-    if w.now_s >= told_s.saturating_add(delay_s(w)) { (now, None) } else { (all, Some(told_s)) }
+    let delay = Delay::recorded(w, before.told_s).filter(|_| takes_nothing).unwrap_or(Delay::from_now(w));
+    if delay.is_over(w) { (now, None) } else { (all, Some(delay)) }
 }
 
-/// While the options are invalid, it is unknown how much time clients get.
-fn delay_s(w: &World) -> u64 {
-    w.options.as_ref().map_or(u64::MAX, |options| options.ca_change_delay_s)
+/// The relations with an earlier grant to which this unit hands the new grant's pair, once this hook has ended.
+pub(super) fn replaced(w: &World) -> BTreeSet<String> {
+    let ledger = &w.peers.ledger;
+    let has_new = |one: &&Related| match source(w, ledger, one) {
+        Source::Own(pair) => w.members().is_some() || client_certificates::published(w, one) == Some(pair),
+        Source::Signer | Source::Unchanged => false,
+    };
+    let renamed = w.related.iter().filter(|one| ledger.grants.contains_key(&earlier(&one.relation.tag())));
+    renamed.filter(has_new).map(|one| one.relation.tag()).collect()
 }
 
 /// Whether a proxy may not know this generation's CA yet, and so would refuse members that use it.
@@ -145,7 +153,9 @@ pub(super) fn holds_members(w: &World, ledger: &Ledger, goal: &Anchor) -> bool {
 
 /// When the clients' time ends (Unix time, in seconds).
 pub(super) fn until_s(w: &World, ledger: &Ledger) -> Option<u64> {
-    lately(w, ledger).1.filter(|_| w.host.gates.are_used()).map(|told_s| told_s.saturating_add(delay_s(w)))
+    let earlier = ledger.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
+    let own = lately(w, ledger).1.filter(|_| w.host.gates.are_used());
+    earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 
 pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {

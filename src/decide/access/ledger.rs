@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::{handed, requests, trust, users};
-use crate::relations::access::{Grant, Holder, Ledger};
+use crate::decide::delay::Delay;
+use crate::decide::rotation::who_does_not;
+use crate::relations::access::{Grant, Holder, Ledger, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::certificates::Pair;
 use crate::relations::gates::{Anchor, generation};
@@ -42,6 +44,7 @@ pub(crate) fn current(w: &World) -> Ledger {
     units(w, &mut ledger);
     relations(w, &mut ledger);
     requests::record(w, &mut ledger);
+    earlier_grants(w, &mut ledger);
     users::record(w, &mut ledger);
     // This unit may have restarted for an epoch whose hook Juju has discarded.
     ledger.epoch = ledger.epoch.max(w.host.gates.record.epoch);
@@ -112,14 +115,20 @@ fn relations(w: &World, ledger: &mut Ledger) {
     let (inherited, mut present) = (w.inherited_relations(), BTreeSet::new());
     for (one, holder) in w.related.iter().filter_map(|one| Some((one, handed::holder(one.endpoint)?))) {
         let (tag, before) = (one.relation.tag(), ledger.grants.get(&one.relation.tag()));
-        let is_confined =
-            w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
+        let is_confined = w
+            .options
+            .as_ref()
+            .is_ok_and(|it| it.access.prefixes_of([&one.application, &one.common_name()]).is_some());
         let name = match before {
             Some(before) if !is_confined || one.application.is_empty() => before.name.clone(),
             _ if inherited.contains(&tag) && !is_confined => shared_name(w),
             _ => one.common_name(),
         };
-        if before.is_some_and(|before| before.name != name) {
+        if let Some(before) = before.filter(|before| before.name != name) {
+            if before.certificate.is_some() && before.name == shared_name(w) {
+                ledger.keep_earlier(&tag, Holder::Shared);
+                ledger.grants.remove(&tag);
+            }
             ledger.end(&tag);
         }
         let grant = ledger.grants.entry(tag.clone()).or_insert_with(|| Grant::new(holder, &name, ""));
@@ -136,18 +145,24 @@ fn relations(w: &World, ledger: &mut Ledger) {
     ended.iter().for_each(|tag| ledger.end(tag));
 }
 
-/// The grants that need a pair from the current authorities, by their keys, each with the CA that signs it.
-pub fn to_sign(ledger: &Ledger) -> Vec<(String, Pair)> {
-    let Some(own) = &ledger.authorities else { return Vec::new() };
-    let anchor = own.anchor();
-    let lacks = |grant: &Grant| {
-        ledger.issues_for(grant.holder) && !grant.leaf().is_some_and(|it| anchor.has_issued(&it))
-    };
-    let ca = |grant: &Grant| if grant.holder == Holder::Proxy { &own.members } else { &own.clients };
-    ledger
-        .grants
-        .iter()
-        .filter(|(_, grant)| lacks(grant))
-        .map(|(key, grant)| (key.clone(), ca(grant).clone()))
-        .collect()
+/// An earlier grant ends `ca_change_delay` after its holder could first use the new one on every member.
+fn earlier_grants(w: &World, ledger: &mut Ledger) {
+    let keys: Vec<String> = ledger.grants.keys().filter(|key| successor(key).is_some()).cloned().collect();
+    for key in keys {
+        let Some((tag, new)) = successor(&key).and_then(|tag| Some((tag, ledger.grants.get(tag)?))) else {
+            // A leader of an earlier revision has ended the new one.
+            ledger.end(&key);
+            continue;
+        };
+        let is_usable = match (new.holder, &new.certificate) {
+            (Holder::EtcdClient, Some(pem)) => trust::is_everywhere(w, &Anchor::Single(pem.clone())),
+            _ => who_does_not(w, |peer| peer.gates.replaced.contains(tag)).is_none(),
+        };
+        let Some(grant) = ledger.grants.get_mut(&key) else { continue };
+        match Delay::recorded(w, grant.told_s) {
+            Some(delay) if delay.is_over(w) => ledger.end(&key),
+            Some(_) => {}
+            None => grant.told_s = is_usable.then_some(w.now_s),
+        }
+    }
 }

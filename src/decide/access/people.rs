@@ -27,8 +27,8 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     pair.ok_or_else(|| NOT_YET.to_owned())
 }
 
-/// The key of this person's grant, the CA that signs, and when the pair ends (Unix time, in seconds).
-pub fn admit(w: &World, name: &str, days: i64) -> Result<(String, Pair, u64), String> {
+/// The CA that signs for this person, and when the pair ends (Unix time, in seconds).
+pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._@-".contains(letter);
     if name.len() > COMMON_NAME_CHARACTERS || !name.chars().all(is_plain) {
         return Err(format!("name: {name:?}; accepted: up to 64 letters, digits, dots, hyphens, _ and @"));
@@ -36,7 +36,7 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(String, Pair, u64), St
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(format!("days: {days}; accepted: 1 to {DAYS_MAX}"));
     }
-    let (ledger, key) = (&w.peers.ledger, format!("person {name}"));
+    let (ledger, key) = (&w.peers.ledger, key(name));
     if let Some(why) = requests::why_name_is_taken(w, ledger, &key, name) {
         return Err(format!("name: {why}; choose another"));
     }
@@ -45,11 +45,25 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(String, Pair, u64), St
         return Err(format!("name: {name} is a related application; choose another"));
     }
     let own = trust::goal(w, ledger).filter(|own| trust::is_everywhere(w, &own.anchor())).ok_or(NOT_YET)?;
-    Ok((key, own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
+    Ok((own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
+}
+
+fn key(name: &str) -> String {
+    format!("person {name}")
+}
+
+/// The ledger once this person has this certificate too. It shows the one that lasts longest.
+pub fn with_certificate(w: &World, name: &str, certificate: &str) -> Ledger {
+    let mut ledger = w.peers.ledger.clone();
+    let grant = ledger.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
+    let ends_s = |pem: &str| Certificate::leaf(pem).map(|leaf| leaf.not_after_s);
+    let longer = grant.certificate.clone().filter(|before| ends_s(before) > ends_s(certificate));
+    [certificate.to_owned()].into_iter().chain(longer).for_each(|pem| grant.renew(pem, None));
+    ledger
 }
 
 /// A person's first grant. Her user is confined from its creation on, so no member has to restart for that.
-pub fn first_grant(w: &World, name: &str) -> Grant {
+fn first_grant(w: &World, name: &str) -> Grant {
     let grant = Grant::new(Holder::Person, name, name);
     let is_refused = w.etcd.users.known().is_some_and(|users| users.is_on && !users.users.contains_key(name));
     let options = w.options.as_ref().ok().filter(|_| is_refused);
@@ -71,7 +85,7 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
             "name: {name} has no certificate of this application's; remove its relation instead"
         ));
     }
-    let is_open = !w.peers.ledger.has_own_clients
+    let is_open = !ledger::current(w).has_own_clients
         || !trust::has_left_the_signer(w)
         || (grant.holder == Holder::Proxy && w.host.gates.record.trust.contains(&Anchor::SignerOfMembers));
     if is_open && grant.holder != Holder::Person {

@@ -8,11 +8,11 @@ use super::{trust, users};
 use crate::decide::wording;
 use crate::etcd::ROOT;
 use crate::options::{OWN_KEYS, overlap};
-use crate::relations::Endpoint;
-use crate::relations::access::{Grant, Holder, Ledger};
+use crate::relations::access::{Grant, Holder, Ledger, earlier, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
 use crate::relations::gates::Anchor;
+use crate::relations::{Endpoint, PLAIN, is_plain};
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
@@ -55,7 +55,10 @@ pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &st
     let is_of_unit = stem == "member " || stem == format!("{}-", w.unit.application());
     let is_reserved =
         ["", ROOT, SHARED_NAME].contains(&name) || (stem != name && (is_of_relation || is_of_unit));
-    let is_granted = ledger.grants.iter().any(|(other, grant)| other != key && grant.name == name);
+    let is_granted = ledger
+        .grants
+        .iter()
+        .any(|(other, grant)| successor(other).unwrap_or(other) != key && grant.name == name);
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
@@ -68,8 +71,8 @@ fn why_prefix_is_refused(
     prefix: &str,
     is_granted: bool,
 ) -> Option<String> {
-    let confined = &w.options.as_ref().ok()?.access.prefixes;
-    if let Some(allowed) = confined.get(&one.application) {
+    let access = &w.options.as_ref().ok()?.access;
+    if let Some(allowed) = access.entry(&one.application) {
         let is_within = allowed.iter().any(|allowed| prefix.starts_with(allowed));
         return (!is_within).then(|| format!("the prefix {prefix:?} is outside its client_prefixes"));
     }
@@ -77,7 +80,7 @@ fn why_prefix_is_refused(
     let asked = others
         .filter_map(|it| it.prefix.as_deref())
         .filter(|other| *other != prefix || !other.starts_with(SHARED));
-    let given = confined.values().flatten().map(String::as_str).filter(|_| !is_granted);
+    let given = access.prefixes.values().flatten().map(String::as_str).filter(|_| !is_granted);
     let other = KUBERNETES
         .into_iter()
         .chain([OWN_KEYS])
@@ -107,13 +110,12 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
         return Verdict::Refused(format!("its certificate must {what}"));
     }
     let (key, name) = (key(one, wish), leaf.common_name.clone().unwrap_or_default());
-    if !etcd_client::is_plain(&name) || !etcd_client::is_plain(&wish.resource) {
-        return Verdict::Refused(format!("its common name and its prefix must {}", etcd_client::PLAIN));
+    if !is_plain(&name) || !is_plain(&wish.resource) {
+        return Verdict::Refused(format!("its common name and its prefix must {PLAIN}"));
     }
     let before = ledger.grants.get(&key);
     let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
-    let granted = ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
-    if before.is_none() && granted.count() >= GRANTS_MAX {
+    if before.is_none() && is_full(ledger) {
         return Verdict::Refused(format!("{GRANTS_MAX} requests are granted already, which is the limit"));
     }
     let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
@@ -136,6 +138,10 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
         },
         None => Verdict::Unknown(None),
     }
+}
+
+fn is_full(ledger: &Ledger) -> bool {
+    ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient).count() >= GRANTS_MAX
 }
 
 /// A time in the future was recorded by a clock that has been corrected since.
@@ -177,8 +183,8 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let has_ended =
         |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && knows_its_relations(w));
     let all =
-        ledger.grants.iter().filter(|(_, grant)| grant.holder == Holder::EtcdClient).map(|(key, _)| key);
-    let ended: Vec<String> = all.filter(has_ended).cloned().collect();
+        ledger.grants.iter().filter(|(key, it)| it.holder == Holder::EtcdClient && successor(key).is_none());
+    let ended: Vec<String> = all.map(|(key, _)| key).filter(has_ended).cloned().collect();
     ended.iter().for_each(|key| ledger.end(key));
     count_changes(w, ledger);
 }
@@ -198,18 +204,24 @@ fn count_changes(w: &World, ledger: &mut Ledger) {
     ledger.changed_s.retain(|_, all| !all.is_empty());
 }
 
-/// A request keeps its secrets when its name changes.
+/// A request keeps its secrets when its name changes. A certificate that is only renewed stays trusted for a while,
+/// since the consumer's units do not all load the new one at once.
 fn grant(w: &World, ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = ledger.grants.get(key).and_then(|grant| grant.answer.clone());
-    if ledger.grants.get(key).is_some_and(|grant| grant.name != name) {
-        ledger.end(key);
+    match ledger.grants.get(key) {
+        Some(before) if before.name != name => ledger.end(key),
+        Some(before) if before.prefix.as_ref() != Some(&wish.resource) => ledger.end(&earlier(key)),
+        Some(before) if before.certificate != Some(leaf.to_pem()) && !is_full(ledger) => {
+            ledger.keep_earlier(key, Holder::EtcdClient)
+        }
+        _ => {}
     }
     let new = || Grant { answer, ..Grant::new(Holder::EtcdClient, name, &one.application) };
     let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
     grant.prefix = Some(wish.resource.clone());
     grant.renew(leaf.to_pem(), None);
-    grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
+    grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.entry(&one.application).is_some());
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant.

@@ -1,6 +1,6 @@
 //! Who trusts what right now, as far as is certain.
 
-use crate::decide::certificates::ca_rotation::who_does_not;
+use crate::decide::rotation::{who_does_not, who_does_not_trust};
 use crate::paths::gates::MEMBER;
 use crate::relations::access::{Authorities, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates};
@@ -29,8 +29,7 @@ pub(crate) fn here(w: &World) -> Trust {
 /// then on, so the one that this unit uses stays trusted while a member is missing.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.gates.member.as_ref().is_some_and(|own| anchor.has_issued(own));
-    is_used
-        || (here(w).contains(anchor) && who_does_not(w, |peer| peer.gates.trusted.contains(anchor)).is_none())
+    is_used || (here(w).contains(anchor) && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
 }
 
 /// Whether every member admits this certificate from an own authority.
@@ -38,12 +37,15 @@ pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
     w.host.gates.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
+pub(super) fn has_singles(trust: &Trust) -> bool {
+    trust.iter().any(|anchor| matches!(anchor, Anchor::Single(_)))
+}
+
 /// Whether it is certain that no running server trusts a single certificate.
 pub(crate) fn has_no_singles(w: &World) -> bool {
-    let is_free = |trust: &Trust| !trust.iter().any(|anchor| matches!(anchor, Anchor::Single(_)));
     let has_dropped =
-        |gates: &UnitGates| gates.are_known() && !gates.is_restart_due && is_free(&gates.trusted);
-    let here = is_free(&w.host.gates.record.trust) && w.host.restart_due.is_none();
+        |gates: &UnitGates| gates.are_known() && !gates.is_restart_due && !has_singles(&gates.trusted);
+    let here = !has_singles(&w.host.gates.record.trust) && w.host.restart_due.is_none();
     here && who_does_not(w, |peer| has_dropped(&peer.gates)).is_none()
 }
 

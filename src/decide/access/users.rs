@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::trust;
 use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
-use crate::options::Access;
-use crate::relations::access::{Grant, Holder, Ledger};
+use crate::options::{ALL, Access};
+use crate::relations::access::{Grant, Holder, Ledger, successor};
 use crate::relations::authority::SHARED_NAME;
+use crate::relations::gates::UnitGates;
 use crate::step::Step;
 use crate::world::World;
 
@@ -32,9 +33,8 @@ pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String
         Holder::Prometheus if grant.name.contains("prometheus-") => Some(BTreeSet::new()),
         // One from the time of the Python charm shares its user.
         Holder::Prometheus | Holder::Shared | Holder::Unit => None,
-        Holder::Db | Holder::Proxy | Holder::Person => {
-            names(grant).find_map(|name| access.prefixes.get(name)).cloned()
-        }
+        _ if grant.name == SHARED_NAME => None,
+        Holder::Db | Holder::Proxy | Holder::Person => access.prefixes_of(names(grant)).cloned(),
     }
 }
 
@@ -50,71 +50,97 @@ pub(super) fn is_operators(users: &Users, name: &str) -> bool {
 }
 
 pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
-    let changes = changes(w, ledger)?;
+    let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
+    let changes = match access.by_role {
+        _ if ledger.grants.is_empty() => Vec::new(),
+        true => enforce(w, access, ledger, users),
+        // A single certificate without a user could do everything.
+        false if users.roles.is_empty() || trust::has_no_singles(w) => vec![take_back(users)],
+        false => Vec::new(),
+    };
+    let changes: Vec<_> = changes.into_iter().filter(|some| !some.is_empty()).collect();
     if changes.is_empty() { None } else { Next::unless_failed(w, Step::ChangeUsers(changes)) }
 }
 
-/// Whoever can get a certificate from the signer can be any user, and a single certificate without a user could do
-/// everything. So the switch waits for both to be gone.
-fn changes(w: &World, ledger: &Ledger) -> Option<Vec<UserChange>> {
-    let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
-    ledger.authorities.as_ref()?;
-    if !access.by_role {
-        return (users.roles.is_empty() || trust::has_no_singles(w)).then(|| take_back(users));
-    }
-    let mut all = keep(access, ledger, users);
-    if !users.is_on && trust::has_left_the_signer(w) {
-        let root = users.users.get(ROOT);
-        all.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
-        all.extend(
-            root.is_none_or(|has| !has.contains(ROOT)).then(|| UserChange::Grant(ROOT.into(), ROOT.into())),
-        );
-        all.extend((!users.roles.contains_key(SWITCH)).then(|| UserChange::AddRole(SWITCH.to_owned())));
-        all.push(UserChange::Enable);
-    }
-    Some(all)
+/// What restored data with these users needs before any client can reach it; `None` if no data needs anything.
+pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
+    let (access, ledger) = (&w.options.as_ref().ok()?.access, w.peers.ledger.clone());
+    let is_enforced = ledger.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
+    (access.by_role || is_enforced).then_some(move |users: &Users| enforce(w, access, &ledger, users))
 }
 
-/// Users whose access has ended go first, so that no refusal holds that up. A user gets its new rights before it loses
-/// the old ones.
-fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<UserChange> {
-    let grants = ledger.grants.values().filter(|it| it.holder != Holder::Unit && it.name != ROOT);
-    let wanted: BTreeMap<&String, _> = grants
-        .filter(|it| !is_operators(users, &it.name))
-        .map(|it| (&it.name, prefixes(access, it)))
-        .collect();
-    let ended = users.users.keys().filter(|name| !is_operators(users, name) && !wanted.contains_key(name));
-    let mut all: Vec<UserChange> = ended.map(|name| UserChange::DeleteUser(name.clone())).collect();
-    all.extend((!users.roles.contains_key(MARK)).then(|| UserChange::AddRole(MARK.to_owned())));
-    let mut adding: BTreeSet<String> =
-        users.roles.keys().filter(|role| role.starts_with(ADDING)).cloned().collect();
-    let none = BTreeSet::new();
-    for (name, prefixes) in &wanted {
-        let role = if prefixes.is_some() { format!("{KEYS_OF}{name}") } else { ROOT.to_owned() };
-        if let Some(prefixes) = prefixes {
-            all.extend((!users.roles.contains_key(&role)).then(|| UserChange::AddRole(role.clone())));
-            let has = users.roles.get(&role).unwrap_or(&none);
-            all.extend(prefixes.difference(has).map(|new| UserChange::Permit(role.clone(), new.clone())));
-            all.extend(has.difference(prefixes).map(|old| UserChange::Forbid(role.clone(), old.clone())));
-        }
-        if !users.users.contains_key(*name) {
-            let role = format!("{ADDING}{name}");
-            all.extend(adding.insert(role.clone()).then_some(UserChange::AddRole(role)));
-            all.push(UserChange::AddUser((*name).clone()));
-        }
-        let has = users.users.get(*name).unwrap_or(&none);
-        let lacks = [MARK, &role].into_iter().filter(|role| !has.contains(*role));
-        all.extend(lacks.map(|role| UserChange::Grant((*name).clone(), role.to_owned())));
-        all.extend(
-            (prefixes.is_some() && has.contains(ROOT))
-                .then(|| UserChange::Revoke((*name).clone(), ROOT.into())),
+fn trusts_singles(w: &World) -> bool {
+    trust::has_singles(&w.host.gates.record.trust)
+        || trust::has_singles(&UnitGates::read(&w.peers.own).trusted)
+}
+
+/// Whoever can get a certificate from the signer can be any user, so users and roles are turned on only once that is
+/// no longer trusted, or if a single certificate is.
+fn enforce(w: &World, access: &Access, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
+    let mut all = keep(access, ledger, users);
+    if !users.is_on && (trust::has_left_the_signer(w) || trusts_singles(w)) {
+        let (root, mut last) = (users.users.get(ROOT), Vec::new());
+        last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
+        last.extend(
+            root.is_none_or(|has| !has.contains(ROOT)).then(|| UserChange::Grant(ROOT.into(), ROOT.into())),
         );
+        last.extend((!users.roles.contains_key(SWITCH)).then(|| UserChange::AddRole(SWITCH.to_owned())));
+        last.push(UserChange::Enable);
+        all.push(last);
     }
-    all.extend(adding.into_iter().map(UserChange::DeleteRole));
-    let is_unused = |role: &&String| {
-        role.strip_prefix(KEYS_OF).is_some_and(|name| !matches!(wanted.get(&name.to_owned()), Some(Some(_))))
-    };
-    all.extend(users.roles.keys().filter(is_unused).map(|role| UserChange::DeleteRole(role.clone())));
+    all
+}
+
+/// The changes for each user, which depend on no other's. An earlier grant has no say where a current one has its user.
+fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
+    let mut grants: Vec<_> = ledger.grants.iter().collect();
+    grants.sort_by_key(|(key, _)| successor(key).is_none());
+    let wanted: BTreeMap<&str, _> = (grants.into_iter().map(|(_, grant)| grant))
+        .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
+        .map(|it| (it.name.as_str(), prefixes(access, it)))
+        .collect();
+    let of_roles =
+        users.roles.keys().filter_map(|role| role.strip_prefix(ADDING).or(role.strip_prefix(KEYS_OF)));
+    let own = users.users.keys().map(String::as_str).filter(|name| !is_operators(users, name));
+    let ended: BTreeSet<&str> = own.chain(of_roles).filter(|name| !wanted.contains_key(name)).collect();
+    let mark = (!users.roles.contains_key(MARK)).then(|| vec![UserChange::AddRole(MARK.to_owned())]);
+    let kept = wanted.iter().map(|(name, prefixes)| keep_user(users, name, prefixes.as_ref()));
+    let all = ended.into_iter().map(|name| end_user(users, name)).chain(mark).chain(kept);
+    all.filter(|some| !some.is_empty()).collect()
+}
+
+fn end_user(users: &Users, name: &str) -> Vec<UserChange> {
+    let is_own = users.users.contains_key(name) && !is_operators(users, name);
+    let roles = [ADDING, KEYS_OF].map(|kind| format!("{kind}{name}"));
+    let roles = roles.into_iter().filter(|role| users.roles.contains_key(role)).map(UserChange::DeleteRole);
+    is_own.then(|| UserChange::DeleteUser(name.to_owned())).into_iter().chain(roles).collect()
+}
+
+/// A user gets its new rights before it loses the old ones.
+fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> Vec<UserChange> {
+    let (mut all, none) = (Vec::new(), BTreeSet::new());
+    let (own, adding) = (format!("{KEYS_OF}{name}"), format!("{ADDING}{name}"));
+    let lacks = |role: &str| !users.roles.contains_key(role);
+    if let Some(prefixes) = prefixes {
+        all.extend(lacks(&own).then(|| UserChange::AddRole(own.clone())));
+        let has = users.roles.get(&own).unwrap_or(&none);
+        all.extend(prefixes.difference(has).map(|new| UserChange::Permit(own.clone(), new.clone())));
+        all.extend(has.difference(prefixes).map(|old| UserChange::Forbid(own.clone(), old.clone())));
+    }
+    let is_new = !users.users.contains_key(name);
+    if is_new {
+        all.extend(lacks(&adding).then(|| UserChange::AddRole(adding.clone())));
+        all.push(UserChange::AddUser(name.to_owned()));
+    }
+    let (has, role) = (users.users.get(name).unwrap_or(&none), if prefixes.is_some() { &own } else { ROOT });
+    let new = [MARK, role].into_iter().filter(|role| !has.contains(*role));
+    all.extend(new.map(|role| UserChange::Grant(name.to_owned(), role.to_owned())));
+    if prefixes.is_some() {
+        all.extend(has.contains(ROOT).then(|| UserChange::Revoke(name.to_owned(), ROOT.to_owned())));
+    } else if !lacks(&own) {
+        all.push(UserChange::DeleteRole(own));
+    }
+    all.extend((is_new || !lacks(&adding)).then_some(UserChange::DeleteRole(adding)));
     all
 }
 
@@ -151,11 +177,16 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let mut narrows = false;
     for (key, grant) in &mut ledger.grants {
         let now = prefixes(access, grant).filter(|_| is_enforced && !is_operators(users, &grant.name));
-        let had = grant.confined.as_ref().filter(|(of, _)| *of == cluster).map(|(_, had)| had);
+        let had = grant.confined.as_ref().map(|(_, had)| had);
         let is_less = now.as_ref().is_some_and(|now| {
             had.is_none_or(|had| had.iter().any(|old| !now.iter().any(|new| old.starts_with(new))))
         });
-        let is_known = w.peers.ledger.grants.get(key).is_some_and(|before| before.certificate.is_some());
+        let is_known = w
+            .peers
+            .ledger
+            .grants
+            .get(key)
+            .is_some_and(|before| before.certificate.is_some() && before.name == grant.name);
         narrows |= is_less && is_known && grant.holder != Holder::Prometheus;
         grant.confined = now.map(|now| (cluster, now));
     }
@@ -176,7 +207,7 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
             .values()
             .any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
     };
-    let is_related = |name: &&String| w.related.iter().any(|one| one.application == **name);
+    let is_related = |name: &&String| *name == ALL || w.related.iter().any(|one| one.application == **name);
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
         return Some(format!(
             "client_prefixes confines nobody by the name {name}: it takes related applications and people"

@@ -1,25 +1,18 @@
-//! A change of the certificate authority under a running cluster, during which any two members that must talk
-//! always trust each other. Every unit follows three rules, and the data published by all units says when:
-//!
-//! 1. Trust every CA that any unit needs. etcd reads its CAs only at start, so this is a rolling restart.
-//! 2. Switch to the new certificates once every member trusts their CA, in the order of the units' numbers.
-//!    etcd reads them at the next handshake, so this needs no restart.
-//! 3. Drop CAs that no unit needs any more: another rolling restart.
+//! A change of the server CA, by the three rules of [`rotation`]. Units switch in the order of their numbers.
 //!
 //! Clients get the same bundle as the members, and time before rules 2 and 3: see `client_time`.
-//!
-//! What the units publish shows how far a change has got; nothing else remembers it.
 
 use super::client_time::{Load, Round};
 use crate::decide::Next;
-use crate::etcd::Member;
+use crate::decide::rotation::{
+    self, may_have_certificates, needs_only, trusts, who_does_not, who_does_not_trust, who_needs_more,
+};
 use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::relations::gates::Anchor;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
-use crate::world::naming::called;
 use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
 
 /// The available certificates, and the CAs that came with them.
@@ -53,10 +46,9 @@ pub(crate) fn own(w: &World) -> UnitTrust {
     UnitTrust { trusted: is_loaded.then(|| certificates.trusted.clone()), needed: Some(own_needs(w)) }
 }
 
-/// Every CA that some unit needs, in the same order everywhere, so that all units write the same file.
+/// Every CA that some unit needs.
 pub(crate) fn needed(w: &World) -> Bundle {
-    let others = w.peers.existing().filter_map(|(_, peer)| peer.trust.needed.as_ref());
-    others.fold(own_needs(w), |all, more| all.union(more)).sorted()
+    rotation::needed(w, own_needs(w))
 }
 
 fn own_needs(w: &World) -> Bundle {
@@ -140,7 +132,7 @@ pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
 
 /// Rule 2.
 fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Offer<'_>) -> Option<Next> {
-    if let Some(name) = who_does_not(w, |peer| trusts(peer, authorities)) {
+    if let Some(name) = who_does_not_trust(w, authorities) {
         return Some(Next::done(CertificateReason::AwaitsTrust { name }));
     }
     let before = earlier(w).find(|(_, peer)| !needs_only(peer, authorities));
@@ -151,7 +143,7 @@ fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Of
 
 /// Rule 3.
 fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> {
-    if let Some(name) = who_does_not(w, |peer| needs_only(peer, round.authorities)) {
+    if let Some(name) = who_needs_more(w, round.authorities) {
         return Some(Next::done(CertificateReason::AwaitsUse { name }));
     }
     round.holds(w, true).or_else(|| trust(w, needed))
@@ -165,9 +157,9 @@ fn round<'a>(w: &'a World, (new, authorities): &'a Offer<'_>) -> Option<(Round<'
         return None;
     }
     let (load, late) = if !same_leaves(old, new) {
-        (Load::Authority, who_does_not(w, |peer| trusts(peer, authorities)))
+        (Load::Authority, who_does_not_trust(w, authorities))
     } else if !authorities.contains_all(&certificates.trusted) {
-        (Load::Certificate, who_does_not(w, |peer| needs_only(peer, authorities)))
+        (Load::Certificate, who_needs_more(w, authorities))
     } else {
         return None;
     };
@@ -187,34 +179,6 @@ pub(crate) fn continues_s(w: &World) -> Option<u64> {
     round(w, &offer)
         .filter(|(round, is_ripe)| *is_ripe && round.concerns_clients(w))
         .map(|(round, _)| round.until_s(w))
-}
-
-fn trusts(peer: &Peer, authorities: &Bundle) -> bool {
-    peer.trust.trusted.as_ref().is_some_and(|trusted| trusted.contains_all(authorities))
-}
-
-fn needs_only(peer: &Peer, authorities: &Bundle) -> bool {
-    peer.trust.needed.as_ref().is_some_and(|needed| authorities.contains_all(needed))
-}
-
-/// A unit reports its CAs once it has certificates; one whose databag cannot be read may have some.
-fn may_have_certificates(peer: &Peer) -> bool {
-    peer.unread.is_some() || peer.trust != UnitTrust::default()
-}
-
-/// The first member that is not known to do this. Unless a quorum confirms the members, none is known to.
-pub(crate) fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
-    let Some(members) = w.members() else { return Some("a quorum".to_owned()) };
-    let is_known = |member: &Member| {
-        member.name == w.member_name()
-            || w.peers.existing().any(|(unit, peer)| unit.member_name() == member.name && does(peer))
-    };
-    if let Some(member) = members.iter().find(|member| !is_known(member)) {
-        return Some(called(w, member));
-    }
-    // It is about to become a member, and already has its certificates.
-    let mut joining = w.peers.existing().filter(|(_, peer)| may_have_certificates(peer));
-    joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.member_name())
 }
 
 fn same_leaves(old: &Credentials, new: &Credentials) -> bool {

@@ -1,10 +1,10 @@
-//! The time that clients get during a change of the CA. Many read their files only when they start, and nothing
-//! reports when they have been restarted. So they get `ca_change_delay` twice: for the new CA before the members
-//! use it, and for their new certificates before the members drop the old CA.
+//! Clients get their [`Delay`] twice during a change of the server CA: for the new CA before the members use it, and
+//! for their new certificates before the members drop the old CA.
 //!
 //! A client reads any one unit, so its time begins when the last one has told it. Each unit records when it saw
 //! that, and compares it only with its own clock.
 
+use crate::decide::delay::Delay;
 use crate::decide::{Next, Waiting, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
@@ -50,19 +50,17 @@ impl Round<'_> {
         Some(if is_soon { Next::Wait(Waiting::Clients(reason)) } else { Next::Done(reason) })
     }
 
-    /// When the clients' time ends (Unix time, in seconds). While the options are invalid, it is unknown how
-    /// much they get.
+    /// When the clients' time ends (Unix time, in seconds).
     pub fn until_s(&self, w: &World) -> u64 {
-        let delay_s = w.options.as_ref().map_or(u64::MAX, |options| options.ca_change_delay_s);
-        self.since_s(w).saturating_add(delay_s).min(self.latest_s())
+        self.delay(w).ends_s(w).min(self.latest_s())
     }
 
     /// What this unit records. `is_ripe`: all other units have told their clients; `tells`: this hook writes to
     /// a client. A record stays while a member is briefly missing, so that the time does not begin again.
     pub fn record(&self, w: &World, is_ripe: bool, tells: bool) -> Option<ClientsTold> {
-        let has_begun = (is_ripe || self.recorded_s(w).is_some()) && (tells || self.is_told(w));
+        let has_begun = (is_ripe || self.recorded(w).is_some()) && (tells || self.is_told(w));
         (self.concerns_clients(w) && has_begun)
-            .then(|| ClientsTold { what: self.name(), at_s: self.since_s(w) })
+            .then(|| ClientsTold { what: self.name(), at_s: self.delay(w).since_s })
     }
 
     /// If only the own authority signs for clients, their certificates stay.
@@ -71,17 +69,14 @@ impl Round<'_> {
     }
 
     /// Juju passes nothing on before a hook ends.
-    fn since_s(&self, w: &World) -> u64 {
-        if !self.is_told(w) {
-            return w.now_s;
-        }
-        self.recorded_s(w).unwrap_or(w.now_s.saturating_sub(w.attempts.run_age_s))
+    fn delay(&self, w: &World) -> Delay {
+        let begun = Delay { since_s: w.now_s.saturating_sub(w.attempts.run_age_s) };
+        if self.is_told(w) { self.recorded(w).unwrap_or(begun) } else { Delay::from_now(w) }
     }
 
-    /// A time in the future was recorded by a clock that has been corrected since.
-    fn recorded_s(&self, w: &World) -> Option<u64> {
-        let told = ClientsTold::read(&w.peers.own)?;
-        (told.what == self.name() && told.at_s <= w.now_s).then_some(told.at_s)
+    fn recorded(&self, w: &World) -> Option<Delay> {
+        let told = ClientsTold::read(&w.peers.own).filter(|told| told.what == self.name());
+        Delay::recorded(w, told.map(|told| told.at_s))
     }
 
     /// Whether an earlier hook of this unit has told every client that it has told anything.

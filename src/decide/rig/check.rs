@@ -14,7 +14,8 @@ use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::etcd::Version;
 use crate::relations::Endpoint;
-use crate::step::{Removal, Step};
+use crate::relations::access::Ledger;
+use crate::step::{LastStep, Removal, Step};
 use crate::world::{Data, Leadership, World};
 
 /// No hook waits longer than this, in milliseconds.
@@ -24,6 +25,13 @@ const PATIENCE_MAX_MS: u64 = 75_000;
 pub(crate) fn enforce(w: &World, next: &Next) {
     if let Err(fault) = verdict(w, next) {
         panic!("{fault}\ndecided: {next:?}\nin: {w:?}");
+    }
+}
+
+/// The same for the leader's last steps, given the ledger that they go into.
+pub(crate) fn enforce_last(w: &World, ledger: &Ledger, steps: &[LastStep]) {
+    if let Err(fault) = steps.iter().try_for_each(|step| access::check_last(w, ledger, step)) {
+        panic!("{fault}\ndecided: {steps:?}\nin: {w:?}");
     }
 }
 
@@ -126,7 +134,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
         }
         Step::WriteGates(change) => access::check_gates(w, change),
-        Step::ChangeUsers(changes) => access::check_users(w, changes),
+        Step::ChangeUsers(changes) => access::check_users(w, &changes.concat()),
         // None of these touches data or membership, nor starts, stops or restarts a server.
         Step::InstallSnap(_)
         | Step::PrepareRelease { .. }

@@ -23,6 +23,14 @@ impl Tools {
         self.write_secret("secret-set", &[id], content).await.map(drop)
     }
 
+    /// Gives the secret with this label this content, and adds it if there is none. Returns its id.
+    pub async fn secret_put(&self, label: &str, content: &Databag) -> Result<String, ToolError> {
+        match self.secret_id(label).await? {
+            Some(id) => self.secret_set(&id, content).await.map(|()| id),
+            None => self.secret_add(label, content).await,
+        }
+    }
+
     /// The newest content, by label or by id (`secret:…`); `None` if there is no such secret. A label names
     /// one of the application's own, and up to 3.1.6 Juju may refuse `--refresh` to the owner. Of another
     /// secret, this unit tracks that revision from now on.
@@ -43,16 +51,23 @@ impl Tools {
         Ok(secrets.unwrap_or_default().keys().next().map(|id| format!("secret:{id}")))
     }
 
+    /// The latest revision of an owned secret; `None` if there is no such secret.
+    pub async fn secret_revision(&self, id: &str) -> Result<Option<u64>, ToolError> {
+        let secrets = found(self.ask("secret-info-get", [id], parse::map).await)?;
+        Ok(secrets.unwrap_or_default().values().find_map(|info| info.get("revision")?.as_u64()))
+    }
+
     /// Lets the other side of a relation read a secret.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-grant/>
     pub async fn secret_grant(&self, id: &str, relation: &RelationId) -> Result<(), ToolError> {
         self.tell("secret-grant", [id, "-r", &relation.to_string()]).await
     }
 
-    /// Removes a secret with all its revisions.
+    /// Removes one revision of a secret, or else all of it.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/secret-remove/>
-    pub async fn secret_remove(&self, id: &str) -> Result<(), ToolError> {
-        self.tell("secret-remove", [id]).await
+    pub async fn secret_remove(&self, id: &str, revision: Option<u64>) -> Result<(), ToolError> {
+        let revision = revision.map(|revision| format!("--revision={revision}"));
+        self.tell("secret-remove", [id].into_iter().chain(revision.as_deref())).await
     }
 
     async fn write_secret(&self, tool: &str, args: &[&str], content: &Databag) -> Result<String, ToolError> {

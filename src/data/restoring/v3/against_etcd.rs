@@ -17,7 +17,7 @@ fn restored(pki: &Pki) -> Settings {
 fn member<'a>(programs: &'a Path, settings: &'a Settings, user: Option<&'a str>) -> Member<'a> {
     let (name, peer_url) = (&settings.name, &settings.initial_advertise_peer_urls[0]);
     let patience = Duration::from_secs(60);
-    Member { programs, name, peer_url, token: "restored", user, revision: RAISED, patience }
+    Member { programs, name, peer_url, token: "restored", user, users: None, revision: RAISED, patience }
 }
 
 /// A directory with etcd's tools, but no server.

@@ -2,12 +2,16 @@
 
 use super::*;
 use crate::decide::access::{requests, users};
+use crate::decide::rig::access::change_user;
 use crate::etcd::{UserChange, Users};
 
 /// The leader of a cluster with `by_role`, in which etcd has these users.
 fn by_role(all: &[(&str, &[&str])]) -> World {
-    let mut w = Cluster::own().units.remove(0);
-    w.related.truncate(1);
+    let mut cluster = Cluster::own(1);
+    cluster.unrelate("k8s");
+    cluster.wait(0);
+    let mut w = cluster.world(0).clone();
+    w.related = vec![consumer("db:7")];
     w.peers.ledger = ledger::current(&w);
     w.juju.options.as_mut().unwrap().access.by_role = true;
     let users =
@@ -20,7 +24,7 @@ fn changes(w: &World) -> Vec<UserChange> {
     let next = users::next(w, &ledger::current(w)).unwrap();
     enforce(w, &next);
     let Next::Do(Step::ChangeUsers(changes)) = next else { panic!() };
-    changes
+    changes.concat()
 }
 
 #[test]
@@ -70,18 +74,8 @@ fn a_user_that_a_dying_hook_has_added_is_known_as_the_charms() {
 }
 
 fn apply(w: &mut World, changes: &[UserChange]) {
-    let Reading::Known(Users { users, roles, .. }) = &mut w.etcd.users else { panic!() };
-    for change in changes.iter().cloned() {
-        assert!(match change {
-            UserChange::AddUser(name) => users.insert(name, [].into()).is_none(),
-            UserChange::AddRole(name) => roles.insert(name, [].into()).is_none(),
-            UserChange::DeleteRole(name) => roles.remove(&name).is_some(),
-            UserChange::Grant(name, role) => users.get_mut(&name).unwrap().insert(role),
-            UserChange::Permit(role, prefix) => roles.get_mut(&role).unwrap().insert(prefix),
-            UserChange::Forbid(role, prefix) => roles.get_mut(&role).unwrap().remove(&prefix),
-            other => panic!("{other:?}"),
-        });
-    }
+    let Reading::Known(users) = &mut w.etcd.users else { panic!() };
+    assert!(changes.iter().all(|change| change_user(users, change)));
 }
 
 fn confine(w: &mut World, name: &str, prefix: &str) {
@@ -92,9 +86,7 @@ fn confine(w: &mut World, name: &str, prefix: &str) {
 fn members_restart_only_when_a_client_loses_keys() {
     let mut w = by_role(&[]);
     confine(&mut w, "alice", "/shop/orders/");
-    let mut grant = people::first_grant(&w, "alice");
-    grant.renew(signed(&signer(), "alice", &[]).certificate, None);
-    w.peers.ledger.grants.insert("person alice".to_owned(), grant);
+    w.peers.ledger = people::with_certificate(&w, "alice", &signed(&server_ca(), "alice", &[]).certificate);
     for (prefix, restarts) in [("/shop/orders/", 0), ("/shop/", 0), ("/shop/carts/", 1)] {
         confine(&mut w, "alice", prefix);
         let (all, before) = (changes(&w), w.peers.ledger.epoch);
@@ -119,7 +111,7 @@ fn ask(w: &mut World, said: &[(&str, &str)], pem: &str) -> String {
 
 #[test]
 fn a_granted_request_stays_when_a_person_is_given_its_keys() {
-    let (mut w, pem) = (by_role(&[]), signed(&signer(), "shop", &[]).certificate);
+    let (mut w, pem) = (by_role(&[]), signed(&server_ca(), "shop", &[]).certificate);
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
     confine(&mut w, "alice", "/shop/");
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
@@ -132,7 +124,7 @@ fn a_granted_request_stays_when_a_person_is_given_its_keys() {
 
 #[test]
 fn a_consumer_causes_few_restarts_whatever_it_sends() {
-    let (mut w, pem) = (by_role(&[]), signed(&signer(), "shop", &[]).certificate);
+    let (mut w, pem) = (by_role(&[]), signed(&server_ca(), "shop", &[]).certificate);
     let (epoch, one) = (w.peers.ledger.epoch, r#"{"request-id":"a","secret-mtls":"secret:a","resource":"#);
     let twice = format!(r#"[{one}"/shop/"}},{one}"/"}}]"#);
     assert!(ask(&mut w, &[("version", "v1"), ("requests", &twice)], &pem).contains("the same id"));
@@ -151,7 +143,8 @@ fn a_consumer_causes_few_restarts_whatever_it_sends() {
 fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
     let leader = by_role(&[("bob", &["root"])]);
     let refusal = |name: &str, prefix: &str, pem: Option<String>| {
-        let (mut w, pem) = (leader.clone(), pem.unwrap_or_else(|| signed(&signer(), name, &[]).certificate));
+        let (mut w, pem) =
+            (leader.clone(), pem.unwrap_or_else(|| signed(&server_ca(), name, &[]).certificate));
         let why = ask(&mut w, &[("prefix", prefix)], &pem);
         assert_eq!(w.peers.ledger.grants.contains_key("etcd-client-9/"), why.is_empty());
         why
@@ -167,7 +160,7 @@ fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
     for prefix in ["", "/", "/registry/secrets/", "etcd", "compact"] {
         assert!(refusal("shop", prefix, None).contains("overlaps"), "{prefix}");
     }
-    assert!(refusal("shop", "/shop/", Some(signer().certificate_pem)).contains("CA:FALSE"));
+    assert!(refusal("shop", "/shop/", Some(server_ca().certificate_pem)).contains("CA:FALSE"));
 }
 
 #[test]

@@ -1,13 +1,10 @@
-//! A change of the authority by three units whose hooks run in any order, see each other's data late, and
-//! die.
-
-use proptest::prelude::*;
+//! Single decisions during a change of the server CA. `rig::access` plays whole changes.
 
 use super::*;
 use crate::decide::rig::worlds::{authority, credentials, settled, three};
 use crate::relations::ca_trust::UnitTrust;
 use crate::tls::{Authority, Request, Validity};
-use crate::world::{Membership, RestartDue, Service};
+use crate::world::{Membership, Service};
 
 fn other() -> Bundle {
     Bundle::parse(include_str!("../../../tls/fixtures/ecdsa.crt")).unwrap()
@@ -20,104 +17,6 @@ fn of_other() -> Credentials {
         server_certificate: "new server\n".into(),
         client_certificate: "new client\n".into(),
         ..credentials()
-    }
-}
-
-/// Three units. Only a unit itself knows what its server has loaded.
-struct Cluster {
-    worlds: Vec<World>,
-    loaded: Vec<Bundle>,
-    said: Vec<UnitTrust>,
-}
-
-impl Cluster {
-    fn new() -> Cluster {
-        let worlds: Vec<World> = (0..3).map(|own| settled(own, &three())).collect();
-        let said = worlds.iter().map(own).collect();
-        Cluster { loaded: vec![authority(); 3], worlds, said }
-    }
-
-    fn hear(&mut self, unit: usize) {
-        let said = self.said.clone();
-        for (name, peer) in &mut self.worlds[unit].peers.units {
-            peer.trust = said[name.number() as usize].clone();
-        }
-    }
-
-    /// One hook, killed after this many steps, in which case it publishes nothing.
-    fn hook(&mut self, unit: usize, steps: usize, answered: bool) {
-        self.hear(unit);
-        if answered {
-            self.worlds[unit].authority.answer = AuthorityReply::Usable(of_other());
-        }
-        for _ in 0..steps {
-            if !self.step(unit) {
-                self.said[unit] = UnitTrust {
-                    trusted: own(&self.worlds[unit]).trusted.or(self.said[unit].trusted.clone()),
-                    ..own(&self.worlds[unit])
-                };
-                return;
-            }
-            self.everyone_trusts_everyone();
-        }
-    }
-
-    /// Does what the runbook does: these rules, then the restart that is due.
-    fn step(&mut self, unit: usize) -> bool {
-        let w = &mut self.worlds[unit];
-        match next(w) {
-            Some(Next::Do(Step::WriteTrusted { authorities, restart })) => {
-                assert!(restart);
-                w.host.restart_due = Some(RestartDue::default());
-                w.host.credentials.as_mut().unwrap().ca = authorities.clone();
-                w.host.certificates.as_mut().unwrap().trusted = Bundle::parse(&authorities).unwrap();
-            }
-            Some(Next::Do(Step::WriteCredentials(new))) => {
-                assert_eq!(
-                    new.ca,
-                    w.host.credentials.as_ref().unwrap().ca,
-                    "a running server gets new leaf certificates only"
-                );
-                w.host.certificates.as_mut().unwrap().issuers = other();
-                w.host.credentials = Some(new);
-            }
-            Some(step) => panic!("{step:?}"),
-            None if w.host.restart_due.is_some() => {
-                w.host.restart_due = None;
-                self.loaded[unit] = w.host.certificates.as_ref().unwrap().trusted.clone();
-            }
-            None => return false,
-        }
-        true
-    }
-
-    fn everyone_trusts_everyone(&self) {
-        for (unit, loaded) in self.loaded.iter().enumerate() {
-            for (peer, w) in self.worlds.iter().enumerate() {
-                let issuers = &w.host.certificates.as_ref().unwrap().issuers;
-                assert!(loaded.contains_all(issuers), "etcd/{unit} does not trust etcd/{peer}");
-            }
-        }
-    }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
-
-    #[test]
-    fn members_trust_each_other_at_all_times(hooks in prop::collection::vec((0..3usize, 0..6usize, any::<bool>()), 0..40)) {
-        let mut cluster = Cluster::new();
-        for (unit, steps, answered) in hooks {
-            cluster.hook(unit, steps, answered);
-        }
-        for _ in 0..6 {
-            (0..3).for_each(|unit| cluster.hook(unit, 20, true));
-        }
-        for (w, loaded) in cluster.worlds.iter().zip(&cluster.loaded) {
-            prop_assert_eq!(loaded, &other(), "the old authority is gone");
-            prop_assert_eq!(&w.host.credentials, &Some(of_other()));
-            prop_assert_eq!(rotation_blocker(w), None);
-        }
     }
 }
 

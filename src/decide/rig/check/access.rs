@@ -2,7 +2,9 @@
 
 use super::verdict::{Verdict, demand};
 use crate::etcd::UserChange;
+use crate::relations::access::{Holder, Ledger};
 use crate::relations::gates::Anchor;
+use crate::step::LastStep;
 use crate::world::{GateChange, World};
 
 pub(super) fn check_gates(w: &World, change: &GateChange) -> Verdict {
@@ -35,7 +37,8 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
             demand(is_marked, "this user is the operator's")
         }
         UserChange::Enable => {
-            demand(!trusted.contains(&&Anchor::SignerOfClients), "anybody could be any user")
+            let has_singles = trusted.iter().any(|it| matches!(it, Anchor::Single(_)));
+            demand(has_singles || !trusted.contains(&&Anchor::SignerOfClients), "anybody could be any user")
         }
         UserChange::Disable => demand(
             !trusted.iter().any(|it| matches!(it, Anchor::Single(_))),
@@ -43,4 +46,28 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
         ),
         _ => Ok(()),
     })
+}
+
+pub(super) fn check_last(w: &World, ledger: &Ledger, step: &LastStep) -> Verdict {
+    demand(w.leads(), "only the leader signs and writes secrets")?;
+    match step {
+        LastStep::Sign { grant, name, ca } => {
+            let (grant, own) = (&ledger.grants[grant], ledger.authorities.as_ref());
+            demand(*name == grant.name && name != "root", "this would be somebody else's user")?;
+            let keeps_its_key = matches!(grant.holder, Holder::EtcdClient | Holder::Person | Holder::Unit);
+            demand(!keeps_its_key, "nobody hands out a key for this holder")?;
+            let is_of_clients = own.is_some_and(|own| own.clients == *ca);
+            demand(is_of_clients || grant.holder == Holder::Proxy, "a client would get in at the peer port")
+        }
+        LastStep::Answer { grant, relation, contents } => {
+            demand(grant.starts_with(&format!("{}/", relation.tag())), "another relation would read it")?;
+            let grant = &ledger.grants[grant];
+            demand(grant.answer.is_some() || grant.confined.is_some(), "its user does not exist yet")?;
+            demand(!format!("{contents:?}").contains("PRIVATE KEY"), "no answer has a key")
+        }
+        LastStep::RemoveSecret(id) => {
+            let mut answers = ledger.grants.values().filter_map(|grant| grant.answer.as_ref());
+            demand(!answers.any(|answer| answer.secrets.contains(id)), "a consumer still reads it")
+        }
+    }
 }

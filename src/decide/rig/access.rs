@@ -1,0 +1,165 @@
+//! Long sequences of changes to who gets in, played by the whole runbook with real certificates. Relations, people,
+//! requests and options come and go while hooks die, leaders change, members go down, the Juju secret vanishes, data
+//! is restored and all CAs are replaced. Every cluster begins as the Python charm has left it.
+//!
+//! [`oracle`] judges every single step by the pairs that the clients really hold.
+
+mod cluster;
+mod etcd;
+mod operator;
+mod oracle;
+
+use std::sync::LazyLock;
+
+use proptest::prelude::*;
+
+pub(crate) use self::cluster::{Cluster, server_ca, signed};
+pub(crate) use self::etcd::change_user;
+use self::operator::{APPLICATIONS, PEOPLE, PREFIXES, Wish};
+
+/// One event of a sequence. Units and clients are given by their position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Op {
+    /// One decision on one unit, so that the hooks of several units interleave.
+    Advance(usize),
+    Hook(usize),
+    /// One hook on each unit.
+    Round,
+    /// A hook does all its work, and Juju discards what it publishes.
+    Discard(usize),
+    Kill(usize),
+    Lead(usize),
+    /// A member stops, and does not start.
+    Stop(usize),
+    Start,
+    Pass(u64),
+    Settle,
+    Authority(&'static str),
+    ByRole(bool),
+    Prefixes(&'static str),
+    /// Another option is invalid, or valid again.
+    Invalid(bool),
+    Relate(usize),
+    Unrelate(usize),
+    /// A relation cannot be read, or can be again.
+    Hide(usize, bool),
+    /// The well-behaved consumer on `etcd-client` gets another certificate.
+    Renew,
+    /// The other one sends this.
+    Send(Wish),
+    Pack(usize),
+    Revoke(usize),
+    LoseSecret,
+    SaveSnapshot,
+    Restore,
+    ChangeServerCa,
+    /// Years pass, so that the member CA and the client CA are due.
+    Age,
+}
+
+fn ops() -> impl Strategy<Value = Op> {
+    let (unit, application) = (|| 0..3usize, || 0..APPLICATIONS.len());
+    prop_oneof![
+        12 => unit().prop_map(Op::Advance),
+        10 => unit().prop_map(Op::Hook),
+        10 => Just(Op::Round),
+        3 => unit().prop_map(Op::Discard),
+        2 => unit().prop_map(Op::Kill),
+        2 => unit().prop_map(Op::Lead),
+        2 => unit().prop_map(Op::Stop),
+        1 => Just(Op::Start),
+        6 => (1..700u64).prop_map(Op::Pass),
+        2 => Just(Op::Settle),
+        2 => prop::sample::select(&["auto", "own", "relation"][..]).prop_map(Op::Authority),
+        3 => prop::bool::weighted(0.7).prop_map(Op::ByRole),
+        4 => prop::sample::select(&PREFIXES[..]).prop_map(Op::Prefixes),
+        1 => prop::bool::weighted(0.3).prop_map(Op::Invalid),
+        4 => application().prop_map(Op::Relate),
+        2 => application().prop_map(Op::Unrelate),
+        1 => (application(), any::<bool>()).prop_map(|(one, is_hidden)| Op::Hide(one, is_hidden)),
+        2 => Just(Op::Renew),
+        3 => prop::sample::select(&Wish::ALL[..]).prop_map(Op::Send),
+        2 => (0..PEOPLE.len()).prop_map(Op::Pack),
+        3 => (0..8usize).prop_map(Op::Revoke),
+        1 => Just(Op::LoseSecret),
+        1 => Just(Op::SaveSnapshot),
+        2 => Just(Op::Restore),
+        1 => Just(Op::ChangeServerCa),
+        1 => Just(Op::Age),
+    ]
+}
+
+fn happen(cluster: &mut Cluster, op: Op) {
+    let count = cluster.units.len();
+    match op {
+        Op::Advance(at) => drop(cluster.advance(at % count, true)),
+        Op::Hook(at) => cluster.hook(at % count),
+        Op::Round => (0..count).for_each(|at| cluster.hook(at)),
+        Op::Discard(at) => while cluster.advance(at % count, false) {},
+        Op::Kill(at) => cluster.kill(at % count),
+        Op::Lead(at) => cluster.lead(at % count),
+        Op::Stop(at) => cluster.stop(at % count),
+        Op::Start => cluster.is_stuck = false,
+        Op::Pass(seconds) => cluster.now_s += seconds,
+        Op::Settle => cluster.settle(),
+        Op::Authority(value) => cluster.configure("client_authority", value),
+        Op::ByRole(true) => cluster.configure("client_access", "by_role"),
+        Op::ByRole(false) => {
+            cluster.configure("client_prefixes", "");
+            cluster.configure("client_access", "full");
+        }
+        Op::Prefixes(value) => {
+            cluster.configure("client_access", "by_role");
+            cluster.configure("client_prefixes", value);
+        }
+        Op::Invalid(is_invalid) => cluster.configure("snapshot_count", if is_invalid { "many" } else { "" }),
+        Op::Relate(one) => cluster.relate(APPLICATIONS[one].0),
+        Op::Unrelate(one) => cluster.unrelate(APPLICATIONS[one].0),
+        Op::Hide(one, is_hidden) => cluster.hide(APPLICATIONS[one].0, is_hidden),
+        Op::Renew => cluster.renew(),
+        Op::Send(wish) => cluster.send(wish),
+        Op::Pack(one) => cluster.pack(PEOPLE[one]),
+        Op::Revoke(one) => drop(cluster.revoke(one % cluster.clients.len())),
+        Op::LoseSecret => cluster.lose_secret(),
+        Op::SaveSnapshot => cluster.snapshot = cluster.users.clone(),
+        Op::Restore => cluster.restore(),
+        Op::ChangeServerCa => cluster.change_server_ca(),
+        Op::Age => cluster.age(),
+    }
+    cluster.judge();
+}
+
+/// Clusters of one and of three units: right after the refresh, and with `by_role` and all kinds of clients.
+static STARTS: LazyLock<Vec<Cluster>> = LazyLock::new(|| {
+    let confined = |units| {
+        let mut cluster = Cluster::inherited(units);
+        let ops =
+            [Op::Prefixes(PREFIXES[1]), Op::Relate(1), Op::Relate(3), Op::Settle, Op::Pack(0), Op::Settle];
+        ops.into_iter().for_each(|op| happen(&mut cluster, op));
+        cluster
+    };
+    vec![Cluster::inherited(1), Cluster::inherited(3), confined(1), confined(3)]
+});
+
+/// The first promise that is broken. The operator's last words must come true while a member is still down, as far as
+/// they need no restart, and then entirely.
+fn play(start: usize, ops: &[Op]) -> Result<(), String> {
+    let mut cluster = STARTS[start].clone();
+    ops.iter().for_each(|op| happen(&mut cluster, *op));
+    cluster.end_mistakes();
+    cluster.settle();
+    cluster.judge_users();
+    cluster.is_stuck = false;
+    cluster.settle();
+    cluster.judge_end();
+    cluster.fault.map_or(Ok(()), Err)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { max_shrink_iters: 300, ..super::sequences::config(40) })]
+
+    #[test]
+    fn exactly_those_get_in_who_should(start in 0..4usize, ops in prop::collection::vec(ops(), 0..50)) {
+        prop_assert_eq!(play(start, &ops), Ok(()));
+    }
+}

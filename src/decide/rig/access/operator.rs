@@ -1,0 +1,224 @@
+//! What operators and consumers do, and what happens to them.
+
+use serde_json::json;
+
+use super::cluster::{Cluster, offers, server_ca, signed, write};
+use super::oracle::{Client, Kind};
+use crate::decide::access::{people, users};
+use crate::issuing;
+use crate::juju::Databag;
+use crate::options::Options;
+use crate::relations::access::Ledger;
+use crate::tls::Certificate;
+
+/// Each with its endpoint. `shop` behaves well, and `rogue` sends anything.
+pub(super) const APPLICATIONS: [(&str, &str); 5] =
+    [("k8s", "db"), ("calico", "db"), ("proxy", "proxy"), ("shop", "etcd-client"), ("rogue", "etcd-client")];
+/// `carol` is also a user of the operator's.
+pub(super) const PEOPLE: [&str; 2] = ["alice", "carol"];
+pub(super) const PREFIXES: [&str; 6] = [
+    "",
+    "calico=/calico/ alice=/alice/",
+    "calico=/calico/a/ alice=/shop/",
+    "k8s=/registry/ calico=/calico/ calico=/more/",
+    "*=/sandbox/ k8s=*",
+    "*=/sandbox/",
+];
+
+/// What `rogue` sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wish {
+    /// A common name, and a prefix.
+    Of(&'static str, &'static str),
+    LongName,
+    /// A CA's certificate.
+    Authority,
+    SameIdTwice,
+    Nonsense,
+}
+
+impl Wish {
+    pub const ALL: [Wish; 12] = [
+        Wish::Of("rogue", "/rogue/"),
+        Wish::Of("haproxy-0", "/rogue/a/"),
+        Wish::Of("rogue", ""),
+        Wish::Of("rogue", "/registry/secrets/"),
+        Wish::Of("rogue", "/shop/"),
+        Wish::Of("shop", "/rogue/"),
+        Wish::Of("bob", "/rogue/"),
+        Wish::Of("carol", "/rogue/"),
+        Wish::LongName,
+        Wish::Authority,
+        Wish::SameIdTwice,
+        Wish::Nonsense,
+    ];
+}
+
+fn requests(prefixes: &[&str], secret: &str) -> Databag {
+    let one = |prefix| json!({ "request-id": "a", "resource": prefix, "secret-mtls": secret });
+    let all = json!(prefixes.iter().map(one).collect::<Vec<_>>()).to_string();
+    [("version".to_owned(), "v1".to_owned()), ("requests".to_owned(), all)].into()
+}
+
+/// The charm's own requests refuse such a name.
+fn with_long_name() -> String {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "a".repeat(33_000));
+    params.is_ca = rcgen::IsCa::ExplicitNoCa;
+    params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
+}
+
+impl Cluster {
+    /// The latest client with this name, unless it is gone.
+    pub fn find(&self, name: &str) -> Option<usize> {
+        self.clients.iter().position(|client| client.name == name && !client.is_gone)
+    }
+
+    pub fn configure(&mut self, option: &str, value: &str) {
+        self.options.insert(option.to_owned(), value.into());
+        self.options_set += 1;
+        self.was_reopened |= value == "relation";
+        self.reconsider();
+    }
+
+    /// The options are valid again, and every relation can be read.
+    pub fn end_mistakes(&mut self) {
+        self.configure("snapshot_count", "");
+        if Options::parse(&self.options).is_err() {
+            self.configure("client_authority", "auto");
+        }
+        self.clients.iter_mut().for_each(|client| client.is_hidden = false);
+    }
+
+    /// A leader loses its place when its agent dies.
+    pub fn lead(&mut self, at: usize) {
+        self.kill(self.leader);
+        self.leader = at;
+    }
+
+    pub fn stop(&mut self, at: usize) {
+        if self.units.len() > 1 && self.units.iter().all(|unit| unit.server.is_some()) {
+            (self.units[at].server, self.is_stuck) = (None, true);
+        }
+    }
+
+    pub fn relate(&mut self, name: &str) {
+        let (_, endpoint) = APPLICATIONS.iter().find(|(one, _)| *one == name).unwrap();
+        if self.find(name).is_none() {
+            let relation = format!("{endpoint}:{}", self.clients.len() + 1).parse().unwrap();
+            let kind =
+                if *endpoint == "etcd-client" { Kind::Asks(relation) } else { Kind::IsHanded(relation) };
+            self.clients.push(Client::new(name, kind));
+            if name == "shop" {
+                self.renew();
+            }
+        }
+    }
+
+    pub fn unrelate(&mut self, name: &str) {
+        self.find(name).into_iter().for_each(|at| self.clients[at].is_gone = true);
+    }
+
+    pub fn hide(&mut self, name: &str, is_hidden: bool) {
+        self.find(name).into_iter().for_each(|at| self.clients[at].is_hidden = is_hidden);
+    }
+
+    pub fn renew(&mut self) {
+        let Some(at) = self.find("shop") else { return };
+        let pem = signed(&server_ca(), "shop", &[]).certificate;
+        self.clients[at].ask(requests(&["/shop/"], "secret:shop"), &pem, self.now_s);
+    }
+
+    pub fn send(&mut self, wish: Wish) {
+        self.relate("rogue");
+        let made = |name: &str| signed(&server_ca(), name, &[]).certificate;
+        let (prefixes, pem) = match wish {
+            Wish::Of(name, prefix) => (vec![prefix], made(name)),
+            Wish::LongName => (vec!["/rogue/"], with_long_name()),
+            Wish::Authority => (vec!["/rogue/"], server_ca().certificate_pem),
+            Wish::SameIdTwice => (vec!["/rogue/", "/"], made("rogue")),
+            Wish::Nonsense => (vec!["/rogue/\n"], "nonsense".to_owned()),
+        };
+        let at = self.find("rogue").unwrap();
+        self.clients[at].ask(requests(&prefixes, "secret:rogue"), &pem, self.now_s);
+    }
+
+    /// Juju runs an action between hooks.
+    fn await_leader(&mut self) {
+        if self.units[self.leader].hook.is_some() {
+            self.hook(self.leader);
+        }
+    }
+
+    pub fn pack(&mut self, name: &str) {
+        self.await_leader();
+        let w = self.world(self.leader);
+        let Ok((ca, until_s)) = people::admit(w, name, 1000) else { return };
+        let pem = issuing::client(&ca, name, Some(until_s)).unwrap().certificate;
+        let ledger = people::with_certificate(w, name, &pem);
+        write(&mut self.application, ledger.write());
+        if self.find(name).is_none() {
+            self.clients.push(Client::new(name, Kind::Person));
+        }
+        let at = self.find(name).unwrap();
+        self.clients[at].take(&pem);
+    }
+
+    /// `revoke-client`, with the name that `list-clients` shows for this client.
+    pub fn revoke(&mut self, at: usize) -> Result<(), String> {
+        self.await_leader();
+        let key = match &self.clients[at].kind {
+            _ if self.clients[at].is_gone => return Err("it is gone".to_owned()),
+            Kind::Person => format!("person {}", self.clients[at].name),
+            Kind::IsHanded(relation) | Kind::Asks(relation) => relation.tag(),
+        };
+        let w = self.world(self.leader);
+        let ledger =
+            people::revoke(w, &w.peers.ledger.grants.get(&key).ok_or("it has no grant")?.handle(&key))?;
+        write(&mut self.application, ledger.write());
+        let client = &mut self.clients[at];
+        client.is_gone = client.kind == Kind::Person;
+        client
+            .lost
+            .extend(ledger.revoked.iter().chain(client.pairs.iter().map(|pair| &pair.leaf.serial)).cloned());
+        self.revoked.extend(client.pairs.iter().map(|pair| Certificate::clone(&pair.leaf)));
+        Ok(())
+    }
+
+    /// No unit can open the encrypted values any more.
+    pub fn lose_secret(&mut self) {
+        self.await_leader();
+        if Ledger::read(&self.application).is_in_use {
+            self.application.retain(|_, value| !value.contains("PRIVATE KEY"));
+        }
+    }
+
+    /// The action needs valid options. The other members come back after their units' next hook.
+    pub fn restore(&mut self) {
+        self.await_leader();
+        let w = self.world(self.leader).clone();
+        if w.options.is_err() || self.units.iter().any(|unit| unit.server.is_none()) {
+            return;
+        }
+        self.users = self.snapshot.clone();
+        let changes = users::for_restored(&w).map(|mend| mend(&self.users)).unwrap_or_default();
+        changes.concat().iter().for_each(|change| self.change_user(change));
+        self.clients.iter_mut().for_each(|client| client.watches = Default::default());
+        self.judge_rights();
+        self.hook(self.leader);
+    }
+
+    pub fn change_server_ca(&mut self) {
+        self.units.iter_mut().zip(offers()).for_each(|(unit, offer)| unit.offer = offer);
+    }
+
+    /// A cluster that is left alone for years is in order first, and all certificates are still valid afterwards.
+    pub fn age(&mut self) {
+        if self.now_s < 2_100_000_000 {
+            self.end_mistakes();
+            self.is_stuck = false;
+            self.settle();
+            self.now_s += 7 * 365 * 86_400;
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! The pairs that each client really holds, and the promises about them:
+//!
+//! - members trust each other and the charm;
+//! - whoever was reported as revoked is refused by each member from its unit's next step on;
+//! - whoever is confined is never wider, until the operator says so;
+//! - a client that follows any one unit within `ca_change_delay` is never refused, and knows every server;
+//! - no consumer gets the keys of Kubernetes or of another consumer;
+//! - the operator's users never change;
+//! - in the end each client has exactly its rights, and no watch from wider ones is open.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cluster::Cluster;
+use super::etcd::{Rights, covers, names, rights};
+use crate::decide::rig::worlds::consumer;
+use crate::juju::{Databag, RelationId};
+use crate::options::Options;
+use crate::relations::gates::generation;
+use crate::tls::{self, Certificate};
+use crate::world::{Reading, Related, SecretContent, Unread, World};
+
+/// The default of `ca_change_delay`.
+const DELAY_S: u64 = 600;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Kind {
+    IsHanded(RelationId),
+    Asks(RelationId),
+    Person,
+}
+
+/// A pair that a client has had. It may keep a copy for ever.
+#[derive(Debug, Clone)]
+pub(crate) struct Held {
+    pub leaf: Certificate,
+    /// The CAs that came with it, by which the client knows the servers.
+    cas: Option<BTreeSet<String>>,
+    /// The unit whose databag has it.
+    unit: Option<usize>,
+    /// Until when a client that follows its relation may use it.
+    until_s: u64,
+    /// All members have let it in.
+    has_worked: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Client {
+    pub name: String,
+    pub kind: Kind,
+    pub is_gone: bool,
+    pub is_hidden: bool,
+    /// Its databag and its certificate, on `etcd-client`.
+    said: (Databag, String),
+    pub pairs: Vec<Held>,
+    /// The serial numbers that the operator has taken from it.
+    pub lost: BTreeSet<String>,
+    /// The prefixes to which it was seen to be confined, as the operator still wants.
+    limit: Option<Rights>,
+    /// What it may have been watching at each member since that has started.
+    pub watches: [Rights; 3],
+}
+
+impl Client {
+    pub fn new(name: &str, kind: Kind) -> Client {
+        let (name, said, pairs, lost) = (name.to_owned(), Default::default(), Vec::new(), BTreeSet::new());
+        Client {
+            name,
+            kind,
+            is_gone: false,
+            is_hidden: false,
+            said,
+            pairs,
+            lost,
+            limit: None,
+            watches: Default::default(),
+        }
+    }
+
+    pub fn take(&mut self, pem: &str) {
+        let held = |leaf| Held { leaf, cas: None, unit: None, until_s: u64::MAX, has_worked: false };
+        self.pairs.extend(Certificate::leaf(pem).map(held));
+    }
+
+    /// The certificate before gets its time, and any before that one none.
+    pub fn ask(&mut self, bag: Databag, pem: &str, now_s: u64) {
+        self.pairs
+            .iter_mut()
+            .for_each(|pair| pair.until_s = if pair.until_s == u64::MAX { now_s + DELAY_S } else { 0 });
+        self.take(pem);
+        self.said = (bag, pem.to_owned());
+    }
+
+    /// Adds its relation to the world of a unit with these databags.
+    pub fn show(&self, w: &mut World, published: &BTreeMap<RelationId, Databag>) {
+        let (Kind::IsHanded(relation) | Kind::Asks(relation), false) = (&self.kind, self.is_gone) else {
+            return;
+        };
+        if self.is_hidden {
+            return w
+                .juju
+                .unread
+                .push(Unread { relation: relation.clone(), why: "permission denied".into() });
+        }
+        let secret = Reading::Known([("mtls-cert".to_owned(), self.said.1.clone())].into());
+        w.juju.secrets.insert(format!("secret:{}", self.name), SecretContent(secret));
+        w.juju.related.push(Related {
+            application: self.name.clone(),
+            published: published.get(relation).cloned().unwrap_or_default(),
+            said_by_application: Reading::Known(self.said.0.clone()),
+            ..consumer(&relation.to_string())
+        });
+    }
+}
+
+impl Cluster {
+    pub fn demand(&mut self, holds: bool, fault: impl FnOnce() -> String) {
+        if !holds && self.fault.is_none() {
+            self.fault = Some(fault());
+        }
+    }
+
+    fn option(&self, name: &str) -> &str {
+        self.options.get(name).and_then(|value| value.as_str()).unwrap_or_default()
+    }
+
+    /// What the options give a client that does not ask for a prefix itself.
+    fn meant(&self, client: &Client) -> Rights {
+        let entries = self.option("client_prefixes").split_whitespace().filter_map(|it| it.split_once('='));
+        let of = |name: &str| -> Option<Rights> {
+            let own = entries.clone().filter(|(other, _)| *other == name);
+            Some(own.map(|(_, prefix)| prefix.replace('*', "")).collect())
+                .filter(|all: &Rights| !all.is_empty())
+        };
+        of(&client.name).or_else(|| of("*")).unwrap_or_else(|| [String::new()].into())
+    }
+
+    /// After a change of the options.
+    pub fn reconsider(&mut self) {
+        let by_role = self.option("client_access") == "by_role";
+        for at in 0..self.clients.len() {
+            let meant = self.meant(&self.clients[at]);
+            let client = &mut self.clients[at];
+            client.limit.take_if(|limit| !covers(limit, &meant));
+            if !by_role && matches!(client.kind, Kind::Asks(_)) {
+                client.pairs.iter_mut().for_each(|pair| pair.has_worked = false);
+            }
+        }
+    }
+
+    /// The clients read what this unit has published.
+    pub fn hand_over(&mut self, at: usize) {
+        for client in &mut self.clients {
+            let Kind::IsHanded(relation) = &client.kind else { continue };
+            let Some(bag) = self.units[at].published.get(relation) else { continue };
+            let (leaf, cas) =
+                (Certificate::leaf(&bag["client_cert"]).unwrap(), Some(names(&bag["client_ca"])));
+            match client.pairs.iter_mut().rfind(|pair| pair.unit == Some(at)) {
+                Some(last) if last.leaf == leaf && last.cas == cas => continue,
+                Some(last) => last.until_s = self.now_s + DELAY_S,
+                None => {}
+            }
+            client.pairs.push(Held { leaf, cas, unit: Some(at), until_s: u64::MAX, has_worked: false });
+        }
+        // The ledger cannot know of rights that only a discarded hook has given.
+        for (one, unit) in
+            (0..self.clients.len()).flat_map(|one| (0..self.units.len()).map(move |unit| (one, unit)))
+        {
+            let open =
+                if at == self.leader { self.widest(&self.clients[one], Some(unit)) } else { Rights::new() };
+            self.clients[one].watches[unit].extend(open);
+        }
+    }
+
+    /// Which of the running members admit this certificate at the peer port (0) or the client port (1).
+    fn verdicts(&self, port: usize, leaf: &Certificate) -> impl Iterator<Item = (usize, bool)> {
+        let is_valid = leaf.is_valid(tls::seconds(self.now_s));
+        let all = self.units.iter().enumerate();
+        all.filter_map(move |(at, it)| {
+            Some((at, is_valid && it.server.as_ref()?.admits(&it.world.host, port, leaf)))
+        })
+    }
+
+    /// How many do.
+    pub fn admitting(&self, port: usize, leaf: &Certificate) -> usize {
+        self.verdicts(port, leaf).filter(|(_, admits)| *admits).count()
+    }
+
+    fn is_admitted(&self, port: usize, leaf: &Certificate) -> bool {
+        self.verdicts(port, leaf).all(|(_, admits)| admits)
+    }
+
+    /// What a client can do with all that it has ever held, at this member or at any.
+    fn widest(&self, client: &Client, unit: Option<usize>) -> Rights {
+        let gets_in = |pair: &&Held| {
+            self.verdicts(1, &pair.leaf).any(|(at, admits)| admits && unit.unwrap_or(at) == at)
+        };
+        client.pairs.iter().filter(gets_in).flat_map(|pair| rights(&self.users, &pair.leaf)).collect()
+    }
+
+    pub fn judge(&mut self) {
+        self.judge_members();
+        self.judge_rights();
+        (0..self.clients.len()).for_each(|at| self.judge_service(at, false));
+    }
+
+    fn judge_members(&mut self) {
+        for at in 0..self.units.len() {
+            let (host, Some(server)) = (&self.units[at].world.host, &self.units[at].server) else { continue };
+            let member = host.gates.member.clone().filter(|_| server.has_gates);
+            let member =
+                member.or_else(|| Certificate::leaf(&host.credentials.as_ref()?.server_certificate)).unwrap();
+            let charm =
+                Certificate::leaf(str::from_utf8(&host.client_credentials().unwrap().cert_pem).unwrap())
+                    .unwrap();
+            let is_root = rights(&self.users, &charm).contains("");
+            let holds = self.is_admitted(0, &member) && self.is_admitted(1, &charm) && is_root;
+            self.demand(holds, || format!("a member refuses etcd/{at}"));
+        }
+    }
+
+    /// Nobody can do more than the operator was told.
+    pub fn judge_rights(&mut self) {
+        let is_open = |(order, leaf): (usize, &Certificate)| {
+            (generation(leaf).is_some() || !self.was_reopened)
+                && self
+                    .verdicts(1, leaf)
+                    .any(|(at, admits)| admits && order < self.units[at].revocations_seen[1])
+        };
+        self.demand(!self.revoked.iter().enumerate().any(is_open), || "a revoked client gets in".to_owned());
+        let has = |name: &str| self.users.users.get(name).map(|roles| Vec::from_iter(roles).len());
+        self.demand((has("bob"), has("carol")) == (Some(1), Some(0)), || {
+            "the operator's users change".to_owned()
+        });
+        let is_current = self.units.iter().all(|it| it.hook.is_none() || it.options_seen == self.options_set);
+        let of_shop = self.find("shop").map(|at| self.widest(&self.clients[at], None)).unwrap_or_default();
+        for at in 0..self.clients.len() {
+            let client = &self.clients[at];
+            let (name, widest, meant) = (client.name.clone(), self.widest(client, None), self.meant(client));
+            let limit = match (&client.kind, name.as_str()) {
+                (Kind::Asks(_), "shop") => Some(["/shop/".to_owned()].into()),
+                (Kind::Asks(_), _) if of_shop.is_empty() => {
+                    Some(["/rogue/", "/shop/"].map(str::to_owned).into())
+                }
+                (Kind::Asks(_), _) => Some(["/rogue/".to_owned()].into()),
+                _ => client.limit.clone(),
+            };
+            self.demand(limit.as_ref().is_none_or(|limit| covers(limit, &widest)), || {
+                format!("a confined client is wider: {name} has {widest:?}, not {limit:?}")
+            });
+            if is_current && self.users.is_on && widest == meant && !self.is_stuck {
+                self.clients[at].limit = Some(meant);
+            }
+        }
+    }
+
+    /// Whatever has worked goes on working for as long as the client may use it. `is_quiet`: no hook has anything to do.
+    pub fn judge_service(&mut self, at: usize, is_quiet: bool) {
+        let hosts = self.units.iter().filter(|unit| unit.server.is_some()).map(|unit| &unit.world.host);
+        let servers: Vec<Certificate> = hosts
+            .filter_map(|host| Certificate::leaf(&host.credentials.as_ref()?.server_certificate))
+            .collect();
+        for one in 0..self.clients[at].pairs.len() {
+            let (client, pair) = (&self.clients[at], &self.clients[at].pairs[one]);
+            let is_over = self.now_s >= pair.until_s || !pair.leaf.is_valid(tls::seconds(self.now_s));
+            if client.is_gone || client.name == "rogue" || client.lost.contains(&pair.leaf.serial) || is_over
+            {
+                continue;
+            }
+            let knows = pair.cas.as_ref().is_none_or(|cas| servers.iter().all(|it| cas.contains(&it.issuer)));
+            let is_proxy_refused = client.name == "proxy" && !self.is_admitted(0, &pair.leaf);
+            let is_admitted = knows && self.is_admitted(1, &pair.leaf) && !is_proxy_refused;
+            let works = is_admitted && !rights(&self.users, &pair.leaf).is_empty();
+            // A pair is handed out only once it is trusted.
+            let holds = if pair.has_worked { works } else { is_admitted || pair.unit.is_none() };
+            // `carol` is the operator's user without a role, and has keys only while users and roles are off.
+            let is_meant = match client.kind {
+                Kind::Asks(_) => is_quiet && self.option("client_access") == "by_role",
+                Kind::IsHanded(_) | Kind::Person => client.name != "carol",
+            };
+            let name = client.name.clone();
+            self.demand(holds, || {
+                format!("a client is refused: {name}, admitted: {is_admitted}, knows the servers: {knows}")
+            });
+            self.clients[at].pairs[one].has_worked |= works && is_meant;
+        }
+    }
+
+    /// Once hooks change nothing, every related application that was handed a pair has its user.
+    pub fn judge_users(&mut self) {
+        let handed = self.clients.iter().filter(|it| !it.is_gone && matches!(it.kind, Kind::IsHanded(_)));
+        let has_user = |client: &Client| {
+            client.pairs.is_empty() || client.pairs.iter().any(|it| !rights(&self.users, &it.leaf).is_empty())
+        };
+        self.demand(handed.clone().all(has_user), || "a client has no user".to_owned());
+    }
+
+    pub fn judge_end(&mut self) {
+        let by_role = Options::parse(&self.options).unwrap().access.by_role;
+        self.demand(self.users.is_on == by_role, || "users and roles do not follow the option".to_owned());
+        for client in self.clients.clone() {
+            let (name, widest) = (&client.name, self.widest(&client, None));
+            let is_expired = |pair: &Held| !pair.leaf.is_valid(tls::seconds(self.now_s));
+            // The pair of the server CA that others share cannot be taken away.
+            let is_shared = |pair: &Held| pair.unit.is_some() && generation(&pair.leaf).is_none();
+            let has_shared =
+                client.pairs.iter().any(|pair| is_shared(pair) && self.admitting(1, &pair.leaf) > 0);
+            let has_rival = self.find("rogue").is_some() || self.option("client_prefixes").contains("/shop/");
+            let meant = match client.kind {
+                _ if client.pairs.iter().any(is_expired) || (client.is_gone && has_shared) => continue,
+                _ if client.is_gone => Rights::new(),
+                Kind::Asks(_) if !by_role => Rights::new(),
+                Kind::Asks(_) if has_rival => widest.clone(),
+                Kind::Asks(_) => ["/shop/".to_owned()].into(),
+                Kind::Person if by_role && name == "carol" => continue,
+                Kind::IsHanded(_) | Kind::Person => self.meant(&client),
+            };
+            self.demand(widest == meant, || format!("in the end {name} has {widest:?}, not {meant:?}"));
+            let is_over = client.watches.iter().all(|watch| covers(&meant, watch));
+            self.demand(is_over, || format!("a watch goes on: {name} has {:?}", client.watches));
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The Juju secrets that answer requests on `etcd-client`, and the removal of secrets and their old revisions.
+//!
+//! Juju refuses some requests only once the hook has ended, and then fails it at every retry: a grant on a relation
+//! that is being removed, and the removal of a revision that is gone. So each such request is noted on this machine
+//! first, and a hook that finds it there leaves it out.
+
+use anyhow::{Result, ensure};
+
+use crate::juju::{Databag, RelationId, Tools};
+use crate::relations::access::{Answer, Grant};
+use crate::state::StateFile;
+use crate::tls;
+
+/// How many notes are kept. One hook answers at most 100 requests, and removes two secrets for each that has ended.
+const NOTES_MAX: usize = 400;
+
+/// Notes a request, and returns whether it is new.
+fn is_first_attempt(request: String) -> Result<bool> {
+    let mut all: Vec<String> = StateFile::SecretRequests.record()?.unwrap_or_default();
+    if all.contains(&request) {
+        return Ok(false);
+    }
+    all.insert(0, request);
+    all.truncate(NOTES_MAX);
+    StateFile::SecretRequests.write_record(&all).map(|()| true)
+}
+
+/// A granted request.
+pub(super) struct Request<'a> {
+    /// The key of its grant.
+    pub key: &'a str,
+    pub grant: &'a Grant,
+    pub relation: &'a RelationId,
+    /// The name under which the attempt to share its secrets is noted.
+    pub attempt: String,
+}
+
+/// Writes the two secrets. A request keeps them, since consumers take new ones for a new user. If a first answer
+/// fails, it leaves none behind.
+pub(super) async fn answer(request: &Request<'_>, contents: &[Databag; 2], tools: &Tools) -> Result<Answer> {
+    let before = request.grant.answer.as_ref();
+    let mut secrets = before.map(|answer| answer.secrets.clone()).unwrap_or_default();
+    if before.is_some() {
+        for (id, content) in secrets.iter().zip(contents) {
+            tools.secret_set(id, content).await?;
+        }
+    } else if let Err(error) = share(request, contents, &mut secrets, tools).await {
+        for id in secrets.iter().filter(|id| !id.is_empty()) {
+            tools.secret_remove(id, None).await?;
+        }
+        return Err(error);
+    }
+    Ok(Answer { secrets, digest: Answer::digest(contents) })
+}
+
+/// Up to 3.6 Juju keeps the secrets of a hook whose end it has refused, so they are found again by their labels.
+async fn share(
+    request: &Request<'_>,
+    contents: &[Databag; 2],
+    ids: &mut [String; 2],
+    tools: &Tools,
+) -> Result<()> {
+    for ((id, content), kind) in ids.iter_mut().zip(contents).zip(["user", "tls"]) {
+        let label = format!("etcd-client.{:.16}.{kind}", tls::serial_for(request.key));
+        *id = tools.secret_put(&label, content).await?;
+    }
+    // Not every Juju says so, and it may happen later in this hook.
+    let is_ending = tools.is_broken(request.relation.endpoint(), &request.grant.owner).await.unwrap_or(false);
+    ensure!(!is_ending, "its relation is being removed");
+    ensure!(
+        is_first_attempt(format!("grant {}", request.attempt))?,
+        "the hook with its answer has failed; a later check tries again"
+    );
+    for id in ids {
+        tools.secret_grant(id, request.relation).await?;
+    }
+    Ok(())
+}
+
+/// Removes a secret of this application's, or one revision of it. A failure only leaves it there.
+pub async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
+    let removed = async {
+        let Some(latest) = tools.secret_revision(id).await? else { return Ok(()) };
+        // Some releases of Juju 3 remove every revision whose number begins with these digits.
+        let is_safe = revision.is_none_or(|old| !latest.to_string().starts_with(&old.to_string()));
+        if is_safe && is_first_attempt(format!("remove {id} {}", revision.unwrap_or_default()))? {
+            tools.secret_remove(id, revision).await?;
+        }
+        anyhow::Ok(())
+    };
+    if let Err(error) = removed.await {
+        tracing::warn!(error = %format!("{error:#}"), "could not remove a secret that is no longer used");
+    }
+}

@@ -1,0 +1,30 @@
+//! What the leader does at the end of its run. The results go into the ledger, and take effect with it when the hook
+//! succeeds, so no later decision of the same run could observe them.
+
+use crate::juju::{Databag, RelationId};
+use crate::relations::certificates::Pair;
+
+/// One such change. `grant` is a key in the ledger.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LastStep {
+    /// Give a grant a new pair.
+    Sign {
+        /// Which.
+        grant: String,
+        /// Its common name.
+        name: String,
+        /// The CA that signs.
+        ca: Pair,
+    },
+    /// Create or update the two secrets that answer a request on `etcd-client`.
+    Answer {
+        /// Which.
+        grant: String,
+        /// The relation that may read them.
+        relation: RelationId,
+        /// Those for the user and for TLS.
+        contents: [Databag; 2],
+    },
+    /// Remove a secret of a request that has ended.
+    RemoveSecret(String),
+}
