@@ -100,7 +100,7 @@ options:
     default: auto
     description: |
       Whose client certificates are accepted. own: only those that this application has issued. relation: also any
-      that the authority of the server certificates has signed, for whomever. auto: own for a new cluster and with
+      that the server CA has signed, for whomever. auto: own for a new cluster and with
       client_access=by_role, otherwise as it is. On a change, related applications get new certificates and the time in
       ca_change_delay to load them. With own, credentials that were packed under relation stop working.
   client_access:
@@ -117,7 +117,8 @@ options:
     description: |
       With client_access=by_role, the only keys that related applications and people may read and write, as pairs of a
       name and a prefix, separated by commas or blanks: calico=/calico/,alice=/shop/. A name may be repeated. Whoever is
-      not named has the role root, which Kubernetes needs.
+      not named has the role root, which Kubernetes needs, unless the name * gives them a prefix. The prefix * means
+      all keys.
   quota_backend_bytes:
     type: int
     default: 0

@@ -227,7 +227,7 @@ mod tests {
         let trouble = Reason::from(CertificateReason::NotSigned { error: "it has no key".into() });
         let alarm = Reason::from(crate::reason::HealthReason::NoSpace);
         let told = with_trouble(alarm.clone(), trouble.clone()).status().to_string();
-        assert_eq!(told, format!("blocked {alarm}; The application's own authority: it has no key"));
+        assert_eq!(told, format!("blocked {alarm}; The internal CA: it has no key"));
         assert_eq!(with_trouble(crate::decide::rig::worlds::healthy(3), trouble.clone()), trouble);
     }
 }

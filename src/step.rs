@@ -82,8 +82,8 @@ pub enum Step {
         /// Tags of relations that are gone.
         forget: BTreeSet<String>,
     },
-    /// Create the application's own certificate authority.
-    #[display("Creating the application's own certificate authority")]
+    /// Create the internal CA.
+    #[display("Creating the internal CA")]
     MakeAuthority,
     /// Sign this unit's own request with that authority.
     #[display("Signing this unit's certificate")]
@@ -102,9 +102,9 @@ pub enum Step {
         /// The running server needs a restart before it uses the file.
         restart: bool,
     },
-    /// Create the application's own authorities for members and clients; with the ports that trust the signer now.
-    #[display("Creating the application's own authorities for members and clients")]
-    MakeGateAuthorities(Trust),
+    /// Create the member CA and the client CA; with the ports that trust the server CA now.
+    #[display("Creating the member CA and the client CA")]
+    MakeGeneration(Trust),
     /// Write what etcd's two ports trust and refuse, and the certificates with which this unit gets in.
     #[display("Writing who gets in at etcd's ports{}", if _0.restart { "; a restart will follow" } else { "" })]
     WriteGates(Box<GateChange>),

@@ -1,4 +1,4 @@
-//! Everything about TLS: certificates, keys, bundles, requests and the charm's own authority, all as PEM
+//! Everything about TLS: certificates, keys, bundles, requests and signing, all as PEM
 //! text.
 //!
 //! It knows nothing about Juju or the charm, and uses neither files nor the clock: times are passed in.

@@ -179,7 +179,7 @@ pub struct Peers {
     pub settings: Databag,
     /// The application's record, read from the two above.
     pub cluster: ClusterRecord,
-    /// The application's own certificate authority.
+    /// The internal CA.
     pub authority: AuthorityRecord,
     /// Who has access, as last recorded.
     pub ledger: Ledger,
@@ -201,7 +201,7 @@ pub struct Peer {
     pub record: UnitRecord,
     /// Its address according to Juju.
     pub ingress: Option<String>,
-    /// Its certificate request for the application's own authority, PEM.
+    /// Its certificate request for the internal CA, PEM.
     pub request: Option<String>,
     /// Which certificate authorities it trusts and needs.
     pub trust: UnitTrust,

@@ -20,8 +20,9 @@ use crate::state::{self, StateFile};
 use crate::tls;
 use crate::world::{GateChange, GateDraft, GateRecord, World};
 
-pub(super) fn make_authorities(signers: &Trust, world: &World) -> Result<()> {
-    let draft = Some(GateDraft { authorities: issuing::generation(world.now_s)?, signers: signers.clone() });
+pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {
+    let draft =
+        Some(GateDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
     StateFile::Gates.write_record(&GateRecord { draft, ..world.host.gates.record.clone() })
 }
 

@@ -122,23 +122,24 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
 
 /// Whom this unit's ports trust, and what `by_role` would cost or does.
 fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
-    let has_signer = |signer| look.host.gates.admits(&signer);
+    let has_server_ca = |server_ca| look.host.gates.admits(&server_ca);
     let own = if look.host.restart_due.is_some() {
         "own authority, from the pending restart on"
     } else {
         "own authority"
     };
-    let trusts =
-        |signer| if has_signer(signer) { "also the authority of the server certificates" } else { own };
+    let trusts = |server_ca| {
+        if has_server_ca(server_ca) { "also the authority of the server certificates" } else { own }
+    };
     let advice =
         "anybody with a certificate from that authority gets in; set client_authority=own to end that";
     let leaks = look.etcd.versions.values().any(etcd::leaks_prefixes);
     let leak =
         if leaks { "; on this version of etcd a confined client can still watch other keys" } else { "" };
     let all = [
-        ("peer-port", Some(trusts(Anchor::SignerOfMembers).to_owned())),
-        ("client-port", Some(trusts(Anchor::SignerOfClients).to_owned())),
-        ("advice", has_signer(Anchor::SignerOfClients).then(|| advice.to_owned())),
+        ("peer-port", Some(trusts(Anchor::ServerCaForMembers).to_owned())),
+        ("client-port", Some(trusts(Anchor::ServerCaForClients).to_owned())),
+        ("advice", has_server_ca(Anchor::ServerCaForClients).then(|| advice.to_owned())),
         ("by-role", Some(format!("with client_access=by_role the JSON gateway refuses all clients{leak}"))),
     ];
     all.into_iter().filter_map(|(key, value)| Some((key, value?)))

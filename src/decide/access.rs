@@ -1,6 +1,6 @@
-//! Who gets in, and what each may do. The peer port, and with `client_authority=own` the client port, trust only
-//! authorities of the application's own; [`certificates`](super::certificates) covers the certificates by which
-//! clients know the servers, and whoever signs those is called the signer here.
+//! Who gets in, and what each may do. The peer port trusts only the member CA, and with `client_authority=own` the
+//! client port only that and the client CA. [`certificates`](super::certificates) covers the server CA, by which
+//! clients know the servers.
 
 pub(crate) mod gates;
 pub(crate) mod handed;
@@ -21,7 +21,7 @@ use crate::world::World;
 /// What the operator has to know.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let steps =
-        [StepKind::MakeGateAuthorities, StepKind::WriteGates, StepKind::WriteRevoked, StepKind::ChangeUsers];
+        [StepKind::MakeGeneration, StepKind::WriteGates, StepKind::WriteRevoked, StepKind::ChangeUsers];
     let failed = steps.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
     let ledger = ledger::current(w);
     let why = failed

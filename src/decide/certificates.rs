@@ -44,7 +44,7 @@ fn take(w: &World) -> Option<Next> {
 /// Problems with the authority, whether or not etcd is running already.
 pub(crate) fn trouble(w: &World) -> Option<Reason> {
     let authority = match &w.authority.relation {
-        _ if w.authority.is_internal() => "the application's own authority",
+        _ if w.authority.is_internal() => "the internal CA",
         Some((_, authority)) => authority,
         None => return Some(CertificateReason::NoAuthority.into()),
     };

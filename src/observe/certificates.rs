@@ -49,7 +49,7 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
 }
 
 /// Which authority keeps signing if the options are invalid: invalid options change nothing. The
-/// application's own authority remains in its record after it was replaced by a related one.
+/// internal CA remains in its record after it was replaced by a related one.
 fn in_use(
     record: &AuthorityRecord,
     credentials: Option<&Credentials>,
@@ -122,7 +122,7 @@ fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> L
     best
 }
 
-/// What the application's own authority has signed for this unit's key.
+/// What the internal CA has signed for this unit's key.
 fn internal_answer(facts: &Facts, host: &Host, now_s: u64) -> LegacyReply {
     let draft: Option<&Draft> = host.draft.as_ref().filter(|_| facts.juju.leadership == Leadership::Leader);
     let record = facts.juju.peers.authority.with(draft, now_s);

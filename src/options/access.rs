@@ -10,7 +10,7 @@ pub const OWN_KEYS: &str = "etcd-charm/";
 /// `client_authority`, `client_access` and `client_prefixes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Whether only the application's own authority signs for clients; `None`: as it is.
+    /// Whether only the client CA signs for clients; `None`: as it is.
     pub is_own: Option<bool>,
     /// The charm keeps etcd's users and roles.
     pub by_role: bool,

@@ -20,7 +20,7 @@ use crate::world::World;
 pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<AuthorityRecord>> {
     let mut key = None;
     let (record, done) = if let Some(record) = to_share(world) {
-        // The application's own authority is deleted with its key once nobody trusts it.
+        // The internal CA is deleted with its key once nobody trusts it.
         if forgets_authority(world, &record) {
             issuing::key::forget(world, tools).await?;
             key = Some((KEY.to_owned(), None));

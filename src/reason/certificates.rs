@@ -53,7 +53,7 @@ reasons! {
         remedy: "get the authority working again, or [change \
             it](../how-to/certificates.md#change-the-authority); etcd then continues by itself";
     NotSigned { error: String }
-        Blocked: "The application's own authority: {error}",
+        Blocked: "The internal CA: {error}",
         meaning: "the leader cannot sign, so no unit can join and no certificate is renewed; etcd keeps \
             running",
         remedy: "follow the status. If the authority's key is lost, [change to another \

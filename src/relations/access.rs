@@ -1,4 +1,4 @@
-//! The ledger in the application's peer databag: the own authorities for members and clients, who has been given
+//! The ledger in the application's peer databag: the member CA and the client CA, who has been given
 //! access, and whose access has ended. It is not in etcd, so no restore sets it back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ pub fn successor(key: &str) -> Option<&str> {
     key.strip_prefix(EARLIER)
 }
 
-/// One generation of the application's own CAs, with their keys.
+/// One generation of the member CA and the client CA, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
     /// Signs for members, and for proxies, which ask the peer port.
@@ -55,9 +55,9 @@ impl Authorities {
 pub struct Ledger {
     /// The current generation.
     pub authorities: Option<Authorities>,
-    /// Every member has trusted an own authority, so new units start with it.
+    /// Every member has trusted a member CA, so new units start with it.
     pub is_in_use: bool,
-    /// Only the own authorities sign for clients, or will.
+    /// Only the client CA signs for clients, or will.
     pub has_own_clients: bool,
     /// The client port has not closed yet, so the option that closes it can still be taken back.
     pub is_closing: bool,
@@ -105,7 +105,7 @@ pub struct Grant {
     pub name: String,
     /// The name by which `client_prefixes` confines it.
     pub owner: String,
-    /// Its newest certificate, unless that comes from the signer of the server certificates.
+    /// Its newest certificate, unless that comes from the server CA.
     pub certificate: Option<String>,
     /// The key for it, if units hand that out.
     pub key: Option<String>,
@@ -231,7 +231,7 @@ impl Ledger {
         ended.extend(grant.serials);
     }
 
-    /// Whether the signer's certificates are not to be used for this holder.
+    /// Whether the server CA's certificates are not to be used for this holder.
     pub fn issues_for(&self, holder: Holder) -> bool {
         match holder {
             Holder::Db | Holder::Prometheus | Holder::Shared => self.has_own_clients,

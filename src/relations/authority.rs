@@ -1,7 +1,7 @@
 //! Certificates in the databags of the peer relation. With every authority the client pairs are in the
 //! application's databag: the shared one, and one for each related application.
 //!
-//! With the application's own authority (`certificate_authority=internal`) everything else that a unit needs
+//! With the internal CA (`certificate_authority=internal`) everything else that a unit needs
 //! is there too, whoever is leader: the authority's certificate and one for each unit. Only on Juju 2.9 is
 //! the authority's key there as well; later versions keep it in a secret of the application.
 
@@ -114,7 +114,7 @@ impl Draft {
 /// The application's databag.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthorityRecord {
-    /// Certificate of the application's own authority, PEM; `None` if there is none.
+    /// Certificate of the internal CA, PEM; `None` if there is none.
     pub certificate: Option<String>,
     /// The client pair that all units share.
     pub client: Option<Pair>,
@@ -169,7 +169,7 @@ impl AuthorityRecord {
         }
     }
 
-    /// The record without the application's own authority, which nobody trusts any more.
+    /// The record without the internal CA, which nobody trusts any more.
     #[must_use]
     pub fn without_authority(&self) -> AuthorityRecord {
         let of_another = |pair: &Pair| !self.is_issuer_of(&pair.certificate);

@@ -10,20 +10,22 @@ use crate::tls::Certificate;
 
 const KEY: &str = "gates";
 
-/// The beginning of the name of the own CA that signs for members; the generation follows.
+/// The beginning of the name of the member CA; the generation follows.
 pub const OF_MEMBERS: &str = "etcd members ";
-/// The same for clients.
+/// The same for the client CA.
 pub const OF_CLIENTS: &str = "etcd clients ";
 
 /// Something that a port can trust.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Anchor {
-    /// The peer port trusts whoever signs the server certificates.
-    SignerOfMembers,
+    /// The peer port trusts the server CA.
+    #[serde(rename = "signer-of-members")]
+    ServerCaForMembers,
     /// The client port does.
-    SignerOfClients,
-    /// One generation of the application's own CAs.
+    #[serde(rename = "signer-of-clients")]
+    ServerCaForClients,
+    /// One generation of the member CA and the client CA.
     Own {
         /// The end of both names.
         generation: String,
@@ -40,8 +42,8 @@ pub enum Anchor {
 pub type Trust = BTreeSet<Anchor>;
 
 impl Anchor {
-    /// The signer at both ports.
-    pub const SIGNERS: [Anchor; 2] = [Anchor::SignerOfMembers, Anchor::SignerOfClients];
+    /// The server CA at both ports.
+    pub const SERVER_CA: [Anchor; 2] = [Anchor::ServerCaForMembers, Anchor::ServerCaForClients];
 
     /// Whether it is the generation that has issued this certificate.
     pub fn has_issued(&self, leaf: &Certificate) -> bool {
@@ -49,7 +51,7 @@ impl Anchor {
     }
 }
 
-/// The generation of the own CAs that a certificate names as its issuer, if it does.
+/// The generation that a certificate names as its issuer, if it does.
 pub fn generation(leaf: &Certificate) -> Option<&str> {
     let name = leaf.issuer.strip_prefix("CN=")?;
     name.strip_prefix(OF_MEMBERS).or_else(|| name.strip_prefix(OF_CLIENTS))

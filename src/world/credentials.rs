@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::relations::certificates::Pair;
 
-/// What the signer issues for a unit: PEM, each ending with a newline.
+/// What the server CA issues for a unit: PEM, each ending with a newline.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     /// Trusted authorities.
@@ -20,7 +20,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// The signer's shared client pair.
+    /// The server CA's shared client pair.
     pub fn shared(&self) -> Pair {
         Pair { certificate: self.client_certificate.clone(), key: self.client_key.clone() }
     }

@@ -25,7 +25,7 @@ pub struct Gates {
     pub client: Option<Pair>,
 }
 
-/// What the files were made from. Until it has any trust, both ports use the signer's files.
+/// What the files were made from. Until it has any trust, both ports use the server CA's files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct GateRecord {
@@ -35,7 +35,7 @@ pub struct GateRecord {
     pub revoked: BTreeSet<String>,
     /// The last epoch of the ledger for which a restart was marked.
     pub epoch: u64,
-    /// The signer's shared client pair, which is no longer in `client.crt` and `client.key`.
+    /// The server CA's shared client pair, which is no longer in `client.crt` and `client.key`.
     pub shared: Option<Pair>,
     /// Authorities that were created here and that Juju has not stored yet.
     pub draft: Option<GateDraft>,
@@ -47,15 +47,16 @@ pub struct GateRecord {
 pub struct GateDraft {
     /// With their keys.
     pub authorities: Authorities,
-    /// The ports that trusted the signer when they were created.
-    pub signers: Trust,
+    /// The ports that trusted the server CA when they were created.
+    #[serde(rename = "signers")]
+    pub server_ca: Trust,
 }
 
 /// The certificates with which this unit gets in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Identity {
-    /// Copies of the signer's.
-    Signers,
+    /// Copies of the server CA's.
+    Copied,
     /// New ones from these authorities.
     Own(Authorities),
 }
@@ -79,9 +80,9 @@ impl Gates {
         !self.record.trust.is_empty()
     }
 
-    /// Whether a port trusts the signer, or is to; `signer` says which port.
-    pub fn admits(&self, signer: &Anchor) -> bool {
-        !self.are_used() || self.record.trust.contains(signer)
+    /// Whether a port trusts the server CA, or is to; `server_ca` says which port.
+    pub fn admits(&self, server_ca: &Anchor) -> bool {
+        !self.are_used() || self.record.trust.contains(server_ca)
     }
 
     /// Whether etcd can read the revocation list, and finds there what it should.

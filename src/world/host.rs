@@ -40,7 +40,7 @@ pub struct Host {
     pub drop_in: Option<String>,
     /// etcd's configuration file.
     pub config: Option<ConfigFile>,
-    /// What the signer has issued for this unit, if all five parts exist.
+    /// What the server CA has issued for this unit, if all five parts exist.
     pub credentials: Option<Credentials>,
     /// Facts about these certificates.
     pub certificates: Option<InstalledCertificates>,
@@ -122,11 +122,11 @@ impl Host {
     /// The text for the peer port and the client port with this trust.
     pub fn trust_files(&self, trust: &Trust, signed: &Credentials) -> [String; 2] {
         let (mut peers, mut clients) = (String::new(), String::new());
-        let signer = format!("{}\n", signed.ca.trim_end());
+        let server_ca = format!("{}\n", signed.ca.trim_end());
         for anchor in trust {
             match anchor {
-                Anchor::SignerOfMembers => peers += &signer,
-                Anchor::SignerOfClients => clients += &signer,
+                Anchor::ServerCaForMembers => peers += &server_ca,
+                Anchor::ServerCaForClients => clients += &server_ca,
                 Anchor::Single(certificate) => clients += certificate,
                 Anchor::Own { members: both, clients: one, .. } => {
                     peers += both;
@@ -138,7 +138,7 @@ impl Host {
         let server =
             Certificate::leaf(&signed.server_certificate).map(|leaf| leaf.to_pem()).unwrap_or_default();
         let is_old = self.installed_version().is_some_and(|version| !version.has_gateway_certificate());
-        if !trust.contains(&Anchor::SignerOfClients) && is_old {
+        if !trust.contains(&Anchor::ServerCaForClients) && is_old {
             clients += &server;
         }
         [peers, clients]

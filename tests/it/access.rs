@@ -1,5 +1,6 @@
 //! Only whom etcd was told of gets in: the table in SECURITY.md is made here, with real connections.
 
+mod secrets;
 mod table;
 
 use crate::certificates::{SHORT_DELAY, pids};
@@ -125,6 +126,56 @@ mod long {
         model.deploy_etcd_from(&given("RELEASED_CHARMS").join("615d7cb.charm"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
         moves_to_all_of_it(&model);
+    }
+
+    #[test]
+    fn a_refresh_of_the_last_release_gives_and_takes_no_access() {
+        let model = Model::new(PRESENT);
+        let options =
+            ["certificate_authority=internal", "client_access=by_role", "client_prefixes=alice=/alice/"];
+        let options = options.map(|option| ["--config", option]).concat();
+        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("3fce321.charm"), "etcd", 3, &options);
+        model.deploy_charm("requirer", "shop");
+        model.integrate("shop", "etcd:etcd-client").wait_for("shop", Active, "User shop");
+        carry(&model, "shop/0", "/var/lib/requirer", "shop");
+        for person in ["alice", "revoked"] {
+            model.wait_all_idle();
+            pack(&model, person);
+        }
+        model.run_action(&model.leader(), &["revoke-client", "name=revoked"]);
+        model.check_all().settle(3);
+        let writer = Writer::deploy(&model);
+        model.wait_all_idle();
+        let urls = model.shell("shop/0", "cat /var/lib/requirer/uris");
+        let assert_unchanged = || {
+            let tries = [("shop", "/shop/a", true), ("shop", "/alice/a", false), ("alice", "/alice/a", true)];
+            let tries =
+                tries.into_iter().chain([("alice", "/shop/a", false), ("revoked", "/alice/a", false)]);
+            for (holder, key, may) in tries {
+                for url in urls.trim().split(',') {
+                    let put =
+                        etcdctl(holder, &format!("--command-timeout 2s --endpoints {url} put {key} value"));
+                    assert_eq!(
+                        model.attempt(&["ssh", "etcd/0", &put]).status.success(),
+                        may,
+                        "{holder} {key} {url}"
+                    );
+                }
+            }
+        };
+        assert_unchanged();
+        let (before, held) =
+            (pids(&model), model.units("etcd").into_iter().find(|it| *it != model.leader()).unwrap());
+        model.kill_hooks(&held, &[]);
+        take_over(&model);
+        wait_until("the leader to write the newer ledger", || model.agreed().contains("access-without-keys"));
+        assert_unchanged();
+        model.run(&["lab", "spare-hooks", &held]);
+        model.settle(3);
+        model.check_all().wait_all_idle();
+        assert_unchanged();
+        assert_eq!(pids(&model), before);
+        writer.stop(1000);
     }
 
     /// Whether the pair in a consumer's directory gets an answer at this port and path of every member.

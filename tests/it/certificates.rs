@@ -129,7 +129,7 @@ fn another_authority_takes_over_under_load(kind: Kind) {
         changed(&model, &before);
         known_under_it(&model);
     } else {
-        // From the relation to the application's own authority, with hooks that are killed.
+        // From the relation to the internal CA, with hooks that are killed.
         for unit in ["etcd/0", "etcd/1", "etcd/2"] {
             model.run(&["lab", "kill-hook", unit, "--call", "12", "--step", "9", "--after"]);
         }
@@ -177,7 +177,7 @@ pub fn authorities(model: &Model) -> String {
 mod long {
     use super::*;
 
-    /// From the application's own authority to a related one that signs requests, and back. On every unit the
+    /// From the internal CA to a related one that signs requests, and back. On every unit the
     /// hook is killed in each phase: when the file with both authorities is written, when the new certificate is,
     /// and when the old authority is dropped.
     #[test]

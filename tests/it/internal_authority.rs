@@ -1,4 +1,4 @@
-//! The application's own certificate authority: no relation, and no dependence on any single unit.
+//! The internal CA: no relation, and no dependence on any single unit.
 
 use crate::on_kinds;
 use crate::sim::{Kind, Model, Writer};

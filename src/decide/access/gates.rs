@@ -1,5 +1,5 @@
 //! What etcd's two ports trust, and with which certificates this unit gets in. The rules of [`rotation`] cover the
-//! move from the signer to the own authorities, the way back at the client port, and each new generation.
+//! move from the server CA to the member CA and the client CA, the way back at the client port, and each new generation.
 //!
 //! Each unit signs its own certificates, so none waits for the leader. A missing or damaged file is written again
 //! from this unit's own record.
@@ -42,14 +42,14 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     let is_timely = server(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
     let is_well =
         w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
-    let signers = match (&ledger.authorities, known.is_empty()) {
+    let server_ca = match (&ledger.authorities, known.is_empty()) {
         (None, true) if is_new => Trust::new(),
-        (None, true) if is_well => Anchor::SIGNERS.into(),
+        (None, true) if is_well => Anchor::SERVER_CA.into(),
         // They are due, or were lost with the hook that created them.
-        (_, false) if is_timely => &known & &Anchor::SIGNERS.into(),
+        (_, false) if is_timely => &known & &Anchor::SERVER_CA.into(),
         _ => return None,
     };
-    Next::unless_failed(w, Step::MakeGateAuthorities(signers))
+    Next::unless_failed(w, Step::MakeGeneration(server_ca))
 }
 
 fn server(w: &World) -> Option<Certificate> {
@@ -80,7 +80,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     Next::unless_failed(w, Step::WriteGates(Box::new(GateChange { record, files, identity, restart })))
 }
 
-/// This unit's member certificate, if an own authority has issued it to this very unit.
+/// This unit's member certificate, if a member CA has issued it to this very unit.
 fn own_member(w: &World) -> Option<&Certificate> {
     let is_own =
         |leaf: &&Certificate| generation(leaf).is_some() && leaf.serial == w.unit_serial(w.unit.number());
@@ -101,15 +101,15 @@ fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity
         trust::is_everywhere(w, &goal.anchor()) && !handed::holds_members(w, ledger, &goal.anchor())
     };
     let Some(own) = own_member(w) else {
-        let is_lost = gates.member.is_none() && !gates.record.trust.contains(&Anchor::SignerOfMembers);
+        let is_lost = gates.member.is_none() && !gates.record.trust.contains(&Anchor::ServerCaForMembers);
         let is_free = is_fresh(w) || gates.member.is_none();
         let starts = |_: &&Authorities| is_free && (ledger.is_in_use || (is_lost && gates.are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
         let is_copy = gates.member.as_ref() == Some(server)
             && gates.client == w.host.credentials.as_ref().map(|it| it.shared());
-        // Without the keys nothing can replace a lost certificate but the signer's, which nobody may trust.
+        // Without the keys nothing can replace a lost certificate but the server CA's, which nobody may trust.
         let copies = !is_copy && (goal.is_some() || !is_lost);
-        return own.cloned().map(Identity::Own).or(copies.then_some(Identity::Signers));
+        return own.cloned().map(Identity::Own).or(copies.then_some(Identity::Copied));
     };
     let client = gates.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
     let is_whole = client.is_some_and(|client| generation(&client) == generation(own));
@@ -125,13 +125,13 @@ fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity
 fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     let mut all = handed::lately(w, ledger).0;
     all.extend(trust::goal(w, ledger).map(Authorities::anchor));
-    let is_signers = identity
-        .map_or(own_member(w).is_none() && w.host.gates.member.is_some(), |it| *it == Identity::Signers);
-    if is_signers {
-        all.extend(Anchor::SIGNERS);
+    let is_of_server_ca = identity
+        .map_or(own_member(w).is_none() && w.host.gates.member.is_some(), |it| *it == Identity::Copied);
+    if is_of_server_ca {
+        all.extend(Anchor::SERVER_CA);
     }
     if ledger.authorities.is_some() && !ledger.has_own_clients {
-        all.insert(Anchor::SignerOfClients);
+        all.insert(Anchor::ServerCaForClients);
     }
     let people = ledger
         .grants

@@ -17,8 +17,8 @@ use crate::world::{Related, World};
 enum Source {
     /// The ledger's pair.
     Own(Pair),
-    /// Whichever the signer has for it.
-    Signer,
+    /// Whichever the server CA has for it.
+    ServerCa,
     /// What it has, if anything: its next one comes soon.
     Unchanged,
 }
@@ -46,15 +46,19 @@ fn published(w: &World, one: &Related) -> Option<Certificate> {
 fn source(w: &World, ledger: &Ledger, one: &Related) -> Source {
     let gates = &w.host.gates;
     if !gates.are_used() {
-        return if ledger.is_in_use { Source::Unchanged } else { Source::Signer };
+        return if ledger.is_in_use { Source::Unchanged } else { Source::ServerCa };
     }
-    let has_signers = published(w, one).map(|leaf| generation(&leaf).is_none());
+    let is_of_server_ca = published(w, one).map(|leaf| generation(&leaf).is_none());
     if ledger.authorities.is_some() && !holder(one.endpoint).is_some_and(|holder| ledger.issues_for(holder)) {
-        let signer = Anchor::SignerOfClients;
+        let server_ca = Anchor::ServerCaForClients;
         let mut others = w.peers.existing().map(|(_, peer)| &peer.gates).filter(|gates| gates.are_known());
         let is_trusted =
-            trust::here(w).contains(&signer) && others.all(|gates| gates.trusted.contains(&signer));
-        return if is_trusted || has_signers == Some(true) { Source::Signer } else { Source::Unchanged };
+            trust::here(w).contains(&server_ca) && others.all(|gates| gates.trusted.contains(&server_ca));
+        return if is_trusted || is_of_server_ca == Some(true) {
+            Source::ServerCa
+        } else {
+            Source::Unchanged
+        };
     }
     let grant = ledger.grants.get(&one.relation.tag());
     let is_usable = |leaf: Certificate| leaf.is_valid(tls::seconds(w.now_s)) && trust::is_admitted(w, &leaf);
@@ -64,14 +68,14 @@ fn source(w: &World, ledger: &Ledger, one: &Related) -> Source {
         return Source::Own(pair);
     }
     let has_moved = gates.member.as_ref().is_some_and(|own| generation(own).is_some());
-    if has_signers.unwrap_or(!has_moved) { Source::Signer } else { Source::Unchanged }
+    if is_of_server_ca.unwrap_or(!has_moved) { Source::ServerCa } else { Source::Unchanged }
 }
 
 /// The pair for this relation, and the CAs by which it knows the servers. A proxy also asks the peer port.
 pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
     let pair = match source(w, &w.peers.ledger, one) {
         Source::Own(pair) => pair,
-        Source::Signer => client_certificates::pair(w, one)?,
+        Source::ServerCa => client_certificates::pair(w, one)?,
         Source::Unchanged => client_certificates::published(w, one)?,
     };
     let mut ca = w.host.credentials.as_ref()?.ca.clone();
@@ -93,7 +97,7 @@ fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
     for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
         let leaf = match if publishes { source(w, ledger, one) } else { Source::Unchanged } {
             Source::Own(pair) => Certificate::leaf(&pair.certificate),
-            Source::Signer => None,
+            Source::ServerCa => None,
             Source::Unchanged if published(w, one).is_none() => continue,
             Source::Unchanged => published(w, one),
         };
@@ -101,8 +105,8 @@ fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
             Some(leaf) => {
                 all.extend(w.host.gates.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned())
             }
-            None if one.endpoint == Endpoint::Proxy => all.extend(Anchor::SIGNERS),
-            None => all.extend([Anchor::SignerOfClients]),
+            None if one.endpoint == Endpoint::Proxy => all.extend(Anchor::SERVER_CA),
+            None => all.extend([Anchor::ServerCaForClients]),
         }
     }
     all
@@ -120,7 +124,7 @@ pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<Delay>) {
     // Those that the ledger keeps trusted anyway need no time.
     let goal = trust::goal(w, ledger).map(|goal| goal.anchor());
     let stays = |it: &Anchor| {
-        Some(it) == goal.as_ref() || (*it == Anchor::SignerOfClients && !ledger.has_own_clients)
+        Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !ledger.has_own_clients)
     };
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
@@ -136,7 +140,7 @@ pub(super) fn replaced(w: &World) -> BTreeSet<String> {
     let ledger = &w.peers.ledger;
     let has_new = |one: &&Related| match source(w, ledger, one) {
         Source::Own(pair) => w.members().is_some() || client_certificates::published(w, one) == Some(pair),
-        Source::Signer | Source::Unchanged => false,
+        Source::ServerCa | Source::Unchanged => false,
     };
     let renamed = w.related.iter().filter(|one| ledger.grants.contains_key(&earlier(&one.relation.tag())));
     renamed.filter(has_new).map(|one| one.relation.tag()).collect()
@@ -146,7 +150,7 @@ pub(super) fn replaced(w: &World) -> BTreeSet<String> {
 pub(super) fn holds_members(w: &World, ledger: &Ledger, goal: &Anchor) -> bool {
     let endpoints =
         w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
-    let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::SignerOfClients;
+    let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::ServerCaForClients;
     endpoints.into_iter().any(|endpoint| endpoint == Endpoint::Proxy)
         && lately(w, ledger).0.iter().any(is_earlier)
 }

@@ -23,8 +23,8 @@ pub(crate) fn current(w: &World) -> Ledger {
     let mut ledger = w.peers.ledger.clone();
     if let Some(draft) = w.host.gates.record.draft.as_ref().filter(|_| takes_draft(w)) {
         if ledger.authorities.is_none() {
-            ledger.is_in_use = !draft.signers.contains(&Anchor::SignerOfMembers);
-            ledger.has_own_clients = !draft.signers.contains(&Anchor::SignerOfClients);
+            ledger.is_in_use = !draft.server_ca.contains(&Anchor::ServerCaForMembers);
+            ledger.has_own_clients = !draft.server_ca.contains(&Anchor::ServerCaForClients);
         }
         ledger.authorities = Some(draft.authorities.clone());
     }
@@ -32,7 +32,7 @@ pub(crate) fn current(w: &World) -> Ledger {
         return ledger;
     }
     ledger.is_in_use |= w.host.gates.member.as_ref().is_some_and(|own| generation(own).is_some());
-    ledger.is_closing &= !trust::has_left_the_signer(w);
+    ledger.is_closing &= !trust::has_left_server_ca(w);
     if let Ok(options) = &w.options {
         let is_own = options.access.is_own.unwrap_or(ledger.has_own_clients && !ledger.is_closing);
         ledger.is_closing = is_own && (ledger.is_closing || !ledger.has_own_clients);
@@ -67,7 +67,7 @@ pub(super) fn takes_draft(w: &World) -> bool {
     has_draft && w.writes_for_application() && wants_authorities(w, &w.peers.ledger)
 }
 
-/// etcd's users and roles may know the signer's shared pair by this name.
+/// etcd's users and roles may know the server CA's shared pair by this name.
 fn shared_name(w: &World) -> String {
     let signed = w.host.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
     signed.and_then(|leaf| leaf.common_name).unwrap_or_else(|| SHARED_NAME.to_owned())

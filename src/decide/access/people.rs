@@ -10,7 +10,8 @@ use crate::world::World;
 /// Three years. A CA has more than that left when its successor is created.
 const DAYS_MAX: i64 = 1095;
 
-const NOT_YET: &str = "the members do not trust the application's own authority yet; see juju status, and run this action again afterwards";
+const NOT_YET: &str =
+    "the members do not trust the client CA yet; see juju status, and run this action again afterwards";
 
 /// The pair for whoever is not named. It is never the charm's own.
 pub fn shared(w: &World) -> Result<Pair, String> {
@@ -20,9 +21,9 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     let pair = if ledger.has_own_clients {
         ledger.grants.get(ledger::SHARED).and_then(|grant| grant.pair()).filter(is_trusted)
     } else {
-        let is_signers =
+        let is_of_server_ca =
             |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_none());
-        w.host.credentials.as_ref().map(|signed| signed.shared()).filter(is_signers)
+        w.host.credentials.as_ref().map(|signed| signed.shared()).filter(is_of_server_ca)
     };
     pair.ok_or_else(|| NOT_YET.to_owned())
 }
@@ -86,11 +87,11 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
         ));
     }
     let is_open = !ledger::current(w).has_own_clients
-        || !trust::has_left_the_signer(w)
-        || (grant.holder == Holder::Proxy && w.host.gates.record.trust.contains(&Anchor::SignerOfMembers));
+        || !trust::has_left_server_ca(w)
+        || (grant.holder == Holder::Proxy && w.host.gates.record.trust.contains(&Anchor::ServerCaForMembers));
     if is_open && grant.holder != Holder::Person {
         return Err(format!(
-            "name: {name} may have a pair from the authority of the server certificates, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"
+            "name: {name} may have a pair from the server CA, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"
         ));
     }
     // To write a ledger without its keys would destroy them.

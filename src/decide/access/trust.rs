@@ -22,7 +22,7 @@ pub(crate) fn here(w: &World) -> Trust {
         return written.clone();
     }
     let before = Some(UnitGates::read(&w.peers.own)).filter(UnitGates::are_known);
-    written & &before.map_or(Anchor::SIGNERS.into(), |before| before.trusted)
+    written & &before.map_or(Anchor::SERVER_CA.into(), |before| before.trusted)
 }
 
 /// Whether a quorum has confirmed the members, and each is known to trust this. Units use a generation only from
@@ -32,7 +32,7 @@ pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     is_used || (here(w).contains(anchor) && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
 }
 
-/// Whether every member admits this certificate from an own authority.
+/// Whether every member admits this certificate from a member CA or a client CA.
 pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
     w.host.gates.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
@@ -49,9 +49,9 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
     here && who_does_not(w, |peer| has_dropped(&peer.gates)).is_none()
 }
 
-/// Whether no unit says that its client port trusts the signer, or has to.
-pub(crate) fn has_left_the_signer(w: &World) -> bool {
+/// Whether no unit says that its client port trusts the server CA, or has to.
+pub(crate) fn has_left_server_ca(w: &World) -> bool {
     let others = w.peers.existing().flat_map(|(_, peer)| peer.gates.trusted.iter().chain(&peer.gates.needed));
     w.host.gates.are_used()
-        && !others.chain(&w.host.gates.record.trust).any(|it| *it == Anchor::SignerOfClients)
+        && !others.chain(&w.host.gates.record.trust).any(|it| *it == Anchor::ServerCaForClients)
 }

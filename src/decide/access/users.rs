@@ -74,11 +74,11 @@ fn trusts_singles(w: &World) -> bool {
         || trust::has_singles(&UnitGates::read(&w.peers.own).trusted)
 }
 
-/// Whoever can get a certificate from the signer can be any user, so users and roles are turned on only once that is
+/// Whoever can get a certificate from the server CA can be any user, so users and roles are turned on only once that is
 /// no longer trusted, or if a single certificate is.
 fn enforce(w: &World, access: &Access, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
     let mut all = keep(access, ledger, users);
-    if !users.is_on && (trust::has_left_the_signer(w) || trusts_singles(w)) {
+    if !users.is_on && (trust::has_left_server_ca(w) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
         last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
         last.extend(
@@ -199,7 +199,7 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
         return w.etcd.users.why_unknown().map(|why| format!("etcd's users cannot be read: {why}"));
     };
     if !users.is_on {
-        return Some("users and roles stay off until every member trusts only the own authority".to_owned());
+        return Some("users and roles stay off until no member trusts the server CA for clients".to_owned());
     }
     let is_unknown = |name: &&String| {
         !ledger

@@ -208,8 +208,8 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 }
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
-    // Once both ports have left the signer, only clients read this file.
-    let restart = !w.host.service.is_stopped() && Anchor::SIGNERS.iter().any(|it| w.host.gates.admits(it));
+    // Once both ports have left the server CA, only clients read this file.
+    let restart = !w.host.service.is_stopped() && Anchor::SERVER_CA.iter().any(|it| w.host.gates.admits(it));
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

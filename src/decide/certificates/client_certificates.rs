@@ -4,7 +4,7 @@
 //! has to wait for an authority that issues no others.
 //!
 //! It gets its own only from the authority that also signed this unit's certificates, and meanwhile keeps the
-//! one it had if that is still trusted. It waits for the leader only with the application's own authority,
+//! one it had if that is still trusted. It waits for the leader only with the internal CA,
 //! which depends on nobody else. The shared certificate follows the same rules: a good one stays, whoever is
 //! leader, and the unit that requested it keeps requesting it while it is in use.
 
@@ -82,7 +82,7 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
     }
     let old = &w.peers.authority;
     let before = old.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
-    // The application's own authority was replaced by a related one, and nobody trusts it any more.
+    // The internal CA was replaced by a related one, and nobody trusts it any more.
     let is_left = before.is_some_and(|before| ca_rotation::is_dropped(w, &before));
     let mut record = if is_left { old.without_authority() } else { old.clone() };
     if w.sees_every_relation() {
@@ -108,7 +108,7 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
     Some(record)
 }
 
-/// The application's own authority and its key should be deleted, and nothing has been created in its place.
+/// The internal CA and its key should be deleted, and nothing has been created in its place.
 pub fn forgets_authority(w: &World, record: &AuthorityRecord) -> bool {
     w.peers.authority.certificate.is_some() && record.certificate.is_none()
 }

@@ -63,9 +63,9 @@ impl Round<'_> {
             .then(|| ClientsTold { what: self.name(), at_s: self.delay(w).since_s })
     }
 
-    /// If only the own authority signs for clients, their certificates stay.
+    /// If only the client CA signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
-        w.has_clients() && (self.load == Load::Authority || w.host.gates.admits(&Anchor::SignerOfClients))
+        w.has_clients() && (self.load == Load::Authority || w.host.gates.admits(&Anchor::ServerCaForClients))
     }
 
     /// Juju passes nothing on before a hook ends.

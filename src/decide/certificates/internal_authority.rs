@@ -1,4 +1,4 @@
-//! The application's own certificate authority. Every unit creates its key and a request; the leader creates
+//! The internal CA. Every unit creates its key and a request; the leader creates
 //! the authority and signs. The leader signs its own request immediately, since no hook would notify it of
 //! its own answer. Other units do the same while a unit is leaving, since that may be the leader.
 //!

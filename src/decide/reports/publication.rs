@@ -90,7 +90,7 @@ pub fn publication(w: &World, token: &str) -> Publication {
 
 /// This unit's databag on the peer relation.
 fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
-    // For the application's own authority.
+    // For the internal CA.
     let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
     let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
     let member = own_record(w).write(&w.own_record()).into_iter();

@@ -101,7 +101,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(w.host.recovery.as_ref().is_some_and(|one| !one.is_half_done()), "a recovery is half done")
         }
         Step::ResumeUpgrade(_) => demand(w.host.pending_upgrade.is_some(), "no upgrade is under way"),
-        Step::MakeAuthority | Step::MakeGateAuthorities(_) => {
+        Step::MakeAuthority | Step::MakeGeneration(_) => {
             demand(w.leadership == Leadership::Leader, "only the leader creates the CA")
         }
         Step::RemoveLeftovers(leftovers) => {

@@ -27,7 +27,7 @@ fn set_clock(model: &Model, unit: &str, ahead_s: i64) {
 }
 
 /// An hour ahead, and then an hour behind. The members check each other's certificates against their own
-/// clocks. The application's own authority backdates its certificates by an hour for this case.
+/// clocks. The internal CA backdates its certificates by an hour for this case.
 #[test]
 fn the_clock_of_the_raft_leader_is_an_hour_wrong() {
     let model = Model::new(PRESENT);

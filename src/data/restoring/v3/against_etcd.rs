@@ -105,6 +105,31 @@ fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
     });
 }
 
+#[test]
+fn the_clients_users_are_in_place_before_it_serves_whichever_change_is_refused() {
+    use UserChange::{AddUser, Enable, Grant};
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, user) = (Server::alone(&binaries, &pki).await, user_of(&pki));
+        let root = |name: &str| vec![AddUser(name.into()), Grant(name.into(), "root".into())];
+        let refused = vec![Grant("nobody".into(), "root".into()), AddUser("skipped".into())];
+        old.client.change_users(&[refused, root(&user)]).await.unwrap_err();
+        assert!(old.client.users(&[]).await.unwrap().users.keys().eq([&user]));
+        old.client.compact(1, true).await.unwrap();
+        old.kill().await;
+        let mend = |found: &Users| {
+            assert!(!found.is_on && found.users.len() == 1, "{found:?}");
+            vec![root("root"), vec![Enable]]
+        };
+        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let member =
+            Member { users: Some(&mend), ..member(binaries.etcd.parent().unwrap(), &wanted, Some(&user)) };
+        build(&member, &private::database(Path::new(&old.settings.data_dir)), &data).await.unwrap();
+        let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
+        assert!(server.client.users(&[]).await.unwrap().is_on);
+    });
+}
+
 /// Unlike a restored snapshot, it has a log that begins with the first entry.
 #[test]
 fn a_backup_of_v2_keys_is_made_fit_in_the_same_way() {

@@ -240,9 +240,9 @@ impl Cluster {
         w.attempts.done.insert(step.kind());
         let mut restart = false;
         match step {
-            Step::MakeGateAuthorities(signers) => {
+            Step::MakeGeneration(server_ca) => {
                 w.host.gates.record.draft =
-                    Some(GateDraft { authorities: issuing::generation(w.now_s).unwrap(), signers });
+                    Some(GateDraft { authorities: issuing::generation(w.now_s).unwrap(), server_ca });
             }
             Step::WriteGates(change) => {
                 if let Some(identity) = &change.identity {

@@ -38,7 +38,10 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
         }
         UserChange::Enable => {
             let has_singles = trusted.iter().any(|it| matches!(it, Anchor::Single(_)));
-            demand(has_singles || !trusted.contains(&&Anchor::SignerOfClients), "anybody could be any user")
+            demand(
+                has_singles || !trusted.contains(&&Anchor::ServerCaForClients),
+                "anybody could be any user",
+            )
         }
         UserChange::Disable => demand(
             !trusted.iter().any(|it| matches!(it, Anchor::Single(_))),

@@ -75,7 +75,7 @@ pub(super) const TOLD: [Twist; 34] = [
         }
     }),
     twist("the revocation list is missing", |w| {
-        w.host.gates.record.trust = crate::relations::gates::Anchor::SIGNERS.into()
+        w.host.gates.record.trust = crate::relations::gates::Anchor::SERVER_CA.into()
     }),
     twist("the ledger has no authorities, a key is in the open, and etcd has no users", |w| {
         w.peers.ledger.epoch = 1;
