@@ -123,6 +123,10 @@ pub struct Grant {
     /// Of an earlier grant: since when its holder can use the new one on every member (Unix time, in seconds).
     #[serde(default)]
     pub told_s: Option<u64>,
+    /// Of a person: for each generation, a certificate that it has issued to her and that lasts at least as long as
+    /// the others.
+    #[serde(default)]
+    pub longest: BTreeMap<String, String>,
 }
 
 shows_only!(Grant, name);
@@ -159,6 +163,7 @@ impl Grant {
             answer: None,
             confined: None,
             told_s: None,
+            longest: BTreeMap::new(),
         }
     }
 

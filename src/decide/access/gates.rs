@@ -137,7 +137,8 @@ fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
         .grants
         .values()
         .filter(|grant| grant.holder == Holder::Person)
-        .filter_map(|grant| grant.leaf());
+        .flat_map(|grant| grant.longest.values().chain(&grant.certificate))
+        .filter_map(|pem| Certificate::leaf(pem));
     let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
     let leaves: Vec<Certificate> = people.chain(own_member(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));

@@ -20,7 +20,7 @@ pub fn all(w: &World, ledger: &Ledger) -> Vec<LastStep> {
     all
 }
 
-/// Each grant needs a pair of the current generation. A proxy also asks the peer port.
+/// Each grant needs a pair of the current generation, and its key may have been lost with the Juju secret. A proxy also asks the peer port.
 fn signatures(ledger: &Ledger) -> Vec<LastStep> {
     let Some(own) = &ledger.authorities else { return Vec::new() };
     let anchor = own.anchor();
@@ -29,7 +29,9 @@ fn signatures(ledger: &Ledger) -> Vec<LastStep> {
         .iter()
         .filter(|(key, grant)| ledger.issues_for(grant.holder) && successor(key).is_none());
     issued
-        .filter(|(_, grant)| !grant.leaf().is_some_and(|leaf| anchor.has_issued(&leaf)))
+        .filter(|(_, grant)| {
+            grant.key.is_none() || !grant.leaf().is_some_and(|leaf| anchor.has_issued(&leaf))
+        })
         .map(|(key, grant)| LastStep::Sign {
             grant: key.clone(),
             name: grant.name.clone(),

@@ -57,9 +57,14 @@ fn key(name: &str) -> String {
 pub fn with_certificate(w: &World, name: &str, certificate: &str) -> Ledger {
     let mut ledger = w.peers.ledger.clone();
     let grant = ledger.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
-    let ends_s = |pem: &str| Certificate::leaf(pem).map(|leaf| leaf.not_after_s);
-    let longer = grant.certificate.clone().filter(|before| ends_s(before) > ends_s(certificate));
-    [certificate.to_owned()].into_iter().chain(longer).for_each(|pem| grant.renew(pem, None));
+    let mut all: Vec<String> = grant.longest.values().chain(&grant.certificate).cloned().collect();
+    all.push(certificate.to_owned());
+    all.sort_by_cached_key(|pem| Certificate::leaf(pem).map(|leaf| leaf.not_after_s));
+    for pem in all {
+        let issuer = Certificate::leaf(&pem).and_then(|leaf| generation(&leaf).map(str::to_owned));
+        grant.longest.insert(issuer.unwrap_or_default(), pem.clone());
+        grant.renew(pem, None);
+    }
     ledger
 }
 

@@ -155,6 +155,13 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
     cluster.fault.map_or(Ok(()), Err)
 }
 
+#[test]
+fn sequences_that_have_found_a_fault_pass() {
+    let repacked = [Op::LoseSecret, Op::Hook(0), Op::Pack(0)];
+    let lost_twice = [Op::Prefixes(PREFIXES[3]), Op::LoseSecret, Op::Round, Op::LoseSecret];
+    assert_eq!([play(2, &repacked), play(3, &lost_twice)], [Ok(()), Ok(())]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 300, ..super::sequences::config(40) })]
 
