@@ -140,7 +140,12 @@ impl Client {
                 .await
                 .map(drop),
             UserChange::Forbid(role, prefix) => {
-                let options = Some(RoleRevokePermissionOptions::new().with_prefix());
+                // An operator may have given it another range that begins there.
+                let all = client.role_get(&role).await?.permissions();
+                let end =
+                    all.iter().find(|it| it.key() == prefix.as_bytes()).map(|it| it.range_end().to_vec());
+                let options =
+                    Some(RoleRevokePermissionOptions::new().with_range_end(end.unwrap_or_default()));
                 client.role_revoke_permission(role, prefix, options).await.map(drop)
             }
             UserChange::Enable => client.auth_enable().await.map(drop),

@@ -22,16 +22,10 @@ pub struct Access {
 pub const ALL: &str = "*";
 
 impl Access {
-    /// The prefixes that stand with exactly this name, unless it is given all keys.
-    pub fn entry(&self, name: &str) -> Option<&BTreeSet<String>> {
-        self.prefixes.get(name).filter(|prefixes| !prefixes.contains(ALL))
-    }
-
     /// The prefixes to which a client with these names is confined, if it is.
     pub fn prefixes_of<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Option<&BTreeSet<String>> {
-        self.entry(
-            names.into_iter().find(|name| self.prefixes.contains_key(*name)).map_or(ALL, String::as_str),
-        )
+        let own = names.into_iter().find_map(|name| self.prefixes.get(name));
+        own.or(self.prefixes.get(ALL)).filter(|prefixes| !prefixes.contains(ALL))
     }
 }
 

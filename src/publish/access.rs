@@ -27,9 +27,7 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<St
             }
             LastStep::Answer { grant: key, relation, contents } => {
                 let Some(grant) = ledger.grants.get_mut(&key) else { continue };
-                // A retry of this hook has the same name, and a hook five minutes later another.
-                let attempt = format!("{key} {} {}", ledger.epoch, world.now_s / 300);
-                let request = secrets::Request { key: &key, grant, relation: &relation, attempt };
+                let request = secrets::Request { key: &key, grant, relation: &relation, epoch: ledger.epoch };
                 match secrets::answer(&request, &contents, tools).await {
                     Ok(answer) => grant.answer = Some(answer),
                     Err(error) => {

@@ -2,7 +2,7 @@
 //!
 //! Juju refuses some requests only once the hook has ended, and then fails it at every retry: a grant on a relation
 //! that is being removed, and the removal of a revision that is gone. So each such request is noted on this machine
-//! first, and a hook that finds it there leaves it out.
+//! first. A hook that finds it there leaves it out, and lets the next one try again.
 
 use anyhow::{Result, ensure};
 
@@ -14,15 +14,15 @@ use crate::tls;
 /// How many notes are kept. One hook answers at most 100 requests, and removes two secrets for each that has ended.
 const NOTES_MAX: usize = 400;
 
-/// Notes a request, and returns whether it is new.
+/// Notes a new request, or forgets one that is noted. Returns whether it is new.
 fn is_first_attempt(request: String) -> Result<bool> {
     let mut all: Vec<String> = StateFile::SecretRequests.record()?.unwrap_or_default();
-    if all.contains(&request) {
-        return Ok(false);
-    }
-    all.insert(0, request);
+    let count = all.len();
+    all.retain(|other| *other != request);
+    let is_first = all.len() == count;
+    all.splice(..0, is_first.then_some(request));
     all.truncate(NOTES_MAX);
-    StateFile::SecretRequests.write_record(&all).map(|()| true)
+    StateFile::SecretRequests.write_record(&all).map(|()| is_first)
 }
 
 /// A granted request.
@@ -31,8 +31,8 @@ pub(super) struct Request<'a> {
     pub key: &'a str,
     pub grant: &'a Grant,
     pub relation: &'a RelationId,
-    /// The name under which the attempt to share its secrets is noted.
-    pub attempt: String,
+    /// The ledger's, which tells this grant from an ended one with the same key.
+    pub epoch: u64,
 }
 
 /// Writes the two secrets. A request keeps them, since consumers take new ones for a new user. If a first answer
@@ -68,7 +68,7 @@ async fn share(
     let is_ending = tools.is_broken(request.relation.endpoint(), &request.grant.owner).await.unwrap_or(false);
     ensure!(!is_ending, "its relation is being removed");
     ensure!(
-        is_first_attempt(format!("grant {}", request.attempt))?,
+        is_first_attempt(format!("grant {} {}", request.key, request.epoch))?,
         "the hook with its answer has failed; a later check tries again"
     );
     for id in ids {

@@ -170,9 +170,6 @@ impl Grant {
     /// What the actions call it, given its key. A relation from the time of the Python charm shares its user with
     /// others, so it goes by the name that a new relation would have.
     pub fn handle(&self, key: &str) -> String {
-        if let Some(key) = successor(key) {
-            return format!("{} (earlier)", self.handle(key));
-        }
         let is_of_relation = matches!(self.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
         if is_of_relation && !self.name.ends_with(key) {
             format!("{}-{key}", self.owner).trim_start_matches('-').to_owned()
@@ -220,7 +217,9 @@ impl Ledger {
         self.end(&earlier(key));
         if let Some(grant) = self.grants.get_mut(key) {
             let serials = std::mem::take(&mut grant.serials);
-            let copy = Grant { holder, key: None, answer: None, serials, ..grant.clone() };
+            // A leader of an earlier revision would refuse a request whose name another grant has.
+            let name = format!("{} (earlier)", grant.handle(key));
+            let copy = Grant { holder, name, key: None, answer: None, serials, ..grant.clone() };
             self.grants.insert(earlier(key), copy);
         }
     }

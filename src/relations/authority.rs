@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Changes;
 use super::certificates::Pair;
 use crate::juju::Databag;
-use crate::tls::{self, Authority, Bundle, Certificate, shows_only};
+use crate::tls::{self, Bundle, Certificate, shows_only};
 
 /// Key of the authority's private key in the application's databag (Juju 2.9).
 pub const KEY: &str = "authority-key";

@@ -65,6 +65,8 @@ pub struct UnitGates {
     pub trusted: Trust,
     /// Its server may still trust more, until a restart.
     pub is_restart_due: bool,
+    /// Which ports of its server trust the server CA only until that restart.
+    pub dropping: Trust,
     /// What all members must trust for its sake, or for that of its clients.
     pub needed: Trust,
     /// What its clients' certificates come from, or did a short while ago.

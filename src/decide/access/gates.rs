@@ -195,6 +195,7 @@ pub(crate) fn own(w: &World) -> Option<UnitGates> {
     Some(UnitGates {
         trusted: trust::here(w),
         is_restart_due: w.host.restart_due.is_some(),
+        dropping: trust::dropping(w),
         needed: needs(w, &ledger, None),
         handed,
         told_s: delay.map(|delay| delay.since_s),

@@ -32,7 +32,7 @@ pub(crate) fn current(w: &World) -> Ledger {
         return ledger;
     }
     ledger.is_in_use |= w.host.gates.member.as_ref().is_some_and(|own| generation(own).is_some());
-    ledger.is_closing &= !trust::has_left_server_ca(w);
+    ledger.is_closing &= !trust::has_left(w, &Anchor::ServerCaForClients);
     if let Ok(options) = &w.options {
         let is_own = options.access.is_own.unwrap_or(ledger.has_own_clients && !ledger.is_closing);
         ledger.is_closing = is_own && (ledger.is_closing || !ledger.has_own_clients);
@@ -125,7 +125,7 @@ fn relations(w: &World, ledger: &mut Ledger) {
             _ => one.common_name(),
         };
         if let Some(before) = before.filter(|before| before.name != name) {
-            if before.certificate.is_some() && before.name == shared_name(w) {
+            if before.certificate.is_some() && inherited.contains(&tag) {
                 ledger.keep_earlier(&tag, Holder::Shared);
                 ledger.grants.remove(&tag);
             }

@@ -92,8 +92,8 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
         ));
     }
     let is_open = !ledger::current(w).has_own_clients
-        || !trust::has_left_server_ca(w)
-        || (grant.holder == Holder::Proxy && w.host.gates.record.trust.contains(&Anchor::ServerCaForMembers));
+        || !trust::has_left(w, &Anchor::ServerCaForClients)
+        || (grant.holder == Holder::Proxy && !trust::has_left(w, &Anchor::ServerCaForMembers));
     if is_open && grant.holder != Holder::Person {
         return Err(format!(
             "name: {name} may have a pair from the server CA, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"

@@ -7,7 +7,7 @@ use super::handed::knows_its_relations;
 use super::{trust, users};
 use crate::decide::wording;
 use crate::etcd::ROOT;
-use crate::options::{OWN_KEYS, overlap};
+use crate::options::{ALL, OWN_KEYS, overlap};
 use crate::relations::access::{Grant, Holder, Ledger, earlier, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
@@ -55,10 +55,7 @@ pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &st
     let is_of_unit = stem == "member " || stem == format!("{}-", w.unit.application());
     let is_reserved =
         ["", ROOT, SHARED_NAME].contains(&name) || (stem != name && (is_of_relation || is_of_unit));
-    let is_granted = ledger
-        .grants
-        .iter()
-        .any(|(other, grant)| successor(other).unwrap_or(other) != key && grant.name == name);
+    let is_granted = ledger.grants.iter().any(|(other, grant)| other != key && grant.name == name);
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
@@ -72,15 +69,20 @@ fn why_prefix_is_refused(
     is_granted: bool,
 ) -> Option<String> {
     let access = &w.options.as_ref().ok()?.access;
-    if let Some(allowed) = access.entry(&one.application) {
-        let is_within = allowed.iter().any(|allowed| prefix.starts_with(allowed));
-        return (!is_within).then(|| format!("the prefix {prefix:?} is outside its client_prefixes"));
+    let own = access.prefixes.get(&one.application);
+    let is_within = |allowed: &String| allowed == ALL || prefix.starts_with(allowed);
+    if own.or(access.prefixes.get(ALL)).is_some_and(|allowed| !allowed.iter().any(is_within)) {
+        return Some(format!("the prefix {prefix:?} is outside its client_prefixes"));
+    }
+    if own.is_some() {
+        return overlap(prefix, OWN_KEYS).then(|| format!("the prefix {prefix:?} overlaps {OWN_KEYS}"));
     }
     let others = ledger.grants.values().filter(|grant| grant.owner != one.application && !is_granted);
     let asked = others
         .filter_map(|it| it.prefix.as_deref())
         .filter(|other| *other != prefix || !other.starts_with(SHARED));
-    let given = access.prefixes.values().flatten().map(String::as_str).filter(|_| !is_granted);
+    let named = access.prefixes.iter().filter(|(name, _)| *name != ALL && !is_granted);
+    let given = named.flat_map(|(_, prefixes)| prefixes).map(String::as_str);
     let other = KUBERNETES
         .into_iter()
         .chain([OWN_KEYS])
@@ -221,7 +223,7 @@ fn grant(w: &World, ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wis
     let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
     grant.prefix = Some(wish.resource.clone());
     grant.renew(leaf.to_pem(), None);
-    grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.entry(&one.application).is_some());
+    grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant.

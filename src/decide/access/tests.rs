@@ -146,6 +146,18 @@ fn a_revocation_is_reported_only_if_the_pair_that_the_client_has_is_refused() {
 }
 
 #[test]
+fn no_revocation_is_reported_while_a_member_has_still_to_restart() {
+    let mut cluster = Cluster::inherited(3);
+    cluster.set("client_authority", "own");
+    cluster.now_s += 600;
+    (0..3).for_each(|at| cluster.hook(at));
+    cluster.stop(2);
+    cluster.wait(0);
+    assert!(cluster.admitting(1, &cluster.clients[0].pairs[0].leaf) > 0);
+    assert!(cluster.revoke(0).unwrap_err().contains("still admit"));
+}
+
+#[test]
 fn a_relation_of_the_python_charm_gets_time_to_load_the_pair_that_confines_it() {
     let mut cluster = Cluster::own(3);
     cluster.set("client_access", "by_role");

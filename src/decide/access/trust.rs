@@ -5,8 +5,8 @@ use crate::paths::gates::MEMBER;
 use crate::relations::access::{Authorities, Ledger};
 use crate::relations::gates::{Anchor, Trust, UnitGates};
 use crate::tls::Certificate;
-use crate::world::World;
 use crate::world::renewal::PairState;
+use crate::world::{Peer, World};
 
 /// The generation that everybody is to use. One that is not valid by this unit's clock would lock it out.
 pub(crate) fn goal<'a>(w: &World, ledger: &'a Ledger) -> Option<&'a Authorities> {
@@ -49,9 +49,25 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
     here && who_does_not(w, |peer| has_dropped(&peer.gates)).is_none()
 }
 
-/// Whether no unit says that its client port trusts the server CA, or has to.
-pub(crate) fn has_left_server_ca(w: &World) -> bool {
-    let others = w.peers.existing().flat_map(|(_, peer)| peer.gates.trusted.iter().chain(&peer.gates.needed));
-    w.host.gates.are_used()
-        && !others.chain(&w.host.gates.record.trust).any(|it| *it == Anchor::ServerCaForClients)
+/// At which ports this unit's server trusts the server CA although its files no longer do.
+pub(super) fn dropping(w: &World) -> Trust {
+    let before = UnitGates::read(&w.peers.own);
+    let is_loaded = |port: &Anchor| before.trusted.contains(port) || before.dropping.contains(port);
+    let is_due = w.host.restart_due.is_some() && !w.host.service.is_stopped();
+    Anchor::SERVER_CA
+        .into_iter()
+        .filter(|port| is_due && is_loaded(port) && !w.host.gates.admits(port))
+        .collect()
+}
+
+/// Whether no member trusts the server CA at this port, or has to.
+pub(crate) fn has_left(w: &World, port: &Anchor) -> bool {
+    let may_trust = |peer: &Peer| {
+        let UnitGates { trusted, dropping, needed, .. } = &peer.gates;
+        [trusted, dropping, needed].iter().any(|it| it.contains(port))
+            || (peer.may_be_member() && needed.is_empty())
+    };
+    !w.host.gates.admits(port)
+        && !dropping(w).contains(port)
+        && !w.peers.existing().any(|(_, peer)| may_trust(peer))
 }

@@ -12,7 +12,7 @@ use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::{ALL, Access};
 use crate::relations::access::{Grant, Holder, Ledger, successor};
 use crate::relations::authority::SHARED_NAME;
-use crate::relations::gates::UnitGates;
+use crate::relations::gates::{Anchor, UnitGates};
 use crate::step::Step;
 use crate::world::World;
 
@@ -53,7 +53,7 @@ pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
         _ if ledger.grants.is_empty() => Vec::new(),
-        true => enforce(w, access, ledger, users),
+        true => enforce(w, ledger, users),
         // A single certificate without a user could do everything.
         false if users.roles.is_empty() || trust::has_no_singles(w) => vec![take_back(users)],
         false => Vec::new(),
@@ -64,9 +64,19 @@ pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
 
 /// What restored data with these users needs before any client can reach it; `None` if no data needs anything.
 pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
-    let (access, ledger) = (&w.options.as_ref().ok()?.access, w.peers.ledger.clone());
+    let ledger = &w.peers.ledger;
     let is_enforced = ledger.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
-    (access.by_role || is_enforced).then_some(move |users: &Users| enforce(w, access, &ledger, users))
+    let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
+    (by_role || is_enforced).then_some(move |users: &Users| enforce(w, ledger, users))
+}
+
+/// The prefixes that a grant is to have. While the options are invalid, those are the ones that it last had.
+fn wanted(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
+    match &w.options {
+        Ok(options) => prefixes(&options.access, grant),
+        Err(_) if grant.holder == Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
+        Err(_) => grant.confined.clone().map(|(_, prefixes)| prefixes),
+    }
 }
 
 fn trusts_singles(w: &World) -> bool {
@@ -76,9 +86,9 @@ fn trusts_singles(w: &World) -> bool {
 
 /// Whoever can get a certificate from the server CA can be any user, so users and roles are turned on only once that is
 /// no longer trusted, or if a single certificate is.
-fn enforce(w: &World, access: &Access, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
-    let mut all = keep(access, ledger, users);
-    if !users.is_on && (trust::has_left_server_ca(w) || trusts_singles(w)) {
+fn enforce(w: &World, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
+    let mut all = keep(w, ledger, users);
+    if !users.is_on && (trust::has_left(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
         last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
         last.extend(
@@ -91,13 +101,12 @@ fn enforce(w: &World, access: &Access, ledger: &Ledger, users: &Users) -> Vec<Ve
     all
 }
 
-/// The changes for each user, which depend on no other's. An earlier grant has no say where a current one has its user.
-fn keep(access: &Access, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
-    let mut grants: Vec<_> = ledger.grants.iter().collect();
-    grants.sort_by_key(|(key, _)| successor(key).is_none());
-    let wanted: BTreeMap<&str, _> = (grants.into_iter().map(|(_, grant)| grant))
+/// The changes for each user, which depend on no other's. An earlier grant shares the user of a current one.
+fn keep(w: &World, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
+    let current = ledger.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
+    let wanted: BTreeMap<&str, _> = current
         .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
-        .map(|it| (it.name.as_str(), prefixes(access, it)))
+        .map(|it| (it.name.as_str(), wanted(w, it)))
         .collect();
     let of_roles =
         users.roles.keys().filter_map(|role| role.strip_prefix(ADDING).or(role.strip_prefix(KEYS_OF)));
@@ -136,7 +145,8 @@ fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> 
     let new = [MARK, role].into_iter().filter(|role| !has.contains(*role));
     all.extend(new.map(|role| UserChange::Grant(name.to_owned(), role.to_owned())));
     if prefixes.is_some() {
-        all.extend(has.contains(ROOT).then(|| UserChange::Revoke(name.to_owned(), ROOT.to_owned())));
+        let others = has.iter().filter(|other| ![MARK, role].contains(&other.as_str()));
+        all.extend(others.map(|other| UserChange::Revoke(name.to_owned(), other.clone())));
     } else if !lacks(&own) {
         all.push(UserChange::DeleteRole(own));
     }
@@ -171,12 +181,12 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let (Ok(options), Some(users)) = (&w.options, w.etcd.users.known()) else { return };
     let (access, Some(cluster)) = (&options.access, w.cluster()) else { return };
     let is_enforced = access.by_role && users.is_on;
-    if is_enforced && !keep(access, ledger, users).is_empty() {
-        return;
-    }
     let mut narrows = false;
-    for (key, grant) in &mut ledger.grants {
+    for (key, grant) in ledger.grants.iter_mut().filter(|(key, _)| successor(key).is_none()) {
         let now = prefixes(access, grant).filter(|_| is_enforced && !is_operators(users, &grant.name));
+        if now.is_some() && !keep_user(users, &grant.name, now.as_ref()).is_empty() {
+            continue;
+        }
         let had = grant.confined.as_ref().map(|(_, had)| had);
         let is_less = now.as_ref().is_some_and(|now| {
             had.is_none_or(|had| had.iter().any(|old| !now.iter().any(|new| old.starts_with(new))))

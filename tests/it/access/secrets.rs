@@ -1,5 +1,7 @@
 //! The secrets that answer consumers on `etcd-client`, where Juju refuses what the leader asks for.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::PRESENT;
@@ -37,7 +39,8 @@ fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
     model.deploy_charm("requirer", "shop");
     model.settle(1);
 
-    // The relation is removed after the leader has found it alive.
+    // The relation is removed while the leader answers, and this Juju's goal state does not say so.
+    put_before(&model, "goal-state", &format!("{TOOLS}/real/goal-state \"$@\" | sed s/broken/joined/; exit"));
     put_before(&model, "secret-grant", "touch /tmp/granting; until [ -e /tmp/go ]; do sleep 0.1; done");
     model.integrate("shop", "etcd:etcd-client");
     wait_until("the grant", || model.attempt(&["ssh", "etcd/0", "ls /tmp/granting"]).status.success());
@@ -63,14 +66,18 @@ fn the_leader_gets_past_what_juju_refuses_and_nothing_piles_up() {
     put_before(&model, "secret-add", "");
     model.check_all().wait_for("shop", Active, "User shop");
 
+    // The user's secret has the URLs.
     model.configure("port=2479");
-    wait_until("the consumer to have only the newest revisions", || {
+    wait_until("only the newest revisions to be left", || {
         model.check_all().wait_all_idle();
         let revisions = |id: &String| {
             let shown = model.run(&["show-secret", id, "--revisions", "--format=json"]);
-            serde_json::from_str::<Value>(&shown).unwrap()[id]["revisions"].as_array().unwrap().len()
+            let shown = serde_json::from_str::<Value>(&shown).unwrap();
+            Vec::from_iter(
+                shown[id]["revisions"].as_array().unwrap().iter().map(|it| it["revision"].as_u64()),
+            )
         };
-        model.shell("shop/0", "cat /var/lib/requirer/uris").contains(":2479")
-            && answers(&model).iter().map(revisions).eq([1, 1])
+        answers(&model).iter().flat_map(revisions).collect::<BTreeSet<_>>() == [Some(1), Some(2)].into()
+            && answers(&model).iter().all(|id| revisions(id).len() == 1)
     });
 }

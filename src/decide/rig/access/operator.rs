@@ -22,7 +22,7 @@ pub(super) const PREFIXES: [&str; 6] = [
     "calico=/calico/a/ alice=/shop/",
     "k8s=/registry/ calico=/calico/ calico=/more/",
     "*=/sandbox/ k8s=*",
-    "*=/sandbox/",
+    "*=/sandbox/ shop=*",
 ];
 
 /// What `rogue` sends.
@@ -140,6 +140,7 @@ impl Cluster {
             Wish::Nonsense => (vec!["/rogue/\n"], "nonsense".to_owned()),
         };
         let at = self.find("rogue").unwrap();
+        self.clients[at].is_after_shop |= matches!(wish, Wish::Of("shop", _) | Wish::Of(_, "/shop/"));
         self.clients[at].ask(requests(&prefixes, "secret:rogue"), &pem, self.now_s);
     }
 
@@ -193,11 +194,11 @@ impl Cluster {
         }
     }
 
-    /// The action needs valid options. The other members come back after their units' next hook.
+    /// The other members come back after their units' next hook.
     pub fn restore(&mut self) {
         self.await_leader();
         let w = self.world(self.leader).clone();
-        if w.options.is_err() || self.units.iter().any(|unit| unit.server.is_none()) {
+        if self.units.iter().any(|unit| unit.server.is_none()) {
             return;
         }
         self.users = self.snapshot.clone();

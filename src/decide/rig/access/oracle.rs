@@ -49,6 +49,8 @@ pub(crate) struct Client {
     pub kind: Kind,
     pub is_gone: bool,
     pub is_hidden: bool,
+    /// It has asked for the name or the keys of `shop`.
+    pub is_after_shop: bool,
     /// Its databag and its certificate, on `etcd-client`.
     said: (Databag, String),
     pub pairs: Vec<Held>,
@@ -68,6 +70,7 @@ impl Client {
             kind,
             is_gone: false,
             is_hidden: false,
+            is_after_shop: false,
             said,
             pairs,
             lost,
@@ -134,14 +137,19 @@ impl Cluster {
         of(&client.name).or_else(|| of("*")).unwrap_or_else(|| [String::new()].into())
     }
 
+    /// Whether the options leave `shop` its keys.
+    fn may_ask(&self) -> bool {
+        self.option("client_access") == "by_role" && !self.option("client_prefixes").contains("k8s=*")
+    }
+
     /// After a change of the options.
     pub fn reconsider(&mut self) {
-        let by_role = self.option("client_access") == "by_role";
+        let may_ask = self.may_ask();
         for at in 0..self.clients.len() {
             let meant = self.meant(&self.clients[at]);
             let client = &mut self.clients[at];
             client.limit.take_if(|limit| !covers(limit, &meant));
-            if !by_role && matches!(client.kind, Kind::Asks(_)) {
+            if !may_ask && matches!(client.kind, Kind::Asks(_)) {
                 client.pairs.iter_mut().for_each(|pair| pair.has_worked = false);
             }
         }
@@ -227,10 +235,11 @@ impl Cluster {
                     .any(|(at, admits)| admits && order < self.units[at].revocations_seen[1])
         };
         self.demand(!self.revoked.iter().enumerate().any(is_open), || "a revoked client gets in".to_owned());
-        let has = |name: &str| self.users.users.get(name).map(|roles| Vec::from_iter(roles).len());
-        self.demand((has("bob"), has("carol")) == (Some(1), Some(0)), || {
-            "the operator's users change".to_owned()
-        });
+        let has = |name: &str| {
+            self.users.users.get(name).map(|roles| Vec::from_iter(roles.iter().map(String::as_str)))
+        };
+        let are_same = (has("bob"), has("carol")) == (Some(vec!["root"]), Some(vec![]));
+        self.demand(are_same, || "the operator's users change".to_owned());
         let is_current = self.units.iter().all(|it| it.hook.is_none() || it.options_seen == self.options_set);
         let of_shop = self.find("shop").map(|at| self.widest(&self.clients[at], None)).unwrap_or_default();
         for at in 0..self.clients.len() {
@@ -274,7 +283,7 @@ impl Cluster {
             let holds = if pair.has_worked { works } else { is_admitted || pair.unit.is_none() };
             // `carol` is the operator's user without a role, and has keys only while users and roles are off.
             let is_meant = match client.kind {
-                Kind::Asks(_) => is_quiet && self.option("client_access") == "by_role",
+                Kind::Asks(_) => is_quiet && self.may_ask(),
                 Kind::IsHanded(_) | Kind::Person => client.name != "carol",
             };
             let name = client.name.clone();
@@ -304,12 +313,15 @@ impl Cluster {
             let is_shared = |pair: &Held| pair.unit.is_some() && generation(&pair.leaf).is_none();
             let has_shared =
                 client.pairs.iter().any(|pair| is_shared(pair) && self.admitting(1, &pair.leaf) > 0);
-            let has_rival = self.find("rogue").is_some() || self.option("client_prefixes").contains("/shop/");
+            let is_rival = |other: &Client| !other.is_gone && other.name == "rogue" && other.is_after_shop;
+            let has_rival =
+                self.clients.iter().any(is_rival) || self.option("client_prefixes").contains("=/shop/");
             let meant = match client.kind {
                 _ if client.pairs.iter().any(is_expired) || (client.is_gone && has_shared) => continue,
                 _ if client.is_gone => Rights::new(),
-                Kind::Asks(_) if !by_role => Rights::new(),
-                Kind::Asks(_) if has_rival => widest.clone(),
+                Kind::Asks(_) if !self.may_ask() => Rights::new(),
+                // Whoever has come first has the keys, so only the limits of each step apply.
+                Kind::Asks(_) if has_rival || name == "rogue" => continue,
                 Kind::Asks(_) => ["/shop/".to_owned()].into(),
                 Kind::Person if by_role && name == "carol" => continue,
                 Kind::IsHanded(_) | Kind::Person => self.meant(&client),
