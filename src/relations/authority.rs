@@ -204,6 +204,7 @@ impl AuthorityRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tls::Authority;
     use crate::tls::{Request, Validity};
 
     const DAY: i64 = 86_400;

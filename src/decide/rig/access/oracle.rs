@@ -231,7 +231,8 @@ impl Cluster {
         let is_open = |(order, leaf): (usize, &Certificate)| {
             (generation(leaf).is_some() || !self.was_reopened)
                 && self
-                    .verdicts(1, leaf)
+                    .verdicts(0, leaf)
+                    .chain(self.verdicts(1, leaf))
                     .any(|(at, admits)| admits && order < self.units[at].revocations_seen[1])
         };
         self.demand(!self.revoked.iter().enumerate().any(is_open), || "a revoked client gets in".to_owned());

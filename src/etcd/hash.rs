@@ -1,0 +1,31 @@
+//! etcd's hash of all keys, by which a drill compares a rebuilt database with the cluster's.
+
+use super::Result;
+use super::client::Client;
+
+/// A hash of all keys and their history at one revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("hash {hash} since revision {}", compacted.max(&1))]
+pub struct Hash {
+    /// The last revision that it covers.
+    pub revision: i64,
+    /// The revision of the last compaction, where the history begins; 0 if there was none.
+    pub compacted: i64,
+    /// etcd's `HashKV`.
+    pub hash: u32,
+}
+
+impl Client {
+    /// This member's hash at a revision, or at its present one. Only the latter is always computed: for the revision of
+    /// a compaction some versions refuse, and others give the hash from before it.
+    pub async fn hash_at(&self, revision: Option<i64>) -> Result<Hash> {
+        let ask = async |revision| self.call("hash", async |mut client| client.hash_kv(revision).await).await;
+        let mut answer = ask(0).await?;
+        let present = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
+        let revision = revision.unwrap_or(present);
+        if revision != present {
+            answer = ask(revision).await?;
+        }
+        Ok(Hash { revision, compacted: answer.compact_version().max(0), hash: answer.hash() })
+    }
+}
