@@ -93,11 +93,23 @@ pub(crate) struct Timeline {
     pub segments: Vec<Segment>,
     /// Its writer has recorded a revision twice, so its machine was set back while it ran.
     pub is_forked: bool,
+    /// The bytes of its log in coarse stretches, each with its last revision.
+    pub log_bytes: Vec<(i64, u64)>,
 }
 
 impl Timeline {
     pub fn empty(id: TimelineId) -> Timeline {
-        Timeline { id, origin: None, fulls: vec![], unfinished: vec![], segments: vec![], is_forked: false }
+        let (fulls, unfinished, segments, log_bytes) = Default::default();
+        Timeline { id, origin: None, fulls, unfinished, segments, is_forked: false, log_bytes }
+    }
+
+    /// Counts the next segment. Even the smallest takes a block and a request.
+    pub fn count(&mut self, last: i64, bytes: u64) {
+        let bytes = bytes.max(4 << 10);
+        match self.log_bytes.last_mut().filter(|(_, so_far)| *so_far < 16 << 20) {
+            Some(stretch) => *stretch = (last, stretch.1.saturating_add(bytes)),
+            None => self.log_bytes.push((last, bytes)),
+        }
     }
 
     /// Sorts the segments. From a fork on, nobody can tell which of them belong together.

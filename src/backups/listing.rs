@@ -116,11 +116,16 @@ async fn list_fulls(store: &Store, folder: &str, timeline: &mut Timeline) -> Res
 /// Adds the segments that have this revision or a later one.
 async fn list_log(store: &Store, folder: &str, timeline: &mut Timeline, from: i64) -> Result<()> {
     let (id, segments, mut damaged) = (timeline.id, &mut timeline.segments, Vec::new());
-    let found = |name: &str, _| {
-        segments.extend(Segment::parse(id, name));
+    let mut sizes = Vec::new();
+    let found = |name: &str, bytes| {
+        let segment = Segment::parse(id, name);
+        sizes.extend(segment.map(|it| (it.last.revision, bytes)));
+        segments.extend(segment);
         damaged.extend(name.strip_suffix(DAMAGED).and_then(|name| Segment::parse(id, name)));
     };
     store.list(&format!("{folder}/log"), &format!("{from:019}"), found).await?;
+    sizes.sort_unstable();
+    sizes.into_iter().for_each(|(last, bytes)| timeline.count(last, bytes));
     damaged.sort();
     for segment in &mut timeline.segments {
         segment.is_damaged |= damaged.binary_search(segment).is_ok();

@@ -34,6 +34,8 @@ pub(crate) struct View {
     pub kinship: Option<Kinship>,
     pub last_span: Option<Span>,
     pub full: Option<Full>,
+    /// About how many bytes of log have followed this backup.
+    pub log_bytes: u64,
     /// That of this backup, unless it is damaged.
     pub manifest: Option<Manifest>,
     /// When the next one is due (Unix time, in seconds).
@@ -83,6 +85,9 @@ impl View {
         view.last_ms = newest.timeline.points().map(|point| point.at_ms).max().unwrap_or(0);
         (view.last_span, view.drills) = (newest.spans().pop(), newest.drills());
         view.full = last_full(newest, now_ms);
+        let stretches = newest.parts.iter().flat_map(|(part, _)| &part.log_bytes);
+        let later = stretches.filter(|(last, _)| view.full.is_some_and(|full| *last > full.id.revision));
+        view.log_bytes = later.fold(0, |all, (_, bytes)| bytes.saturating_add(all));
         view.due_s = match before.filter(|before| before.full == view.full) {
             Some(before) => before.due_s,
             None => {

@@ -12,8 +12,8 @@ const HOUR_S: u64 = 3600;
 pub(super) const WEEK_S: u64 = 7 * 24 * HOUR_S;
 /// The least time between two full backups of one unit, unless there is none.
 const APART_S: u64 = 30;
-/// A restore replays at most about this many revisions.
-const REPLAY_MAX: i64 = 1_000_000;
+/// A full backup follows once the log since the last one has this many bytes, and twice as many as that backup.
+const LOG_BYTES: u64 = 512 << 20;
 /// Each rank gives the one before so many seconds for a drill…
 const DRILL_TURN_S: u64 = 600;
 /// …and so many for a full backup, and another for each so many bytes of the database.
@@ -91,7 +91,7 @@ impl Duty {
             (is_in_charge && manifest.minor() != Some(member.minor), "etcd has another minor version"),
             (is_in_charge && manifest.recipients != self.settings.recipients, "the recipients have changed"),
             (has_log && self.has_hole, "the log has a hole"),
-            (view.restorable() - full.id.revision > REPLAY_MAX, "a restore would replay too much"),
+            (view.log_bytes > LOG_BYTES.max(full.bytes.unwrap_or(0).saturating_mul(2)), "the log has grown"),
             (has_failed, "a drill has failed"),
         ];
         all.into_iter().find_map(|(holds, why)| holds.then_some(why))

@@ -162,7 +162,8 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
     assert_eq!(full(&scene(0), 1000), None);
     let due = Chore::Full("its time has come");
     assert_eq!([0, 2].map(|unit| full(&scene(unit), 6 * HOUR_S)), [Some((10, due)), Some((30, due))]);
-    let changes: [(Change, &str); 5] = [
+    let changes: [(Change, &str); 6] = [
+        (|it| (101..=140_000).for_each(|last| it.source.timelines[0].count(last, 1)), "the log has grown"),
         (|it| it.source.timelines[0].fulls[0].is_damaged = true, "there is none"),
         (|it| it.source.timelines[0].fulls[0].id.at_ms = u64::MAX / 2, "there is none"),
         (|it| it.revision = 150, "there is none"),
