@@ -16,6 +16,7 @@ mod damage;
 mod database;
 mod error;
 mod fence;
+mod hash;
 mod history;
 mod lock;
 mod log;
@@ -24,7 +25,6 @@ mod member;
 mod raw;
 mod reach;
 mod records;
-mod replay;
 mod snapshot;
 mod support;
 #[cfg(test)]
@@ -47,17 +47,17 @@ pub use damage::{damage, was_removed};
 #[cfg(test)]
 pub(crate) use database::fixtures;
 pub use database::{
-    Contents, Roster, consistent_index, count_keys, describe, has_users, has_v3_store, raise_revision,
-    removed_member, roster, starts_like_database, storage_version, verify,
+    Contents, Rebuilt, Roster, Survey, consistent_index, count_keys, describe, has_users, has_v3_store,
+    raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
+pub use hash::Hash;
 pub use history::{Arrival, Change, History, Recorded, Revision};
 pub use lock::{Holder, Lock, Taken};
 pub use log::telling;
 pub use maintenance::{Downgrade, patience};
 pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
 pub use reach::reach;
-pub use replay::{Hash, Replay};
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::{concern, leaks_prefixes};
 pub use url::{host_of, port_of, tls_listener, url};

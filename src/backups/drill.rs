@@ -11,7 +11,7 @@ use super::names::Drill;
 use super::plan::{self, Plan};
 use super::rebuild::{Rebuild, Unsound};
 use super::{history, member, remembered, room};
-use crate::etcd::{self, Client, Hash};
+use crate::etcd::{self, Hash};
 
 /// A drill that has come to a result.
 pub(crate) struct Drilled {
@@ -60,19 +60,9 @@ pub(crate) async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drill
 }
 
 async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {
-    let hash = async |scratch: &Client| {
-        rebuild.progress.say("comparing the hashes");
-        // The hash covers the history since the last compaction.
-        if wanted.compacted > 0 {
-            match scratch.compact(wanted.compacted, true).await {
-                Ok(()) | Err(etcd::Error::Compacted) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(scratch.hash_at(None).await?)
-    };
-    rebuild.unpack(plan).await?;
-    let (_, found) = rebuild.replay(plan, hash).await?;
+    // The hash covers the history since the last compaction.
+    rebuild.write(plan, wanted.compacted).await?;
+    let found = rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(Some(plan.revision)).await?)).await?;
     ensure!(
         found.compacted == wanted.compacted,
         "etcd has compacted meanwhile, so the hashes cannot be compared"

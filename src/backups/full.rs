@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(45);
 
 /// Saves a server's snapshot in this file, which is not synced. `copies`: how many times its size the caller needs
 /// there. `begun` is called as soon as its content is settled.
-pub(super) async fn save<T>(
+async fn save<T>(
     client: &Client,
     (path, copies): (&Path, u64),
     progress: &Progress,

@@ -1,13 +1,15 @@
 //! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a
-//! later one, replays the log in a scratch etcd. Invariant: the result has exactly the planned revision.
+//! later one, writes a new database from it and the log. Invariant: the result has exactly the planned revision.
+//!
+//! The log stays packed on the disk, and is unpacked one segment at a time.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, ensure};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use tokio::task::spawn_blocking;
 
 use super::by_time::Stretch;
 use super::names::{Point, Segment};
@@ -15,16 +17,18 @@ use super::plan::Plan;
 use super::progress::Progress;
 use super::seal::Keys;
 use super::store::Store;
-use super::{full, listing, room, segment};
+use super::{listing, room, segment};
 use crate::data::restoring::archive::DATABASE;
 use crate::data::restoring::{v3, versions};
-use crate::etcd::{self, Client, Replay, Revision, Version};
+use crate::etcd::{self, Client, Revision, Survey, Version};
 use crate::host::files;
 
-/// Segments that are downloaded at a time.
-const AT_ONCE: usize = 8;
-/// Revisions per second that even a busy machine replays.
-const SLOWEST: u64 = 50;
+/// Segments that are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
+const AT_ONCE: usize = 16;
+/// Segments that are unpacked at a time.
+const AHEAD: usize = 2;
+/// The room that must be left before more is downloaded or written, in bytes.
+const STEP: u64 = (AT_ONCE * segment::FULL) as u64;
 
 /// The context of an error that is the fault of the backups, not of this machine or of the way to the store.
 #[derive(Debug, derive_more::Display)]
@@ -45,27 +49,73 @@ impl Rebuild<'_> {
         self.workshop.join(DATABASE)
     }
 
-    /// Leaves a snapshot of the planned revision in the workshop, and returns when that revision was seen.
+    /// Leaves a database of the planned revision in the workshop, and returns when that revision was seen. One that
+    /// is written here has no history, which might not fit the quota, and counts only once a real etcd has served it.
     pub async fn snapshot(&self, plan: &Plan) -> Result<Point> {
-        self.unpack(plan).await?;
         if plan.segments.is_empty() {
-            return Ok(plan.full.id);
+            return self.unpack(plan).await.map(|()| plan.full.id);
         }
-        let save = async |client: &Client| {
-            // The restored cluster starts without history, which might not fit its quota.
-            self.progress.say("compacting the rebuilt data");
-            client.compact(plan.revision, true).await?;
-            client.defragment(etcd::patience(client.status().await?.db_size_bytes)).await?;
-            full::save(client, (&self.database(), 1), self.progress, || ()).await
+        let reached = self.write(plan, plan.revision).await?;
+        let served = self.on_scratch(async |client| Ok(client.confirm_quorum().await?)).await?;
+        // A lease may run out on a busy machine.
+        ensure!(served >= plan.revision, "etcd serves the rebuilt data at revision {served}");
+        Ok(reached)
+    }
+
+    /// Leaves a database of the planned revision in the workshop, with its history from the revision `compacted` on.
+    pub async fn write(&self, plan: &Plan, compacted: i64) -> Result<Point> {
+        self.unpack(plan).await?;
+        self.download(&plan.source, &plan.segments).await?;
+        let (base, path) = (self.workshop.join("base"), self.database());
+        std::fs::rename(&path, &base)?;
+        let (bytes, from) = (base.metadata()?.len(), base.clone());
+        let damaged = |error: io::Error| match error.kind() {
+            io::ErrorKind::InvalidData => {
+                Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
+            }
+            _ => Error::new(error).context("cannot write the rebuilt database"),
         };
-        let (reached, _) = self.replay(plan, save).await?;
+
+        self.progress.say("reading the full backup");
+        let mut survey = spawn_blocking(move || Survey::of(&from, compacted)).await?.map_err(damaged)?;
+        let mut reached = plan.full.id;
+        let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
+        let parts = parts(plan, |first, _| survey.needs(first));
+        self.read(&plan.source, &parts, "reading the log", |revisions| {
+            revisions.iter().inspect(|it| note(it)).for_each(|it| survey.add(it));
+            Ok(())
+        })
+        .await?;
+
+        self.progress.say("writing the keys of the full backup");
+        room::check(self.workshop, bytes)?;
+        let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
+        let parts = self::parts(plan, |first, last| rebuilt.needs(first, last));
+        self.read(&plan.source, &parts, "writing the keys of the log", |revisions| {
+            room::check(self.workshop, STEP)?;
+            revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+        })
+        .await?;
+        spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
+
+        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.path(segment)))?;
+        files::remove_if_exists(base)?;
         let revision = etcd::describe(&self.database())?.revision;
         ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
         Ok(reached)
     }
 
+    /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
+    pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
+        self.progress.say("checking the result in a scratch etcd");
+        let bytes = self.database().metadata()?.len();
+        room::check(self.workshop, bytes)?;
+        let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.workshop.join("scratch"));
+        v3::on_scratch((self.etcd.0, patience), &self.database(), &data, work).await
+    }
+
     /// Puts the plan's full backup into the workshop, and checks it.
-    pub async fn unpack(&self, plan: &Plan) -> Result<()> {
+    async fn unpack(&self, plan: &Plan) -> Result<()> {
         let (full, name) = (plan.full, plan.path(&plan.full.object()));
         let manifest = listing::manifest(self.store, &plan.source, &full).await?;
         let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
@@ -82,7 +132,7 @@ impl Rebuild<'_> {
 
         self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
         let (mut object, keys, path) = (object.into_inner()?, self.keys.clone(), self.database());
-        let unpacked = tokio::task::spawn_blocking(move || {
+        let unpacked = spawn_blocking(move || {
             io::Seek::rewind(&mut object)?;
             let from = BufReader::with_capacity(1 << 18, object);
             let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
@@ -104,75 +154,80 @@ impl Rebuild<'_> {
         versions::check(&self.database(), Some(self.etcd.1))
     }
 
-    /// Starts a scratch etcd on what [`Rebuild::unpack`] has left, brings it to the planned revision, and does the
-    /// `work` there. Returns when that revision was seen too.
-    pub async fn replay<T>(
-        &self,
-        plan: &Plan,
-        work: impl AsyncFnOnce(&Client) -> Result<T>,
-    ) -> Result<(Point, T)> {
-        let (source, full) = (plan.source.as_str(), plan.full);
-        // All of it first: leases run out in the scratch etcd while it waits.
-        self.progress.say(format!("downloading {} objects of the log", plan.segments.len()));
-        let downloads = stream::iter(&plan.segments).map(|segment| self.download(source, segment));
-        downloads.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-
-        let (count, bytes) = (plan.revision - full.id.revision, self.database().metadata()?.len());
-        let patience =
-            2 * etcd::patience(bytes.cast_signed()) + Duration::from_secs(count.unsigned_abs() / SLOWEST);
-        let replayed = async |client: &Client| {
-            files::remove_if_exists(self.database())?;
-            let (mut replay, mut reached) = (Replay::begin(client).await?, full.id);
-            for segment in &plan.segments {
-                room::check(self.workshop, segment::BYTES_MAX)?;
-                self.progress
-                    .say(format!("replayed {} of {count} revisions", reached.revision - full.id.revision));
-                let needed = reached.revision + 1..=plan.revision;
-                for revision in
-                    self.read(source, segment)?.into_iter().filter(|it| needed.contains(&it.number))
-                {
-                    reached = Point { revision: revision.number, at_ms: revision.at_ms };
-                    replay.apply(revision).await.map_err(|error| {
-                        let what = format!("cannot replay {}", plan.path(&segment.object()));
-                        match error.is_retryable() {
-                            true => Error::new(error).context(what),
-                            false => Error::new(error).context(Unsound(what)),
-                        }
-                    })?;
-                }
-            }
-            Ok((reached, replay.meanwhile(work(client)).await??))
-        };
-        self.progress.say("starting a scratch etcd");
-        v3::on_scratch((self.etcd.0, patience), &self.database(), &self.workshop.join("scratch"), replayed)
-            .await
-    }
-
     /// When each revision of a segment has happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
-        self.download(source, segment).await?;
+        self.download(source, &[*segment]).await?;
         let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
             // Format 1 knows only when a revision has arrived.
             first: Point { revision, at_ms: if segment.timeline.is_proved() { after_ms } else { at_ms } },
             last: Point { revision, at_ms },
         };
-        Ok(self.read(source, segment)?.into_iter().map(stretch).collect())
+        let (mut all, whole) = (Vec::new(), [(*segment, 0, i64::MAX)]);
+        let take = |revisions: Vec<Revision>| {
+            all.extend(revisions.into_iter().map(stretch));
+            Ok(())
+        };
+        self.read(source, &whole, "reading the log", take).await?;
+        Ok(all)
     }
 
-    async fn download(&self, source: &str, segment: &Segment) -> Result<()> {
-        room::check(self.workshop, segment::BYTES_MAX)?;
-        let mut file = File::create(self.workshop.join(segment.name()))?;
-        let name = format!("{source}/{}", segment.object());
-        self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await.map(drop)
+    fn path(&self, segment: &Segment) -> PathBuf {
+        self.workshop.join(segment.name())
     }
 
-    /// Reads a downloaded segment, once.
-    fn read(&self, source: &str, segment: &Segment) -> Result<Vec<Revision>> {
-        let path = self.workshop.join(segment.name());
-        let revisions = segment::read(BufReader::new(File::open(&path)?), segment, self.keys);
-        files::remove_if_exists(&path)?;
-        revisions.with_context(|| Unsound(format!("cannot use {source}/{}", segment.object())))
+    async fn download(&self, source: &str, segments: &[Segment]) -> Result<()> {
+        let download = async |segment: &Segment| {
+            room::check(self.workshop, STEP)?;
+            let (mut file, name) =
+                (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
+            self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await
+        };
+        let (mut downloads, mut done) = (stream::iter(segments).map(download).buffer_unordered(AT_ONCE), 0);
+        while downloads.try_next().await?.is_some() {
+            done += 1;
+            self.progress.count("downloading the log", done, segments.len() as u64, "objects");
+        }
+        Ok(())
     }
+
+    /// Gives `take` the revisions of each part in turn, from its downloaded segment.
+    async fn read(
+        &self,
+        source: &str,
+        parts: &[Part],
+        phase: &'static str,
+        mut take: impl FnMut(Vec<Revision>) -> Result<()>,
+    ) -> Result<()> {
+        let unpack = |&(segment, first, last): &Part| {
+            let (path, keys, name) =
+                (self.path(&segment), self.keys.clone(), format!("{source}/{}", segment.object()));
+            spawn_blocking(move || {
+                let read =
+                    segment::read(BufReader::with_capacity(1 << 17, File::open(path)?), &segment, &keys);
+                let mut revisions = read.context(Unsound(format!("cannot use {name}")))?;
+                revisions.retain(|it| (first..=last).contains(&it.number));
+                anyhow::Ok(revisions)
+            })
+        };
+        let (mut unpacked, mut done) = (stream::iter(parts).map(unpack).buffered(AHEAD), 0);
+        while let Some(revisions) = unpacked.try_next().await? {
+            take(revisions?)?;
+            done += 1;
+            self.progress.count(phase, done, parts.len() as u64, "objects");
+        }
+        Ok(())
+    }
+}
+
+/// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.
+type Part = (Segment, i64, i64);
+
+/// The parts of a plan's log that are `needed`, given their first and last revisions.
+fn parts(plan: &Plan, needed: impl Fn(i64, i64) -> bool) -> Vec<Part> {
+    let firsts = [plan.full.id].into_iter().chain(plan.segments.iter().map(|it| it.last));
+    let part =
+        |(before, it): (Point, &Segment)| (*it, before.revision + 1, it.last.revision.min(plan.revision));
+    firsts.zip(&plan.segments).map(part).filter(|(_, first, last)| needed(*first, *last)).collect()
 }
 
 fn is_disk_full(error: &Error) -> bool {

@@ -10,7 +10,7 @@ use super::seal::{self, Keys};
 use crate::etcd::{Recorded, Revision};
 
 /// A segment with several revisions has at most this many bytes.
-const FULL: usize = 4 << 20;
+pub(super) const FULL: usize = 4 << 20;
 /// The most that is read of one, in bytes. Those of format 1 can be that long; [`Recorded`] revisions are shorter.
 pub(super) const BYTES_MAX: u64 = 256 << 20;
 
@@ -67,7 +67,7 @@ impl Open {
 }
 
 /// The revisions in an object, which must be those that its name promises.
-pub(super) fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<Revision>> {
+pub(crate) fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<Revision>> {
     let mut bytes = Vec::new();
     keys.open(object, segment.is_encrypted, BYTES_MAX)?.read_to_end(&mut bytes)?;
     let (mut rest, mut revisions) = (&bytes[..], Vec::new());

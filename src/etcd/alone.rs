@@ -42,8 +42,8 @@ pub fn replaced_by_start_alone(config: &str) -> Option<String> {
 pub enum Purpose {
     /// Its data will serve afterwards.
     Prepare,
-    /// Revisions are replayed on it, and its data is thrown away.
-    Replay,
+    /// It is only asked what it has, and its data is thrown away.
+    Check,
 }
 
 /// The configuration of a private server on the data in `data`: alone in its cluster, on loopback at
@@ -83,15 +83,10 @@ pub fn start_private(
             // Every other entry is followed by a raft snapshot.
             ("snapshot-count", 1.into()),
         ],
-        Purpose::Replay => &[
+        Purpose::Check => &[
             // No lease is shorter than one and a half election timeouts.
             ("heartbeat-interval", 1000.into()),
             ("election-timeout", 10_000.into()),
-            ("snapshot-count", 10_000.into()),
-            ("max-wals", 1.into()),
-            // One range delete is recorded as the deletion of each key.
-            ("max-txn-ops", i32::MAX.into()),
-            ("max-request-bytes", (1 << 30).into()),
             ("unsafe-no-fsync", true.into()),
         ],
     };

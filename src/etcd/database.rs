@@ -12,11 +12,14 @@ mod against_etcd;
 pub(crate) mod fixtures;
 mod keys;
 mod pages;
+mod rebuild;
 mod revisions;
 mod roster;
+mod writer;
 
 pub use keys::{count_keys, verify};
 pub use pages::starts_like_database;
+pub use rebuild::{Rebuilt, Survey};
 pub use revisions::raise_revision;
 pub use roster::{Roster, roster};
 

@@ -94,8 +94,25 @@ pub(super) struct SnapshotFile {
 pub(super) struct KeyValue {
     #[prost(bytes = "vec", optional, tag = 1)]
     pub key: Option<Vec<u8>>,
+    #[prost(int64, tag = 2)]
+    pub created: i64,
     #[prost(int64, tag = 3)]
     pub revision: i64,
+    #[prost(int64, tag = 4)]
+    pub version: i64,
+    #[prost(bytes = "vec", tag = 5)]
+    pub value: Vec<u8>,
+    #[prost(int64, tag = 6)]
+    pub lease: i64,
+}
+
+/// `leasepb.Lease`.
+#[derive(Message)]
+pub(super) struct Lease {
+    #[prost(int64, tag = 1)]
+    pub id: i64,
+    #[prost(int64, tag = 2)]
+    pub ttl_s: i64,
 }
 
 /// `authpb.User`.

@@ -284,15 +284,9 @@ impl Stage {
         for some in chosen.chunks(5) {
             join_all(some.iter().map(async |&wanted| {
                 let revision = wanted.revision;
-                let hash = async |scratch: &Client| {
-                    if wanted.compacted > 0 {
-                        scratch.compact(wanted.compacted, true).await?;
-                    }
-                    Ok(scratch.hash_at(None).await?)
-                };
+                let hash = async |scratch: &Client| Ok(scratch.hash_at(Some(revision)).await?);
                 let replay = async |rebuild: &Rebuild<'_>, plan: &Plan| {
-                    rebuild.unpack(plan).await?;
-                    rebuild.replay(plan, hash).await
+                    Ok((rebuild.write(plan, wanted.compacted).await?, rebuild.on_scratch(hash).await?))
                 };
                 let (reached, found) = Box::pin(self.rebuilt(history, revision, replay)).await.unwrap();
                 assert_eq!((reached.revision, found), (revision, wanted));
@@ -300,14 +294,23 @@ impl Stage {
             .await;
         }
 
-        let name = history.source.path(&history.fulls[0].object());
-        let mut object = self.store.beginning(&name, u64::MAX).await.unwrap();
-        *object.last_mut().unwrap() ^= 1;
-        self.store.put(&name, object).await.unwrap();
+        self.check_damage(history, chosen[0].revision).await;
+    }
+
+    /// A segment and the full backup are damaged, and then missing.
+    async fn check_damage(&self, history: &History<'_>, revision: i64) {
+        let plan = to_revision(history, revision, Some(history.fulls[0].id)).unwrap();
         let snapshot = async |rebuild: &Rebuild<'_>, plan: &Plan| rebuild.snapshot(plan).await;
-        let error = Box::pin(self.rebuilt(history, chosen[0].revision, snapshot)).await.unwrap_err();
-        assert_eq!(error.to_string(), format!("{name} is damaged"));
-        assert!(error.is::<Unsound>());
+        for name in [plan.segments[0].object(), plan.full.object()].map(|object| plan.path(&object)) {
+            let mut object = self.store.beginning(&name, u64::MAX).await.unwrap();
+            *object.last_mut().unwrap() ^= 1;
+            self.store.put(&name, object).await.unwrap();
+            let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
+            assert!(error.is::<Unsound>() && error.to_string().contains(&name), "{error:#}");
+            self.store.delete(&name).await.unwrap();
+            let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
+            assert_eq!(format!("{error:#}"), format!("cannot read {name}: there is no such object"));
+        }
     }
 }
 

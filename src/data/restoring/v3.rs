@@ -99,7 +99,7 @@ pub async fn on_scratch<T>(
         patience,
     };
     run_tool(&member, database, data, 0).await?;
-    Private { programs, data, workshop, patience }.during(etcd::Purpose::Replay, work).await
+    Private { programs, data, workshop, patience }.during(etcd::Purpose::Check, work).await
 }
 
 /// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.

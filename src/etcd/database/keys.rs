@@ -13,14 +13,14 @@ use super::revisions::{RECORDS, Revision, compacted};
 use crate::etcd::records::{KeyValue, decode};
 
 /// etcd has about a dozen.
-const BUCKETS_MAX: usize = 100;
+pub(super) const BUCKETS_MAX: usize = 100;
 /// Bytes of a database whose keys are counted together: at most some 300,000.
 const SHARE: u64 = 16 << 20;
 /// Well below the usual limit of open files.
 const SHARES_MAX: u64 = 512;
 
 /// What a record says. The one with which etcd's tool bumps the revision has no key.
-fn content(record: &Item<'_>) -> io::Result<KeyValue> {
+pub(super) fn content(record: &Item<'_>) -> io::Result<KeyValue> {
     decode(record.value).map_err(|_| damaged("the record of a key cannot be read"))
 }
 
@@ -52,8 +52,8 @@ pub fn verify(database: &Path) -> io::Result<Option<i64>> {
 
 /// A record repeats the revision under which it is stored, unless it is a deletion or has no key.
 fn revision_of(record: &Item<'_>) -> io::Result<i64> {
-    let Revision { number, is_deletion } = Revision::read(record.key)?;
-    let KeyValue { key, revision } = content(record)?;
+    let Revision { number, is_deletion, .. } = Revision::read(record.key)?;
+    let KeyValue { key, revision, .. } = content(record)?;
     if key.is_some() && !is_deletion && revision != number {
         return Err(damaged("the record of a key belongs to another revision"));
     }

@@ -15,8 +15,8 @@ pub(super) const HEADER: usize = 16;
 pub(super) const ELEMENT: usize = 16;
 /// The start of the value that names a bucket: its first page, and a counter.
 const BUCKET: usize = 16;
-const BRANCH: u16 = 1;
-const LEAF: u16 = 2;
+pub(super) const BRANCH: u16 = 1;
+pub(super) const LEAF: u16 = 2;
 /// A tree with this many levels would not fit on any disk.
 const DEPTH_MAX: usize = 16;
 /// bbolt does not split a leaf of up to four values, and etcd advises against values above 10 MiB.
@@ -34,6 +34,7 @@ pub(super) fn damaged(what: &str) -> io::Error {
 }
 
 /// A database file.
+#[derive(Debug)]
 pub(super) struct Pages {
     file: File,
     /// Bytes of a page.

@@ -50,7 +50,11 @@ impl Keys {
     fn take(&mut self, at: &revisions::Revision, record: &KeyValue) {
         let key = hashed(record.key.as_deref().unwrap_or_default());
         let live = Live { last: (at.number, at.sub), created: record.created, version: record.version };
-        drop(if at.is_deletion { self.0.remove(&key) } else { self.0.insert(key, live) });
+        if at.is_deletion {
+            self.0.remove(&key);
+        } else {
+            self.0.insert(key, live);
+        }
     }
 
     /// Applies a change, and returns the key's state afterwards.
@@ -119,7 +123,8 @@ impl Survey {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
             if at.number > compacted {
                 keys.take(&at, &record);
-            } else if keys.survivor(record.key.as_deref().unwrap_or_default(), (at.number, at.sub)).is_none() {
+            } else if keys.survivor(record.key.as_deref().unwrap_or_default(), (at.number, at.sub)).is_none()
+            {
                 return Ok(());
             }
             leases.insert(record.lease.cast_unsigned(), 0);
@@ -194,7 +199,9 @@ impl Rebuilt {
             Ok(())
         })?;
         let at = revisions::Revision { number: compacted, sub: 0, is_deletion: false }.to_bytes();
-        meta.extend(COMPACTIONS.map(|name| (name.to_vec(), at.clone())).into_iter().filter(|_| compacted > 0));
+        meta.extend(
+            COMPACTIONS.map(|name| (name.to_vec(), at.clone())).into_iter().filter(|_| compacted > 0),
+        );
         meta.iter().try_for_each(|(key, value)| writer.put(key, value))?;
         writer.end_bucket(META)?;
 

@@ -3,8 +3,7 @@
 //! Source: `restore` in etcd's `server/storage/mvcc/kvstore.go`. A server starts at the revision of its last
 //! record or of its last compaction, whichever is higher.
 //!
-//! Where etcd's tool cannot raise the revision, the recorded compaction is overwritten in place, which is the
-//! charm's only write to a database.
+//! Where etcd's tool cannot raise the revision, the recorded compaction is overwritten in place.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -16,23 +15,30 @@ use super::pages::{Pages, damaged};
 /// The bucket with a record for each change of a key, named by its revision.
 pub(super) const RECORDS: &[u8] = b"key";
 /// The last compaction that was begun, and the last one that was completed; both in bucket `meta`.
-const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
+pub(super) const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
 
 /// A stored revision consists of its number, `_`, and the number of the change within its transaction. That of
 /// a deletion ends with `t`.
 pub(super) struct Revision {
     pub number: i64,
+    pub sub: i64,
     pub is_deletion: bool,
 }
 
 impl Revision {
     pub fn read(bytes: &[u8]) -> io::Result<Revision> {
-        match bytes.split_first_chunk() {
-            Some((number, [b'_', _, _, _, _, _, _, _, _, mark @ ..])) if matches!(mark, [] | [b't']) => {
-                Ok(Revision { number: i64::from_be_bytes(*number), is_deletion: !mark.is_empty() })
-            }
-            _ => Err(damaged("a revision cannot be read")),
-        }
+        let parts = || {
+            let (number, rest) = bytes.split_first_chunk()?;
+            let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+            let (number, sub) = (i64::from_be_bytes(*number), i64::from_be_bytes(*sub));
+            matches!(mark, [] | [b't']).then_some(Revision { number, sub, is_deletion: !mark.is_empty() })
+        };
+        parts().ok_or_else(|| damaged("a revision cannot be read"))
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mark: &[u8] = if self.is_deletion { b"t" } else { b"" };
+        [&self.number.to_be_bytes()[..], b"_", &self.sub.to_be_bytes(), mark].concat()
     }
 }
 

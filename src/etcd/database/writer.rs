@@ -162,7 +162,9 @@ impl Writer {
 }
 
 fn header(page: u64, kind: u16, count: u16, overflow: u32) -> Vec<u8> {
-    [page, u64::from(kind) | u64::from(count) << 16 | u64::from(overflow) << 32].map(u64::to_le_bytes).concat()
+    [page, u64::from(kind) | u64::from(count) << 16 | u64::from(overflow) << 32]
+        .map(u64::to_le_bytes)
+        .concat()
 }
 
 #[cfg(test)]

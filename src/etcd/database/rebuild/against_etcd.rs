@@ -3,6 +3,7 @@
 
 use etcd_client::{DeleteOptions, GetOptions, LeaseGrantOptions, PutOptions, Txn, TxnOp};
 use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 
 use super::*;
@@ -24,7 +25,11 @@ async fn state(client: &Client) -> State {
         leases.insert(lease, raw.lease_time_to_live(lease, None).await.unwrap().granted_ttl());
     }
     let pair = |it: &etcd_client::KeyValue| {
-        (it.key().to_vec(), it.value().to_vec(), [it.create_revision(), it.mod_revision(), it.version(), it.lease()])
+        (
+            it.key().to_vec(),
+            it.value().to_vec(),
+            [it.create_revision(), it.mod_revision(), it.version(), it.lease()],
+        )
     };
     (found.kvs().iter().map(pair).collect(), leases, client.hash_at(None).await.unwrap())
 }
@@ -113,7 +118,8 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
         let programs = binaries.etcd.parent().unwrap();
         // etcd's own tool runs bbolt's check of the whole file.
         let tool = ["etcdutl", "etcdctl"].map(|name| programs.join(name)).into_iter().find(|it| it.exists());
-        let checked = std::process::Command::new(tool.unwrap()).args(["snapshot", "status"]).arg(&path).output();
+        let checked =
+            std::process::Command::new(tool.unwrap()).args(["snapshot", "status"]).arg(&path).output();
         assert!(checked.as_ref().unwrap().status.success(), "{checked:?}");
         let look = async |client: &Client| {
             let found = state(client).await;
@@ -136,7 +142,8 @@ fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
     let seed = any::<u64>().new_tree(&mut TestRunner::default()).unwrap().current();
     on_every_version(async |first| {
         let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (random, minor) = (fastrand::Rng::with_seed(seed + u64::from(first.version.minor)), first.version.minor);
+        let (random, minor) =
+            (fastrand::Rng::with_seed(seed + u64::from(first.version.minor)), first.version.minor);
         let mut source = Source { server: Server::alone(&first, &pki).await, random, log: Vec::new() };
         source.write(100, false).await;
         if minor % 2 == 0 {
@@ -154,7 +161,8 @@ fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
         source.compact(0).await;
         assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
 
-        let last = binaries().into_iter().find(|it| it.version.minor == minor + 1 && minor != 5).unwrap_or(first);
+        let last =
+            binaries().into_iter().find(|it| it.version.minor == minor + 1 && minor != 5).unwrap_or(first);
         source.server.restart(&last).await;
         eventually(|| source.server.client.confirm_quorum()).await.unwrap();
         source.write(60, true).await;
