@@ -31,7 +31,7 @@ ifeq ($(filter test-one,$(MAKECMDGOALS))$(TEST),test-one)
 $(error name the test: make test-one TEST=NAME)
 endif
 
-.PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults deny release-check bench clean
+.PHONY: help setup basics charm sim image quick demo format lint unit check doc test test-one test-versions test-full faults deny fuzz release-check bench clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.* ## /\1\t/p' $(MAKEFILE_LIST) | expand -t 15
@@ -122,6 +122,9 @@ faults: setup sim image ## kill hooks at every call and break networks and machi
 	@scripts/setup faults
 	@scripts/pack-released
 	@scripts/faults $(FAULTS)
+
+fuzz: basics ## fuzz the charm's own parsers, each for two minutes (PARSER=wal: one of them)
+	@scripts/fuzz $(PARSER)
 
 deny: ## check the dependencies' licenses, versions and advisories (deny.toml)
 	@scripts/setup deny

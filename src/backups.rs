@@ -28,7 +28,7 @@ pub(crate) mod remembered;
 mod retention;
 mod room;
 pub(crate) mod seal;
-mod segment;
+pub(crate) mod segment;
 pub mod service;
 #[cfg(test)]
 mod simulation;

@@ -47,6 +47,8 @@ pub mod decide;
 mod declared;
 pub mod etcd;
 pub mod event;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 pub mod host;
 mod issuing;
 pub mod json;

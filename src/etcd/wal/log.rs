@@ -106,7 +106,8 @@ impl Log {
         let Record { kind, sum, data } = decode(record)?;
         // The first record continues the checksum of the previous file.
         let expected = if kind == SUM && self.sum == 0 { sum } else { crc32c_append(self.sum, &data) };
-        if sum != expected {
+        // A fuzzer would never get past the checksums.
+        if sum != expected && !cfg!(fuzzing) {
             return Err(odd("the checksums do not match"));
         }
         self.sum = sum;
