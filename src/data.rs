@@ -3,6 +3,7 @@
 
 pub mod archive;
 pub mod backup;
+pub mod packer;
 mod private;
 pub mod recovering;
 pub mod restoring;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
+use crate::data::packer::Packer;
 use crate::host::files;
 use crate::options::{PRIVATE_KEY, recipient};
 use crate::world::backups::PrivateKeys;
@@ -27,10 +28,14 @@ pub(super) fn seal(from: impl Read, to: &mut impl Write, recipients: &[String]) 
 }
 
 fn compress(from: impl Read, to: impl Write) -> io::Result<()> {
-    let mut compressed = zstd::Encoder::new(to, LEVEL)?;
-    compressed.include_checksum(true)?;
-    io::copy(&mut io::BufReader::with_capacity(1 << 17, from), &mut compressed)?;
-    compressed.finish().map(drop)
+    let pack = |block: &[u8]| {
+        let mut compressor = zstd::bulk::Compressor::new(LEVEL)?;
+        compressor.include_checksum(true)?;
+        compressor.compress(block)
+    };
+    let mut packer = Packer::new(to, pack);
+    io::copy(&mut io::BufReader::with_capacity(1 << 17, from), &mut packer)?;
+    packer.finish().map(drop)
 }
 
 /// The private keys that an operator has provided.

@@ -6,7 +6,7 @@ mod v2;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,12 +15,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use flate2::Compression;
-use flate2::read::GzDecoder;
+use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
 use crate::data::archive::hex;
+use crate::data::packer::Packer;
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
 use crate::host::{directory, files};
 
@@ -205,16 +206,19 @@ async fn write(
     Ok(snapshot)
 }
 
-fn create(path: &Path) -> Result<GzEncoder<BufWriter<File>>> {
+fn create(path: &Path) -> Result<Packer<File>> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     files::give_open_file_to("ubuntu", &file)?;
     // The server keeps old pages for as long as it streams, so speed matters more than size. Level 1 would
     // make encrypted values 5% larger, which `check_space` does not allow for.
-    Ok(GzEncoder::new(BufWriter::with_capacity(BUFFER, file), Compression::new(2)))
+    Ok(Packer::new(file, |block| {
+        let mut gzip = GzEncoder::new(Vec::with_capacity(block.len() / 2), Compression::new(2));
+        gzip.write_all(block).and_then(|()| gzip.finish())
+    }))
 }
 
-fn finish(gzip: GzEncoder<BufWriter<File>>) -> io::Result<()> {
-    gzip.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()
+fn finish(gzip: Packer<File>) -> io::Result<()> {
+    gzip.finish()?.sync_all()
 }
 
 fn header(bytes: u64, now_s: u64) -> tar::Header {
@@ -247,7 +251,7 @@ async fn read_again(path: &Path, snapshot: &SnapshotSummary, progress: &Progress
 /// What an archive contains, and its own size and SHA-256.
 fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
     let file = BufReader::with_capacity(BUFFER, File::open(path)?);
-    let mut archive = tar::Archive::new(GzDecoder::new(file));
+    let mut archive = tar::Archive::new(MultiGzDecoder::new(file));
     let mut found = Content::new();
     for entry in archive.entries()? {
         let entry = entry?;

@@ -143,9 +143,11 @@ impl Default for Digester {
 impl Digester {
     fn add(&mut self, part: &[u8]) {
         self.bytes += part.len() as u64;
-        self.tail.extend_from_slice(part);
+        let (body, end) = part.split_at(part.len().saturating_sub(DIGEST));
+        self.tail.extend_from_slice(end);
         let surplus = self.tail.len().saturating_sub(DIGEST);
         self.hash.update(&self.tail[..surplus]);
+        self.hash.update(body);
         self.tail.drain(..surplus);
     }
 
