@@ -199,6 +199,7 @@ extra-bindings: {admin: null}
                 "duplicated relation name",
             ),
             (&[("metadata.yaml", "{name: a, provides: {juju-x: i}}"), dispatch], "reserved relation name"),
+            (&[("metadata.yaml", "{name: a, requires: {juju-info: i}}"), dispatch], "reserved relation name"),
             (&[("metadata.yaml", "{name: a, provides: {x: juju-x}}"), dispatch], "reserved interface"),
             (&[("metadata.yaml", "{name: a, storage: {d: {}}}"), dispatch], "type is required"),
             (

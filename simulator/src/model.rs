@@ -34,6 +34,11 @@ pub use storage::StorageInstance;
 pub use store::Store;
 pub use version::JujuVersion;
 
+/// The availability zone of a machine. Like Juju, the simulator spreads machines over the zones in turn.
+pub fn zone(machine: &str) -> &'static str {
+    ["zone-a", "zone-b", "zone-c"][machine.parse::<usize>().unwrap_or(0) % 3]
+}
+
 /// A model. All of it is written to disk after every change.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Model {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::model::agent::{Hook, HookKind};
-use crate::model::{JujuVersion, Model, unit_tag};
+use crate::model::{JujuVersion, Model, unit_tag, zone};
 use crate::yaml;
 
 use super::context::Context;
@@ -41,7 +41,7 @@ pub fn build(model: &Model, context: &Context, dispatch_path: Option<&str>) -> B
     set("JUJU_API_ADDRESSES", &format!("{}:17070", model.network.gateway()));
     set("JUJU_MACHINE_ID", record.map_or("", |unit| unit.machine.as_str()));
     set("JUJU_PRINCIPAL_UNIT", record.and_then(|unit| unit.principal.as_deref()).unwrap_or_default());
-    set("JUJU_AVAILABILITY_ZONE", "default");
+    set("JUJU_AVAILABILITY_ZONE", zone(record.map_or("", |unit| unit.machine.as_str())));
     set("JUJU_VERSION", model.version.agent());
     set("CLOUD_API_VERSION", "");
     if model.version < JujuVersion::V4_0 {

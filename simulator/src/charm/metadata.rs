@@ -176,7 +176,8 @@ pub fn parse(text: &str) -> Result<Metadata> {
     ];
     for (role, declared) in by_role {
         for (endpoint, text) in declared.unwrap_or_default() {
-            let endpoint = read_endpoint(&name, endpoint, role, text)?;
+            let endpoint = read_endpoint(endpoint, role, text);
+            check_endpoint(&name, document.subordinate, &endpoint)?;
             let endpoint_name = endpoint.name.clone();
             if endpoints.insert(endpoint_name.clone(), endpoint).is_some() {
                 bail!("charm {name:?} using a duplicated relation name: {endpoint_name:?}");
@@ -210,27 +211,29 @@ pub fn parse(text: &str) -> Result<Metadata> {
     })
 }
 
-fn read_endpoint(charm: &str, name: String, role: Role, text: EndpointText) -> Result<Endpoint> {
-    let endpoint = match text {
+fn read_endpoint(name: String, role: Role, text: EndpointText) -> Endpoint {
+    match text {
         EndpointText::Interface(interface) => {
             Endpoint { name, role, interface, scope: Scope::Global, limit: None, optional: false }
         }
         EndpointText::Full { interface, scope, limit, optional } => {
             Endpoint { name, role, interface, scope: scope.unwrap_or(Scope::Global), limit, optional }
         }
-    };
-    names::check_endpoint(&endpoint.name)?;
-    if names::is_reserved(&endpoint.name) {
-        bail!("charm {charm:?} using a reserved relation name: {:?}", endpoint.name);
     }
-    if role != Role::Requirer && names::is_reserved(&endpoint.interface) {
-        bail!(
-            "charm {charm:?} relation {:?} using a reserved interface: {:?}",
-            endpoint.name,
-            endpoint.interface
-        );
+}
+
+fn check_endpoint(charm: &str, is_subordinate: bool, endpoint: &Endpoint) -> Result<()> {
+    let Endpoint { name, role, interface, scope, .. } = endpoint;
+    names::check_endpoint(name)?;
+    // A subordinate may name the endpoint that ties it to its principal `juju-info`.
+    let is_tie = is_subordinate && *role == Role::Requirer && *scope == Scope::Container;
+    if !is_tie && names::is_reserved(name) {
+        bail!("charm {charm:?} using a reserved relation name: {name:?}");
     }
-    Ok(endpoint)
+    if *role != Role::Requirer && names::is_reserved(interface) {
+        bail!("charm {charm:?} relation {name:?} using a reserved interface: {interface:?}");
+    }
+    Ok(())
 }
 
 fn read_storage(charm: &str, name: &str, text: StorageText) -> Result<StorageSpec> {

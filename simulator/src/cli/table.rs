@@ -156,7 +156,7 @@ fn machines(status: &Status) -> Table {
             machine.dns_name.as_str().into(),
             machine.instance_id.as_str().into(),
             format!("{}@{}", machine.base.name, machine.base.channel).into(),
-            "".into(),
+            crate::model::zone(id).into(),
             one_line(&machine.machine_status.message).into(),
         ]);
     }

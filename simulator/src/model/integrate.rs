@@ -174,7 +174,7 @@ mod tests {
         let mut model = testing::model(&[
             "{name: db, provides: {sql: sql, admin: sql}}",
             "{name: web, requires: {store: sql, cache: redis}, peers: {ring: ring}}",
-            "{name: log, requires: {host: {interface: juju-info, scope: container}}, subordinate: true}",
+            "{name: log, requires: {juju-info: {interface: juju-info, scope: container}}, subordinate: true}",
         ]);
         let refused = |model: &mut super::Model, left: &str, right: &str| {
             model.integrate(left, right).unwrap_err().to_string()
@@ -195,7 +195,7 @@ mod tests {
         );
         let id = model.integrate("log", "web").unwrap();
         assert!(model.relations[&id].is_container_scoped);
-        assert_eq!(model.remove_relation("web", "log:host", false), Ok(()));
+        assert_eq!(model.remove_relation("web", "log:juju-info", false), Ok(()));
         assert!(!model.relations.contains_key(&id), "nobody had entered");
         assert!(model.remove_relation("web", "log", false).unwrap_err().to_string().contains("not found"));
     }
