@@ -6,6 +6,8 @@
 //! answer them; later ones read jobs from the application's databag. Both are written, and no revision reads
 //! both. Source: `interface-prometheus-manual`.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
 use super::Changes;
@@ -44,14 +46,28 @@ pub fn job(request: Map<String, Value>) -> Changes {
     Changes::from([(JOB.to_owned(), Some(Value::Object(request).to_string()))])
 }
 
-/// The request without its id. `charm_port`: where each unit serves the charm's own metrics.
-pub fn request(data: &ClientData, origin: Origin<'_>, charm_port: u16) -> Map<String, Value> {
+/// The request without its id. `charm_port`: where each unit serves the charm's own metrics. `units`: the name of
+/// the unit at each client URL, for alerts and panels.
+pub fn request(
+    data: &ClientData,
+    origin: Origin<'_>,
+    charm_port: u16,
+    units: &BTreeMap<String, String>,
+) -> Map<String, Value> {
     let address = |url: String| url.split_once("://").map_or(url.clone(), |(_, address)| address.to_owned());
     let targets: Vec<String> = sorted(&data.endpoints).into_iter().map(address).collect();
     let beside = |target: &String| Some(format!("{}:{charm_port}", target.rsplit_once(':')?.0));
     let of_charm: Vec<String> = targets.iter().filter_map(beside).collect();
     let labels = json!({ "juju_model_uuid": origin.model, "juju_application": origin.application });
+    let naming = |url: &String| {
+        let regex = format!(r"\Q{}\E:\d+", address(url.clone()).rsplit_once(':')?.0);
+        let unit = units.get(url)?;
+        Some(
+            json!({ "source_labels": ["__address__"], "regex": regex, "target_label": "juju_unit", "replacement": unit }),
+        )
+    };
     let job = json!({
+        "relabel_configs": Vec::from_iter(sorted(&data.endpoints).iter().filter_map(naming)),
         "scheme": "https",
         "metrics_path": "/metrics",
         "static_configs": [{ "targets": targets, "labels": labels }, { "targets": of_charm, "labels": labels }],
@@ -74,8 +90,6 @@ pub fn pair(request: &Map<String, Value>) -> Option<Pair> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     #[test]
@@ -88,7 +102,8 @@ mod tests {
             peers: BTreeMap::new(),
             version: "3.5.16".parse().unwrap(),
         };
-        let request = request(&data, Origin { model: "6a5d", application: "etcd" }, 2383);
+        let units = BTreeMap::from([("https://[fd00::2]:2379".to_owned(), "etcd/1".to_owned())]);
+        let request = request(&data, Origin { model: "6a5d", application: "etcd" }, 2383, &units);
         let shared: Value =
             serde_json::from_str(job(request.clone())["job_etcd"].as_deref().unwrap()).unwrap();
         assert_eq!(shared, Value::Object(request.clone()));
@@ -100,6 +115,8 @@ mod tests {
             json!(["10.0.0.1:2379", "[fd00::2]:2379"])
         );
         assert_eq!(request["job_data"]["static_configs"][1]["targets"][1], "[fd00::2]:2383");
+        let named = &request["job_data"]["relabel_configs"][0];
+        assert_eq!([&named["regex"], &named["replacement"]], [r"\Q[fd00::2]\E:\d+", "etcd/1"]);
         assert_eq!(request["job_data"]["scheme"], "https");
         let replaced: Vec<&String> = request["job_data"]["tls_config"].as_object().unwrap().keys().collect();
         assert_eq!(replaced, ["ca_file", "cert_file", "key_file"]);

@@ -32,8 +32,12 @@ pub(crate) fn for_prometheus(
     if !w.leads() {
         return (Some(requests::withdraw(&one.published)), None);
     }
-    let request =
-        data.zip(monitor::ports(w)).map(|(data, ports)| prometheus::request(data, origin(w), ports.remote));
+    let others = w.peers.existing().map(|(unit, peer)| (peer.record.client_url.clone(), unit));
+    let units = others.chain([(w.own_record().client_url, &w.unit)]);
+    let units = units.filter_map(|(url, unit)| Some((url?, unit.to_string()))).collect();
+    let request = data
+        .zip(monitor::ports(w))
+        .map(|(data, ports)| prometheus::request(data, origin(w), ports.remote, &units));
     (
         request.clone().map(|request| requests::ask(&one.published, id(w, one), request)),
         request.map(prometheus::job),
