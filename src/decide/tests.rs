@@ -416,7 +416,7 @@ fn without_its_authority_etcd_keeps_running_and_the_status_says_so() {
 fn an_unhealthy_member_is_reported_with_its_address() {
     let mut w = settled(0, &three());
     w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-    let told = "blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable; check that machine; if it is lost for good, run juju remove-unit --force for its unit";
+    let told = "blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable; check that machine; if it is lost for good, run juju remove-unit --force etcd/2";
     assert_eq!(done(next(&w)).to_string(), told);
 }
 

@@ -5,7 +5,7 @@ use crate::juju::UnitName;
 use crate::options::OptionError;
 use crate::reason::{HealthReason, KnownPeers, OptionReason, Reason, VersionReason};
 use crate::step::StepKind;
-use crate::world::naming::name_and_address;
+use crate::world::naming::{name_and_address, unit_of};
 use crate::world::{Membership, World};
 
 /// The first of these steps that this run has given up on. One that was refused only temporarily needs no
@@ -47,7 +47,10 @@ pub(super) fn sick_members(w: &World) -> Option<Reason> {
         return None;
     }
     let reason = match sick_without_unit(w, members) {
-        None => HealthReason::Sick { known, sick },
+        None => {
+            let units = Vec::from_iter(sick_voters(w, members).map(|(member, _)| unit_of(w, member)));
+            HealthReason::Sick { known, sick, units: units.join(" ") }
+        }
         Some(member) => {
             HealthReason::SickWithoutUnit { known, sick, name: member.name.clone(), id: member.id }
         }
@@ -68,9 +71,14 @@ fn sick_without_unit<'a>(w: &World, members: &'a [Member]) -> Option<&'a Member>
 /// `etcd2 (10.0.0.3) unreachable, …`. Learners are still joining and not counted as unhealthy; departing
 /// members are reported once everything else is healthy.
 pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
+    let told = sick_voters(w, members).map(|(member, why)| format!("{} {why}", name_and_address(member)));
+    told.collect::<Vec<_>>().join(", ")
+}
+
+/// The unhealthy voters that are not being removed, each with its trouble.
+fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = (&'a Member, &'a str)> {
     let stay = voters(members).filter(|member| !w.is_leaving(member));
-    let told = |one: &Member| Some(format!("{} {}", name_and_address(one), w.why_unhealthy(one.id)?));
-    stay.filter_map(told).collect::<Vec<_>>().join(", ")
+    stay.filter_map(|member| Some((member, w.why_unhealthy(member.id)?)))
 }
 
 pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {

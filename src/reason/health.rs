@@ -10,8 +10,11 @@ reasons! {
     /// Why the cluster as a whole is unhealthy.
     pub enum HealthReason;
 
-    Sick { known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable" }
-        Blocked: "UnHealthy with {known}: {sick}; {CHECK_MACHINE}",
+    Sick {
+        known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable",
+        units: String = "etcd/2"
+    }
+        Blocked: "UnHealthy with {known}: {sick}; {CHECK_MACHINE} {units}",
         meaning: "one member does not answer, the others serve",
         remedy: "start that machine, or [replace it](../how-to/replace-a-lost-machine.md)";
     SickWithoutUnit {

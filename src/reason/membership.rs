@@ -31,13 +31,18 @@ reasons! {
         Waiting: "Waiting for {unit} to start the cluster",
         meaning: "one unit starts the cluster, the others join it",
         remedy: "nothing; if that unit is gone for good, remove it";
+    AwaitsLeavingFounder { unit: UnitName = "etcd/0" }
+        Waiting: "Waiting for {unit}, which was to start the cluster and is being removed; if its machine is \
+            lost: juju remove-unit --force {unit}",
+        meaning: "that unit may have started a cluster, so no other does until it is gone",
+        remedy: "nothing; if its machine is lost, run the command in the status";
     AwaitsTurn { who: String = "etcd1" }
         Waiting: "Joining: waiting until {who} has joined",
         meaning: "units join one at a time. One that is named like `etcd/4 (10.0.0.9)` has asked to join, \
             but its etcd has not started yet; after a minute it loses its turn and joins later",
         remedy: "nothing; if it lasts, check that unit's status, and remove it if it is lost";
-    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable" }
-        Waiting: "Joining: another unit joins first: {who} {why}; {CHECK_MACHINE}",
+    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", unit: String = "etcd/1" }
+        Waiting: "Joining: another unit joins first: {who} {why}; {CHECK_MACHINE} {unit}",
         meaning: "units join one at a time, and that one has stopped half-way",
         remedy: "start that machine, or remove its unit";
     NoAddressToJoin

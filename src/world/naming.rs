@@ -21,6 +21,15 @@ pub fn called(w: &World, member: &Member) -> String {
     format!("{} ({at})", unit.map_or_else(|| format!("member {}", member.id), |(unit, _)| unit.to_string()))
 }
 
+/// `etcd/2`, for a command. A member that no unit is known for gets a placeholder.
+pub fn unit_of(w: &World, member: &Member) -> String {
+    let number = member.name.strip_prefix(w.unit.application()).and_then(|number| number.parse().ok());
+    let at_address =
+        || w.peers.visible().find(|(_, peer)| is_at_unit(member, peer)).map(|(unit, _)| unit.clone());
+    let unit = number.map(|number| w.unit.sibling(number)).or_else(at_address);
+    unit.map_or_else(|| "UNIT".to_owned(), |unit| unit.to_string())
+}
+
 /// A member that has not started has no name yet and is identified by its unit's address.
 pub fn is_at_unit(member: &Member, peer: &Peer) -> bool {
     [&peer.ingress, &peer.record.address].into_iter().flatten().any(|address| member.is_at(address))

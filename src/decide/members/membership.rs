@@ -24,7 +24,7 @@ use crate::etcd::{Member, MemberId};
 use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Removal, Step, StepKind};
-use crate::world::naming::{called, is_at_unit, name_and_address};
+use crate::world::naming::{called, is_at_unit, name_and_address, unit_of};
 use crate::world::orphans::may_retire;
 use crate::world::{Data, Membership, OwnServer, Peer, Service, SetAside, World};
 
@@ -144,6 +144,9 @@ pub(crate) fn bootstrap(w: &World) -> Next {
     let cluster = &w.peers.cluster;
     match (&cluster.bootstrap_unit, &cluster.token) {
         (Some(unit), Some(_)) if *unit == w.unit => service::start_new_cluster(w),
+        (Some(unit), _) if w.peers.leaving.contains(unit) => {
+            Next::done(MembershipReason::AwaitsLeavingFounder { unit: unit.clone() })
+        }
         (Some(unit), _) => Next::done(MembershipReason::AwaitsFounder { unit: unit.clone() }),
         (None, _) if w.leads() => Next::done(MembershipReason::Preparing),
         (None, _) => Next::done(MembershipReason::NoFounder),
@@ -210,8 +213,8 @@ fn await_turn(w: &World, other: &Member) -> Next {
         return Next::Do(Step::RemoveMember { member: other.id, reason: Removal::NeverHeardOf });
     }
     if let Some(why) = w.why_unhealthy(other.id).filter(|_| other.is_started()) {
-        let (who, why) = (name_and_address(other), why.to_owned());
-        return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why }));
+        let (who, why, unit) = (name_and_address(other), why.to_owned(), unit_of(w, other));
+        return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why, unit }));
     }
     Next::Wait(Waiting::Turn(called(w, other)))
 }

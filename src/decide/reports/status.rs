@@ -233,9 +233,9 @@ mod tests {
         let mut w = settled(0, &three());
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         let told = |w: &World| sick_members(w).unwrap().to_string();
-        assert!(told(&w).ends_with("juju remove-unit --force for its unit"));
+        assert!(told(&w).ends_with("juju remove-unit --force etcd/2"));
         w.peers.expected = None;
-        assert!(told(&w).ends_with("juju remove-unit --force for its unit"), "its unit is listed");
+        assert!(told(&w).ends_with("juju remove-unit --force etcd/2"), "its unit is listed");
         w.peers.units.remove(&"etcd/2".parse().unwrap());
         assert!(
             told(&w).contains("Juju lists no unit for etcd2 and does not answer goal-state"),
