@@ -38,8 +38,9 @@ fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
         return Ok(Report { results, failure: Some(format!("nothing was removed: {why}")) });
     }
     if !parameters.confirm {
-        let failure = "nothing was removed: to delete the listed copies for good, run the action again with confirm=true";
-        return Ok(Report { results, failure: Some(failure.to_owned()) });
+        let next = "nothing was removed: to delete the listed copies for good, run the action again with confirm=true";
+        results.insert("next".to_owned(), next.to_owned());
+        return Ok(Report::of(results));
     }
     for copy in &kept.copies {
         directory::remove_if_exists(Path::new(&copy.path))
@@ -93,7 +94,7 @@ mod tests {
         std::fs::create_dir(&copy).unwrap();
         let mut look = with_copy(&copy);
         let report = remove(&look, &Parameters::default()).unwrap();
-        assert!(report.failure.unwrap().ends_with("run the action again with confirm=true"));
+        assert!(report.failure.is_none() && report.results["next"].ends_with("again with confirm=true"));
         assert_eq!((report.results["mib"].as_str(), copy.exists()), ("5", true));
         let confirm = Parameters { confirm: true };
         look.etcd.membership = Membership::NobodyToAsk;

@@ -119,7 +119,10 @@ fn old_copies_are_told_and_removed(model: &Model) {
     let (results, failure) = model.action("etcd/0", &["health"]);
     assert_eq!((results["old-data"]["copies"].as_str(), failure), (Some(kept.trim()), None), "{results}");
     let (results, failure) = model.action("etcd/0", &["remove-old-data"]);
-    assert!(failure.unwrap().starts_with("nothing was removed"), "{results}");
+    assert!(
+        failure.is_none() && results["next"].as_str().unwrap().starts_with("nothing was removed"),
+        "{results}"
+    );
     let (results, failure) = model.action("etcd/0", &["remove-old-data", "confirm=true"]);
     assert_eq!((results["copies"].as_str(), failure), (Some(kept.trim()), None), "{results}");
     assert_eq!(model.shell("etcd/0", "ls /var/lib/etcd-charm/kept"), "");
