@@ -10,6 +10,8 @@ mod deploying;
 mod footprint;
 mod hooks;
 #[cfg(target_arch = "x86_64")]
+mod log;
+#[cfg(target_arch = "x86_64")]
 mod neighbour;
 mod simulator;
 mod snapshots;

@@ -9,9 +9,9 @@ use crate::sim::Model;
 use crate::snapshots::fill;
 
 /// The size of the database in MiB, and how often it is saved.
-const SIZES: [(u64, usize); 3] = [(64, 5), (512, 3), (2048, 1)];
+const SIZES: [(u64, usize); 2] = [(200, 3), (2048, 1)];
 /// The action should be this many times as fast, given two processors.
-const TARGET: f64 = 2.0;
+const TARGET: f64 = 3.0;
 
 /// Text like the records of a container platform: gzip reduces it to a third.
 pub const RECORDS: &str = r#""".join('{"uid":"%s","name":"pod-%d","phase":"Running","address":"10.1.%d.%d"}\n'
@@ -46,7 +46,7 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
             verdict(ratio >= TARGET, &format!("{ratio:.1}")),
         ]
     });
-    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory", "target: at least 2"];
+    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory", "target: at least 3"];
     tell("snapshots", &columns, &rows);
 }
 

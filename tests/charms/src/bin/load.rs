@@ -1,9 +1,10 @@
 //! Writes for the benchmarks, on a unit of etcd and with its client pair. Prints one number.
 //!
-//! - `load fast URL COUNT CLIENTS` sends `COUNT` transactions, each client one after another; prints the last revision.
+//! - `load fast URL COUNT CLIENTS` sends `COUNT` transactions of 1 KB, each client one after another; prints the last revision.
 //! - `load steady URL COUNT` sends a thousand a second, answered or not; prints their 99th percentile in milliseconds.
 //! - `load fill URL COUNT BYTES` puts `COUNT` keys like those of Kubernetes, with values of that size; prints the last revision.
 //! - `load watch URL` watches all keys until the key `after` is written; prints the number of events.
+//! - `load relay PORT TARGET MILLISECONDS` passes connections on to a port on loopback, and holds up what clients send.
 
 use std::fs;
 use std::io::Write as _;
@@ -13,6 +14,8 @@ use anyhow::{Result, bail};
 use etcd_client::{
     Certificate, Client, ConnectOptions, Identity, KvClient, TlsOptions, Txn, TxnOp, WatchOptions,
 };
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -28,8 +31,11 @@ async fn main() -> Result<()> {
             fill(connect(url).await?, count.parse()?, bytes.parse()?).await?.to_string()
         }
         ["watch", url] => watch(connect(url).await?).await?.to_string(),
+        ["relay", port, target, delay] => {
+            return relay(port.parse()?, target.parse()?, Duration::from_millis(delay.parse()?)).await;
+        }
         _ => bail!(
-            "usage: load fast URL COUNT CLIENTS | load steady URL COUNT | load fill URL COUNT BYTES | load watch URL"
+            "usage: load fast URL COUNT CLIENTS | load steady URL COUNT | load fill URL COUNT BYTES | load watch URL | load relay PORT TARGET MILLISECONDS"
         ),
     };
     Ok(writeln!(std::io::stdout(), "{figure}")?)
@@ -47,7 +53,14 @@ async fn connect(url: &str) -> Result<Client> {
 
 /// Returns the revision.
 async fn write(client: &mut KvClient, number: u64) -> Result<i64> {
-    let put = TxnOp::put(format!("load/{}", number % 5000), format!("{number:0256}"), None);
+    // It compresses to about a third.
+    let mut value = [b'x'; 1000];
+    let words =
+        (1..).map(|step: u64| (number * 64 + step).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
+    for (part, word) in value[..320].chunks_exact_mut(8).zip(words) {
+        part.copy_from_slice(&word.wrapping_mul(word | 1).to_le_bytes());
+    }
+    let put = TxnOp::put(format!("load/{}", number % 50_000), value, None);
     Ok(client.txn(Txn::new().and_then([put])).await?.header().map_or(0, |header| header.revision()))
 }
 
@@ -107,4 +120,26 @@ async fn watch(client: Client) -> Result<usize> {
         }
     }
     bail!("the watch has ended")
+}
+
+async fn relay(port: u16, target: u16, delay: Duration) -> Result<()> {
+    let listener = TcpListener::bind(("0.0.0.0", port)).await?;
+    loop {
+        let (mut client, mut server) =
+            (listener.accept().await?.0, TcpStream::connect(("127.0.0.1", target)).await?);
+        client.set_nodelay(true).and(server.set_nodelay(true))?;
+        tokio::spawn(async move {
+            let ((mut asked, mut told), (answered, mut passed)) = (client.split(), server.split());
+            let requests = async {
+                let mut part = vec![0; 1 << 20];
+                while let Ok(count @ 1..) = asked.read(&mut part).await {
+                    tokio::time::sleep(delay).await;
+                    passed.write_all(&part[..count]).await?;
+                }
+                passed.shutdown().await
+            };
+            let mut answered = tokio::io::BufReader::with_capacity(1 << 18, answered);
+            drop(tokio::join!(requests, tokio::io::copy_buf(&mut answered, &mut told)));
+        });
+    }
 }

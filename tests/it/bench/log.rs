@@ -1,0 +1,178 @@
+//! Compares the log, and what is rebuilt from it, with the least that the same work takes.
+
+use super::backups::{BY_HAND, COLUMNS, MEMBER, UNIT, memory, restore, row, seconds, under, with_store};
+use super::footprint::peaks;
+use super::tell;
+use crate::backups::{cluster, put};
+use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
+use crate::{COMING_ETCD, PRESENT};
+
+const REVISIONS: u32 = 1_000_000;
+/// The revisions that are written between two compactions, and those that the bare loop is timed with.
+const AT_A_TIME: u32 = 100_000;
+const TIMED: u32 = 10_000;
+
+const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-wals 1; \
+                         ./load fast https://127.0.0.1:3379 1 1 >/dev/null; begun=$(date +%s%N); \
+                         ./load fast https://127.0.0.1:3379";
+
+#[test]
+fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
+    tell("a long log", &COLUMNS, &a_long_log());
+}
+
+#[test]
+fn clients_are_timed_beside_a_bare_watcher() {
+    tell("the log", &COLUMNS, &the_log());
+}
+
+#[test]
+fn a_large_deletion_is_timed_beside_a_bare_watcher() {
+    tell("a large deletion", &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
+}
+
+fn copy_load(model: &Model, unit: &str) {
+    model.run(&["scp", &given("BENCH_LOAD").display().to_string(), &format!("{unit}:/root/load")]);
+}
+
+/// Returns what it prints.
+fn load(model: &Model, what: &str, words: &str) -> String {
+    model.shell(UNIT, &format!("/root/load {what} {MEMBER} {words}")).trim().to_owned()
+}
+
+fn stored(model: &Model, revision: &str) -> String {
+    model.await_backups(UNIT, &format!("to {revision},"))
+}
+
+/// From now on each request to the store takes 30 ms longer.
+fn move_store_away(model: &Model) -> std::process::Child {
+    copy_load(model, S3);
+    let endpoint = model.run(&["config", "s3-integrator", "endpoint"]);
+    let (host, port) = endpoint.trim().rsplit_once(':').unwrap();
+    let relay = model.start(&["ssh", S3, &format!("/root/load relay 9030 {port} 30")]);
+    model.run(&["config", "s3-integrator", &format!("endpoint={host}:9030")]);
+    wait_until("the other endpoint", || {
+        model.action(UNIT, &["list-backups"]).0["store"].to_string().contains("9030")
+    });
+    relay
+}
+
+fn a_long_log() -> Vec<Vec<String>> {
+    let home = tempfile::tempdir().unwrap();
+    let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
+    let model = with_store(200);
+    model.run(&["scp", &home.path().join("key").display().to_string(), &format!("{UNIT}:/root/key")]);
+    let recipients = format!("backup_recipients={}", recipient.trim());
+    model.run(&["config", "etcd", &recipients, "backup_identity=/root/key", "snapshot_count=auto"]);
+    model.settle(1);
+    model.await_backups(UNIT, "encrypted");
+    let backup = model.run_action(UNIT, &["create-backup"])["backup"].clone();
+    let id = format!("backup-id={}", backup["id"].as_str().unwrap());
+    copy_load(&model, UNIT);
+    let mut last = String::new();
+    for _ in 0..REVISIONS / AT_A_TIME {
+        last = load(&model, "fast", &format!("{AT_A_TIME} 256"));
+        stored(&model, &last);
+        model.etcdctl(UNIT, &format!("--command-timeout 120s compact {last}"));
+    }
+    let revision = format!("revision={last}");
+    load(&model, "fill", "1000000 1");
+    let many = format!("revision={}", put(&model, "after all"));
+    stored(&model, many.trim_start_matches("revision="));
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    let reading = seconds(|| model.run_action(UNIT, &["list-changes", "since=1d", "prefix=none"]));
+    model.run_action(UNIT, &["restore-keys", "prefix=load/1", &revision]);
+    model.run_action(UNIT, &["restore", "check=true", &id, &many]);
+    let most = peaks(&model);
+    let line = format!("{BY_HAND}{BARE_LOOP} {TIMED} 1 >/dev/null; echo $(($(date +%s%N) - begun))");
+    let bare = model.shell(UNIT, &line).trim().parse::<f64>().unwrap() / 1e9 * f64::from(REVISIONS / TIMED);
+
+    let (whole, by_id) = (restore(&model, &[&id, &revision]), restore(&model, &[&id]));
+    let mut relay = move_store_away(&model);
+    let far = restore(&model, &[&id, &revision]);
+    relay.kill().and_then(|()| relay.wait()).unwrap();
+    vec![
+        row("restore of a million revisions, beside a bare loop", "s", &[(whole, bare)], 1.0 / 30.0),
+        row("the same, beside a restore by id and reading the log", "s", &[(whole, by_id + reading)], 2.0),
+        row("the same from a store 30 ms away, beside a near one", "s", &[(far, whole)], 2.0),
+        under("memory of a rebuild with a million keys", most["action restore"], 256.0),
+        row("`list-changes` over that log, beside the restore", "s", &[(reading, whole)], 1.0),
+        under("memory of `list-changes`", most["action list-changes"], 128.0),
+        under("memory of `restore-keys`", most["action restore-keys"], 128.0),
+    ]
+}
+
+fn the_log() -> [Vec<String>; 3] {
+    let model = cluster(PRESENT, 1, &["backup_schedule=yearly"]);
+    model.settle(1);
+    model.shell(UNIT, "mkdir /srv/backups");
+    model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
+    copy_load(&model, UNIT);
+    let write = || load(&model, "fast", "1 1");
+    let percentile = || load(&model, "steady", "8000").parse::<f64>().unwrap();
+    let pair = |_| {
+        model.shell(UNIT, "systemctl stop etcd-backup; rm -f /root/watching");
+        let mut watcher = model.start(&["ssh", UNIT, &format!("/root/load watch {MEMBER} >/dev/null")]);
+        wait_until("a watch", || model.shell(UNIT, "ls /root").contains("watching"));
+        let bare = percentile();
+        let revision = put(&model, "after all");
+        assert!(watcher.wait().unwrap().success());
+        model.shell(UNIT, "systemctl start etcd-backup");
+        stored(&model, &revision);
+        (percentile(), bare)
+    };
+    let percentiles: Vec<_> = (0..5).map(pair).collect();
+    let delays: Vec<_> = (0..3).map(|_| write()).map(|it| (seconds(|| stored(&model, &it)), 10.0)).collect();
+    [
+        row("99th percentile at 1,000 writes a second", "ms", &percentiles, 1.15),
+        row("from a write until the store lists it", "s", &delays, 1.0),
+        memory(&model, "under the log"),
+    ]
+}
+
+fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
+    let model = cluster(kind, 1, &["backup_schedule=yearly"]);
+    model.settle(1);
+    model.make_bucket(Bucket::MinioOnTrack2, None);
+    model.await_backups(UNIT, "last drill passed");
+    copy_load(&model, UNIT);
+    let fill = |words| load(&model, "fill", words);
+    let stored = |revision: &str| stored(&model, revision);
+    let used_s = || {
+        let line =
+            format!("awk '{{ print ($14 + $15) / 100 }}' /proc/{}/stat", model.server_pid(UNIT).trim());
+        model.shell(UNIT, &line).trim().parse::<f64>().unwrap()
+    };
+    // Returns the seconds from the answer to the last write until `arrive` has returned, and etcd's processor time.
+    let delete = |arrive: &mut dyn FnMut(&str)| {
+        let before_s = used_s();
+        model.etcdctl(UNIT, "--command-timeout 60s del /registry/ --prefix");
+        let revision = put(&model, "after all");
+        (seconds(|| arrive(&revision)), used_s() - before_s)
+    };
+    let (mut delays, mut costs) = (Vec::new(), Vec::new());
+    for _ in 0..3 {
+        stored(&fill("200000 1"));
+        let (delay_s, cost_s) = delete(&mut |revision| drop(stored(revision)));
+        model.shell(UNIT, "systemctl stop etcd-backup; rm -f /root/watching");
+        fill("200000 1");
+        let mut watcher = model.start(&["ssh", UNIT, &format!("/root/load watch {MEMBER} >/dev/null")]);
+        wait_until("a watch", || model.shell(UNIT, "ls /root").contains("watching"));
+        let (_, bare_s) = delete(&mut |_| assert!(watcher.wait().unwrap().success()));
+        model.shell(UNIT, "systemctl start etcd-backup");
+        delays.push((delay_s, 10.0));
+        costs.push((cost_s, bare_s));
+    }
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    fill("200000 1");
+    model.etcdctl(UNIT, "--command-timeout 60s del /registry/ --prefix");
+    let last = fill("1000 200000");
+    model.shell(UNIT, "systemctl start etcd-backup");
+    assert!(!stored(&last).contains("hole"));
+    let version = kind.channel.trim_end_matches("/stable");
+    vec![
+        row(&format!("until the store lists it, {version}"), "s", &delays, 1.0),
+        row(&format!("etcd's processor time, {version}"), "s", &costs, 2.0),
+        memory(&model, &format!("catching up, {version}")),
+    ]
+}
