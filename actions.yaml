@@ -77,6 +77,94 @@ restore:
         Also restore a database without a digest, such as a member's file or data directory. Its structure is checked,
         but not its values, and writes that only the member's log has are not restored.
   additionalProperties: false
+list-changes:
+  description: |
+    Show bursts of changes in the backups' log: when they happened, their revisions, how many keys were put and deleted,
+    and where. Without prefix or namespace it shows the largest bursts of deletions. It names the last revision before
+    the largest, and the command that brings its keys back. It shows no values, and changes nothing.
+  params:
+    since:
+      type: string
+      default: 1h
+      description: How far back to look, such as 30m, or from which time, such as 2026-12-26T05:00:00Z.
+    until:
+      type: string
+      default: ""
+      description: The end of that time, in the same forms. By default now.
+    prefix:
+      type: string
+      default: ""
+      description: The keys that begin with this.
+    namespace:
+      type: string
+      default: ""
+      description: The keys of this namespace of Kubernetes, in place of a prefix.
+    source:
+      type: string
+      default: ""
+      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+    identity:
+      type: string
+      default: ""
+      description: |
+        Where the private key for encrypted backups is: the id of a Juju secret that is granted to this application, or
+        the path of a file on the unit. Never the key itself. Empty: as in the option backup_identity.
+  additionalProperties: false
+restore-keys:
+  description: |
+    Put the keys that a prefix or a namespace had at an earlier revision back into the running cluster, byte for byte,
+    as new revisions. No other key changes. Keys with a lease, and keys that are written meanwhile, are left out.
+    Without confirm=true it only says what it would do. It can be repeated, and its result says how to take it back.
+  params:
+    prefix:
+      type: string
+      default: ""
+      description: The keys that begin with this.
+    namespace:
+      type: string
+      default: ""
+      description: The keys of this namespace of Kubernetes, in place of a prefix.
+    revision:
+      type: [string, integer]
+      default: ""
+      description: The key-value revision whose keys are meant, as list-changes names it.
+    time:
+      type: string
+      default: ""
+      description: In place of a revision, the last one that was seen by this time, such as 2026-12-26T05:00:00Z.
+    backup-id:
+      type: string
+      default: ""
+      description: A full backup from list-backups. Together with revision or time, the one from which the log is read.
+    source:
+      type: string
+      default: ""
+      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+    identity:
+      type: string
+      default: ""
+      description: |
+        Where the private key for encrypted backups is: the id of a Juju secret that is granted to this application, or
+        the path of a file on the unit. Never the key itself. Empty: as in the option backup_identity.
+    overwrite:
+      type: boolean
+      default: false
+      description: Also replace keys that exist with another value. Otherwise only absent keys are put.
+    confirm:
+      type: boolean
+      default: false
+      description: Do it. Without this, nothing is changed.
+    undo:
+      type: string
+      default: ""
+      description: Take back the run that has written these revisions, as its result or its log names them.
+  additionalProperties: false
+checkup:
+  description: |
+    Say what the cluster still lacks for production, with one line each for the version of etcd, the number of voters,
+    availability zones, backups, monitoring, the client port, and this unit's disk and room. Each line is ok, or says
+    what to run. It changes nothing.
+  additionalProperties: false
 create-backup:
   description: Take a full backup of this unit's member now, put it into the store, and read it back.
   params:

@@ -6,6 +6,7 @@ mod against_etcd;
 mod alarms;
 mod backups;
 mod call;
+mod checkup;
 mod clients;
 mod cluster;
 mod compact;
@@ -14,6 +15,7 @@ mod defrag;
 mod downgrade;
 mod health;
 mod install;
+mod list_changes;
 mod maintain;
 mod package_credentials;
 mod recover_quorum;
@@ -21,6 +23,7 @@ mod redact;
 mod remove_old_data;
 mod report;
 mod restore;
+mod restore_keys;
 mod snap_upgrade;
 mod snapshot;
 mod upgrade;
@@ -45,6 +48,7 @@ use crate::state;
 pub(crate) enum Action {
     AlarmDisarm,
     AlarmList,
+    Checkup,
     Compact(compact::Parameters),
     CreateBackup(backups::Create),
     Debug,
@@ -53,6 +57,7 @@ pub(crate) enum Action {
     Health,
     Install,
     ListBackups,
+    ListChanges(list_changes::Parameters),
     ListClients,
     Maintain,
     #[strum(serialize = "package-client-credentials", serialize = "package-client-certificates")]
@@ -61,6 +66,7 @@ pub(crate) enum Action {
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
     Restore(restore::Parameters),
+    RestoreKeys(restore_keys::Parameters),
     RevokeClient(clients::Revoke),
     SnapUpgrade(snap_upgrade::Parameters),
     Snapshot(snapshot::Parameters),
@@ -89,7 +95,8 @@ impl Action {
             RevokeClient(_) => Follows::Hook,
             PackageClientCredentials(_) | Restore(_) => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
-            | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) => Follows::Nothing,
+            | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
+            | RestoreKeys(_) => Follows::Nothing,
         }
     }
 
@@ -110,6 +117,7 @@ impl Action {
         match self.with_parameters(tools).await? {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
+            Action::Checkup => Ok(checkup::run(&world?.world).await),
             Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
             Action::CreateBackup(given) => backups::create(&machine().await?.host, &given, tools).await,
             Action::Debug => debug::run(context, &machine().await).await,
@@ -118,9 +126,10 @@ impl Action {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await
             }
-            Action::Health => health::run().await,
+            Action::Health => health::run(call).await,
             Action::Install => install::run(&world?, tools).await,
             Action::ListBackups => backups::list::run(&machine().await?.host).await,
+            Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
             Action::ListClients => Ok(clients::list(&world?.world)),
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
             Action::PackageClientCredentials(given) => {
@@ -135,6 +144,7 @@ impl Action {
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
+            Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
             Action::RevokeClient(given) => {
                 clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)
                     .await

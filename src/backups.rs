@@ -5,6 +5,7 @@
 //! files that say "Pure", and the simulation runs those: start with [`duty`] for the service, [`history`] for what a
 //! store means, and [`choice`] for a restore.
 
+pub(crate) mod bursts;
 pub(crate) mod by_time;
 pub(crate) mod catalog;
 pub(crate) mod choice;
@@ -22,13 +23,16 @@ mod memory;
 pub(crate) mod names;
 pub(crate) mod plan;
 pub(crate) mod progress;
+pub(crate) mod put_back;
 mod read_back;
+pub(crate) mod reader;
 pub(crate) mod rebuild;
 pub(crate) mod remembered;
 mod retention;
 mod room;
 pub(crate) mod seal;
 pub(crate) mod segment;
+pub(crate) mod selection;
 pub mod service;
 #[cfg(test)]
 mod simulation;

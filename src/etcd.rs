@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod against_etcd;
 mod alone;
+mod batch;
 mod capabilities;
 mod channel;
 pub mod cipher_suites;
@@ -35,6 +36,7 @@ mod version;
 mod wal;
 
 pub use alone::{Purpose, loopback, replaced_by_start_alone, start_alone, start_private};
+pub use batch::{Stored, Swap};
 pub use capabilities::{KEEPS_MEMBERS, WITHOUT_V2};
 pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
@@ -47,8 +49,8 @@ pub use damage::{damage, was_removed};
 #[cfg(test)]
 pub(crate) use database::fixtures;
 pub use database::{
-    Contents, Rebuilt, Roster, Survey, consistent_index, count_keys, describe, has_users, has_v3_store,
-    raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
+    Contents, Rebuilt, Roster, Survey, consistent_index, count_keys, describe, each_batch, has_users,
+    has_v3_store, raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
 pub use hash::Hash;

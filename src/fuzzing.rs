@@ -47,7 +47,7 @@ fn database(bytes: &[u8]) {
     let change = Change { key: b"a".to_vec(), value: Some(Vec::new()), lease: 1, lease_ttl_s: 0 };
     let Some(number) = contents.revision.checked_add(1) else { return };
     let revision = Revision { number, changes: vec![change], ..Revision::default() };
-    let rebuilt = Survey::of(&base, number).and_then(|mut survey| {
+    let rebuilt = Survey::of(&base, number, |_| true).and_then(|mut survey| {
         survey.add(&revision);
         let mut rebuilt = survey.write(&new)?;
         rebuilt.add(revision)?;

@@ -136,6 +136,8 @@ pub struct JujuFacts {
     pub model: String,
     /// Its name, likewise.
     pub model_name: String,
+    /// The availability zone of this unit's machine, if its cloud has any.
+    pub zone: Option<String>,
 }
 
 /// Juju leadership. It never means that this unit may start a cluster.

@@ -39,6 +39,7 @@ const BOUNDARIES: &[Boundary] = &[
             "src/relations",
             "src/step",
             "src/world",
+            "src/backups/bursts",
             "src/backups/by_time",
             "src/backups/catalog",
             "src/backups/choice",
@@ -51,7 +52,9 @@ const BOUNDARIES: &[Boundary] = &[
             "src/backups/memory",
             "src/backups/names",
             "src/backups/plan",
+            "src/backups/put_back",
             "src/backups/retention",
+            "src/backups/selection",
             "src/backups/view",
         ],
         forbidden: &[

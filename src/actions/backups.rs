@@ -109,7 +109,7 @@ impl Opened<'_> {
     }
 }
 
-fn workshop() -> Result<Workshop> {
+pub(super) fn workshop() -> Result<Workshop> {
     let path = Path::new(backups::WORK).join("action");
     Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))
 }

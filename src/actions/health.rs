@@ -5,12 +5,15 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures_util::future::join_all;
 
+use super::call::Call;
 use super::report::{Report, Results};
 use super::{alarms, cluster};
 use crate::clock;
 use crate::etcd::{self, Member, MemberId};
 use crate::host;
+use crate::juju::Status;
 use crate::observe::{self, Local};
+use crate::reconcile::{fast_path, remembered};
 use crate::relations::gates::Anchor;
 use crate::world::backups::Standing;
 use crate::world::{Etcd, Health, Membership, OwnServer};
@@ -18,15 +21,43 @@ use crate::world::{Etcd, Health, Membership, OwnServer};
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
-pub(super) async fn run() -> Result<Report> {
+/// How a status begins that this action has set.
+const FAILED: &str = "The action health has failed: ";
+
+pub(super) async fn run(call: Call<'_>) -> Result<Report> {
+    let tools = call.tools;
     let mut look = observe::local().await?;
+    if let Membership::Unconfirmed { .. } = look.etcd.membership {
+        tools.progress("no quorum answers; asking each member, and waiting for an election").await;
+    }
     let reads = reads(&look).await;
     if let Membership::Unconfirmed { .. } = look.etcd.membership {
         tokio::time::sleep(cluster::ELECTION).await;
         look = observe::local().await?;
     }
     weigh(&mut look.etcd, &reads);
-    report(&look).await
+    let report = report(&look).await?;
+    // Juju sorts the results by name, and shows the log before them.
+    tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
+    if let Err(error) = follow(report.failure.as_deref(), call).await {
+        tracing::warn!(error = format!("{error:#}"), "could not update the status; the next check will");
+    }
+    Ok(report)
+}
+
+/// A unit does not go on saying that all is well, nor that it is not. A failure changes nothing but the status, which
+/// the next hook sets anew.
+async fn follow(failure: Option<&str>, call: Call<'_>) -> Result<()> {
+    let (is_active, message) = call.tools.status_get().await?;
+    match failure {
+        Some(why) if is_active => {
+            remembered::forget()?;
+            fast_path::forget()?;
+            Ok(call.tools.status_set(&Status::blocked(format!("{FAILED}{why}"))).await?)
+        }
+        None if message.starts_with(FAILED) => call.reconcile().await,
+        _ => Ok(()),
+    }
 }
 
 /// Whether each voter that looks healthy by its status serves a read. Hooks do not ask this: it takes long, and the
@@ -93,7 +124,9 @@ async fn report(look: &Local) -> Result<Report> {
     // A sick member may be why the alarms cannot be listed.
     let is_explained = has_sick && look.etcd.alarms.known().is_none();
     let failure = if let Some(cause) = without_quorum {
-        Some(format!("the cluster has no quorum: {cause}; bring the missing machines back"))
+        Some(format!(
+            "the cluster has no quorum: {cause}; bring the missing machines back, or if they are lost for good, run the action recover-quorum"
+        ))
     } else if !look.etcd.has_no_alarms() && !is_explained {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))
     } else {

@@ -6,7 +6,7 @@
 
 mod attached;
 mod check;
-mod stored;
+pub(super) mod stored;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,11 +14,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use self::attached::{Attached, Origin};
+use self::attached::{Attached, KUBERNETES, Origin};
 use self::stored::Wish;
 use super::call::Call;
 use super::cluster::own_client;
-use super::report::{HOME, Report, target};
+use super::report::{HOME, Report, Results, target};
 use crate::act;
 use crate::clock;
 use crate::data::backup::{self, Progress};
@@ -81,7 +81,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         bail!(why);
     }
     let target = (!parameters.skip_backup).then(|| target(&parameters.target)).transpose()?;
-    let attached = Attached::unpack(origin, &world, tools).await?;
+    let attached = Attached::unpack(origin, &world, false, tools).await?;
     let plan = attached.plan(&world).await?;
     if let Fence::Impossible(why) = plan.fence {
         tools.progress(&unfenced(why)).await;
@@ -109,7 +109,9 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     };
     let exchanged = exchanged.await;
     let mut results = attached.results(&plan, built.admitted.as_deref());
-    let mut warnings = attached.warnings();
+    let mut warnings: Vec<String> =
+        attached.warnings().into_iter().chain(attached.later_etcd(&world)).collect();
+    results.extend(afterwards(&world, &attached, saved.as_deref()));
     // Otherwise the unit's status would count it as old data.
     drop(attached);
     if exchanged.is_err() {
@@ -126,6 +128,29 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     ];
     results.extend(optional.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
     Ok(Report::of(results))
+}
+
+/// What the operator has lost, has still to do, and can do about it.
+fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Results {
+    let others: Vec<String> = world.peers.existing().map(|(unit, _)| unit.to_string()).collect();
+    let rejoin =
+        (!others.is_empty()).then(|| format!("wait until {} have joined again; ", others.join(", ")));
+    let next = format!("{}with Kubernetes, {KUBERNETES}", rejoin.unwrap_or_default());
+    let has_log =
+        world.host.backups.as_ref().and_then(|it| it.settings.as_ref()).is_some_and(|it| it.log_window_s > 0);
+    let undo = match (world.own_status().filter(|_| has_log), saved) {
+        (_, Some(saved)) => format!("attach {} as the snapshot, and run restore", saved.display()),
+        (Some(own), None) => {
+            format!("run restore revision={}, or a later one from list-backups", own.revision)
+        }
+        (None, None) => {
+            "attach the file snap/db of the old data as the snapshot, and run restore skip-hash-check=true"
+                .to_owned()
+        }
+    };
+    let lost = [("gave-up", attached.given_up()), ("undo", undo)];
+    let all = lost.into_iter().filter(|_| world.host.data == Data::Present).chain([("next", next)]);
+    all.map(|(key, value)| (format!("restore.{key}"), value)).collect()
 }
 
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only

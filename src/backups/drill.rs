@@ -9,7 +9,9 @@ use super::kinship::Kinship;
 use super::listing::{self, Depth};
 use super::names::Drill;
 use super::plan::{self, Plan};
-use super::rebuild::{Rebuild, Unsound};
+use super::reader::Unsound;
+use super::rebuild::Rebuild;
+use super::selection::Selection;
 use super::{history, member, remembered, room};
 use crate::etcd::{self, Hash};
 
@@ -61,7 +63,7 @@ pub(crate) async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drill
 
 async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {
     // The hash covers the history since the last compaction.
-    rebuild.write(plan, wanted.compacted).await?;
+    rebuild.write(plan, wanted.compacted, &Selection::All).await?;
     let found = rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(Some(plan.revision)).await?)).await?;
     ensure!(
         found.compacted == wanted.compacted,

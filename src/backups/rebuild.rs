@@ -1,38 +1,25 @@
 //! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a
 //! later one, writes a new database from it and the log. Invariant: the result has exactly the planned revision.
-//!
-//! The log stays packed on the disk, and is unpacked one segment at a time.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Error, Result, ensure};
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::task::spawn_blocking;
 
-use super::by_time::Stretch;
-use super::names::{Point, Segment};
+use super::names::Point;
 use super::plan::Plan;
 use super::progress::Progress;
+use super::reader::{Reader, STEP, Unsound, parts};
 use super::seal::Keys;
+use super::selection::Selection;
 use super::store::Store;
-use super::{listing, room, segment};
+use super::{listing, room};
 use crate::data::restoring::archive::DATABASE;
 use crate::data::restoring::{v3, versions};
 use crate::etcd::{self, Client, Revision, Survey, Version};
 use crate::host::files;
-
-/// Segments that are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
-const AT_ONCE: usize = 16;
-/// Segments that are unpacked at a time.
-const AHEAD: usize = 2;
-/// The room that must be left before more is downloaded or written, in bytes.
-const STEP: u64 = (AT_ONCE * segment::FULL) as u64;
-
-/// The context of an error that is the fault of the backups, not of this machine or of the way to the store.
-#[derive(Debug, derive_more::Display)]
-pub(super) struct Unsound(pub String);
 
 pub(crate) struct Rebuild<'a> {
     pub store: &'a Store,
@@ -45,6 +32,10 @@ pub(crate) struct Rebuild<'a> {
 }
 
 impl Rebuild<'_> {
+    pub fn reader(&self) -> Reader<'_> {
+        Reader { store: self.store, keys: self.keys, workshop: self.workshop, progress: self.progress }
+    }
+
     fn database(&self) -> PathBuf {
         self.workshop.join(DATABASE)
     }
@@ -55,20 +46,21 @@ impl Rebuild<'_> {
         if plan.segments.is_empty() {
             return self.unpack(plan).await.map(|()| plan.full.id);
         }
-        let reached = self.write(plan, plan.revision).await?;
+        let reached = self.write(plan, plan.revision, &Selection::All).await?;
         let served = self.on_scratch(async |client| Ok(client.confirm_quorum().await?)).await?;
         // A lease may run out on a busy machine.
         ensure!(served >= plan.revision, "etcd serves the rebuilt data at revision {served}");
         Ok(reached)
     }
 
-    /// Leaves a database of the planned revision in the workshop, with its history from the revision `compacted` on.
-    pub async fn write(&self, plan: &Plan, compacted: i64) -> Result<Point> {
+    /// Leaves a database of the planned revision in the workshop, with the selected keys and their history from the
+    /// revision `compacted` on.
+    pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
         self.unpack(plan).await?;
-        self.download(&plan.source, &plan.segments).await?;
+        self.reader().download(&plan.source, &plan.segments).await?;
         let (base, path) = (self.workshop.join("base"), self.database());
         std::fs::rename(&path, &base)?;
-        let (bytes, from) = (base.metadata()?.len(), base.clone());
+        let (bytes, from, only) = (base.metadata()?.len(), base.clone(), selection.clone());
         let damaged = |error: io::Error| match error.kind() {
             io::ErrorKind::InvalidData => {
                 Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
@@ -77,28 +69,35 @@ impl Rebuild<'_> {
         };
 
         self.progress.say("reading the full backup");
-        let mut survey = spawn_blocking(move || Survey::of(&from, compacted)).await?.map_err(damaged)?;
+        let mut survey = spawn_blocking(move || Survey::of(&from, compacted, move |key| only.has(key)))
+            .await?
+            .map_err(damaged)?;
         let mut reached = plan.full.id;
         let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
-        let parts = parts(plan, |first, _| survey.needs(first));
-        self.read(&plan.source, &parts, "reading the log", |revisions| {
-            revisions.iter().inspect(|it| note(it)).for_each(|it| survey.add(it));
-            Ok(())
-        })
-        .await?;
+        let first = parts(plan, |first, _| survey.needs(first));
+        self.reader()
+            .read(&plan.source, &first, "reading the log", |revisions| {
+                for revision in &revisions {
+                    note(revision);
+                    survey.add(revision);
+                }
+                Ok(())
+            })
+            .await?;
 
         self.progress.say("writing the keys of the full backup");
         room::check(self.workshop, bytes)?;
         let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
-        let parts = self::parts(plan, |first, last| rebuilt.needs(first, last));
-        self.read(&plan.source, &parts, "writing the keys of the log", |revisions| {
-            room::check(self.workshop, STEP)?;
-            revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
-        })
-        .await?;
+        let second = parts(plan, |first, last| rebuilt.needs(first, last));
+        self.reader()
+            .read(&plan.source, &second, "writing the keys of the log", |revisions| {
+                room::check(self.workshop, STEP)?;
+                revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+            })
+            .await?;
         spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
 
-        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.path(segment)))?;
+        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.reader().path(segment)))?;
         files::remove_if_exists(base)?;
         let revision = etcd::describe(&self.database())?.revision;
         ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
@@ -153,81 +152,6 @@ impl Rebuild<'_> {
         })?;
         versions::check(&self.database(), Some(self.etcd.1))
     }
-
-    /// When each revision of a segment has happened.
-    pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
-        self.download(source, &[*segment]).await?;
-        let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
-            // Format 1 knows only when a revision has arrived.
-            first: Point { revision, at_ms: if segment.timeline.is_proved() { after_ms } else { at_ms } },
-            last: Point { revision, at_ms },
-        };
-        let (mut all, whole) = (Vec::new(), [(*segment, 0, i64::MAX)]);
-        let take = |revisions: Vec<Revision>| {
-            all.extend(revisions.into_iter().map(stretch));
-            Ok(())
-        };
-        self.read(source, &whole, "reading the log", take).await?;
-        Ok(all)
-    }
-
-    fn path(&self, segment: &Segment) -> PathBuf {
-        self.workshop.join(segment.name())
-    }
-
-    async fn download(&self, source: &str, segments: &[Segment]) -> Result<()> {
-        let download = async |segment: &Segment| {
-            room::check(self.workshop, STEP)?;
-            let (mut file, name) =
-                (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
-            self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await
-        };
-        let (mut downloads, mut done) = (stream::iter(segments).map(download).buffer_unordered(AT_ONCE), 0);
-        while downloads.try_next().await?.is_some() {
-            done += 1;
-            self.progress.count("downloading the log", done, segments.len() as u64, "objects");
-        }
-        Ok(())
-    }
-
-    /// Gives `take` the revisions of each part in turn, from its downloaded segment.
-    async fn read(
-        &self,
-        source: &str,
-        parts: &[Part],
-        phase: &'static str,
-        mut take: impl FnMut(Vec<Revision>) -> Result<()>,
-    ) -> Result<()> {
-        let unpack = |&(segment, first, last): &Part| {
-            let (path, keys, name) =
-                (self.path(&segment), self.keys.clone(), format!("{source}/{}", segment.object()));
-            spawn_blocking(move || {
-                let read =
-                    segment::read(BufReader::with_capacity(1 << 17, File::open(path)?), &segment, &keys);
-                let mut revisions = read.context(Unsound(format!("cannot use {name}")))?;
-                revisions.retain(|it| (first..=last).contains(&it.number));
-                anyhow::Ok(revisions)
-            })
-        };
-        let (mut unpacked, mut done) = (stream::iter(parts).map(unpack).buffered(AHEAD), 0);
-        while let Some(revisions) = unpacked.try_next().await? {
-            take(revisions?)?;
-            done += 1;
-            self.progress.count(phase, done, parts.len() as u64, "objects");
-        }
-        Ok(())
-    }
-}
-
-/// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.
-type Part = (Segment, i64, i64);
-
-/// The parts of a plan's log that are `needed`, given their first and last revisions.
-fn parts(plan: &Plan, needed: impl Fn(i64, i64) -> bool) -> Vec<Part> {
-    let firsts = [plan.full.id].into_iter().chain(plan.segments.iter().map(|it| it.last));
-    let part =
-        |(before, it): (Point, &Segment)| (*it, before.revision + 1, it.last.revision.min(plan.revision));
-    firsts.zip(&plan.segments).map(part).filter(|(_, first, last)| needed(*first, *last)).collect()
 }
 
 fn is_disk_full(error: &Error) -> bool {

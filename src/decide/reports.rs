@@ -1,5 +1,6 @@
 //! What the unit tells operators, related applications and monitoring.
 
+pub(crate) mod checkup;
 mod collector;
 pub(crate) mod housekeeping;
 pub(crate) mod monitor;

@@ -17,7 +17,7 @@ mod revisions;
 mod roster;
 mod writer;
 
-pub use keys::{count_keys, verify};
+pub use keys::{count_keys, each_batch, verify};
 pub use pages::starts_like_database;
 pub use rebuild::{Rebuilt, Survey};
 pub use revisions::raise_revision;

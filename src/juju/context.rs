@@ -83,6 +83,8 @@ pub struct Context {
     pub model_uuid: Option<String>,
     /// The model's name.
     pub model_name: Option<String>,
+    /// The availability zone of this unit's machine.
+    pub zone: Option<String>,
     /// The model's proxies.
     pub proxies: Proxies,
 }
@@ -121,6 +123,7 @@ impl Context {
             relation: relation(&var)?,
             model_uuid: var("JUJU_MODEL_UUID"),
             model_name: var("JUJU_MODEL_NAME"),
+            zone: var("JUJU_AVAILABILITY_ZONE"),
             proxies: proxies::read(var),
         })
     }

@@ -199,6 +199,13 @@ impl Tools {
         Ok(goal["relations"][endpoint][application]["status"] == "broken")
     }
 
+    /// Whether this unit's status is `active`, and its message.
+    /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-get/>
+    pub async fn status_get(&self) -> Result<(bool, String), ToolError> {
+        let shown: Value = self.ask("status-get", ["--include-data"], parse::typed).await?;
+        Ok((shown["status"] == "active", shown["message"].as_str().unwrap_or_default().to_owned()))
+    }
+
     /// Sets this unit's status immediately.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-set/>
     pub async fn status_set(&self, status: &Status) -> Result<(), ToolError> {

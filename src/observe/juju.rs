@@ -111,6 +111,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         related,
         unread,
         model: context.model_uuid.clone().unwrap_or_default(),
+        zone: context.zone.clone(),
         model_name: context.model_name.clone().unwrap_or_default(),
     };
     Ok(Facts {

@@ -53,6 +53,8 @@ pub struct UnitRecord {
     pub reached_at: BTreeMap<String, String>,
     /// `inherited-relations`: the tags of those that the earlier charm has served, separated by commas.
     pub inherited: BTreeSet<String>,
+    /// `availability-zone`: that of its machine.
+    pub zone: Option<String>,
 }
 
 /// The key for the recovery of the quorum, in a unit's and in the application's databag.
@@ -83,6 +85,7 @@ impl UnitRecord {
         let removed = text("removed-members").unwrap_or_default();
         UnitRecord {
             address: text("db-ingress-address"),
+            zone: text("availability-zone"),
             peer_url: text("peer-url"),
             client_url: text("client-url"),
             member: text("member-id").and_then(|id| id.parse().ok()),
@@ -121,6 +124,7 @@ impl UnitRecord {
         let inherited: Vec<&str> = self.inherited.iter().map(String::as_str).collect();
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
+            ("availability-zone".to_owned(), self.zone.clone()),
             ("peer-url".to_owned(), self.peer_url.clone()),
             ("client-url".to_owned(), self.client_url.clone()),
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
@@ -244,6 +248,7 @@ mod tests {
             version: "3.5.16".parse().ok(),
             quota: Some(8 << 30),
             serves_v2: true,
+            zone: Some("zone-a".into()),
             prepared_for: "3.6".parse().ok(),
             mark: "1 etcd/0".parse().ok(),
             log: "3 4711".parse().ok(),

@@ -18,6 +18,9 @@ use crate::observe;
 use crate::world::World;
 use crate::world::room::SPARE_BYTES;
 
+/// What Kubernetes needs after a restore; its API servers reload by themselves.
+pub(super) const KUBERNETES: &str = "start the controller managers and schedulers, and restart the kubelets";
+
 /// Where it comes from.
 pub(super) enum Origin<'a> {
     /// The `snapshot` resource.
@@ -52,7 +55,12 @@ pub(super) struct Attached {
 }
 
 impl Attached {
-    pub async fn unpack(origin: Origin<'_>, world: &World, tools: &Tools) -> Result<Attached> {
+    pub async fn unpack(
+        origin: Origin<'_>,
+        world: &World,
+        is_check: bool,
+        tools: &Tools,
+    ) -> Result<Attached> {
         let home = Path::new(&world.host.place.data).join(swap::WORKSHOP);
         let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         let (content, rebuilt) = match origin {
@@ -64,8 +72,9 @@ impl Attached {
                 (tokio::task::spawn_blocking(extracting).await??, None)
             }
             Origin::Store(wish) => {
-                let rebuilt =
-                    Box::pin(wish.rebuild(world, &home, tools)).await.context("nothing was changed")?;
+                let rebuilt = Box::pin(wish.rebuild(world, &home, is_check, tools))
+                    .await
+                    .context("nothing was changed")?;
                 let (bytes, format) =
                     (home.join(archive::DATABASE).metadata()?.len(), "backup in the store".to_owned());
                 let warning = rebuilt.warning.clone();
@@ -84,6 +93,19 @@ impl Attached {
     /// Which backup and revision it is, if it comes from the store.
     pub fn facts(&self) -> impl Iterator<Item = (&'static str, String)> {
         self.rebuilt.iter().flat_map(|rebuilt| rebuilt.facts.clone())
+    }
+
+    /// What the cluster loses by it.
+    pub fn given_up(&self) -> String {
+        let known = self.rebuilt.as_ref().and_then(|rebuilt| rebuilt.given_up.clone());
+        known.unwrap_or_else(|| "all writes that the snapshot lacks; how many is unknown".to_owned())
+    }
+
+    /// Which later etcd it comes from, if it does.
+    pub fn later_etcd(&self, world: &World) -> Option<String> {
+        let (own, installed) = (self.contents.version?, world.installed_minor()?);
+        (own > installed)
+            .then(|| format!("the data comes from etcd {own}, which is later than the installed {installed}"))
     }
 
     /// The public keys that the application's backups inherit from it.

@@ -1,12 +1,12 @@
 //! `restore check=true`: what the attached file or the backup is, and what a restore would do. It changes nothing, and fails
 //! if the restore would be refused.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use super::super::alarms::in_words;
 use super::super::report::{Report, Results};
-use super::attached::{Attached, Origin};
-use crate::decide::disasters::restore_plan::{Fence, Plan, unfenced};
+use super::attached::{Attached, KUBERNETES, Origin};
+use crate::decide::disasters::restore_plan::{self, Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
 use crate::juju::Tools;
 use crate::world::{Data, World};
@@ -14,8 +14,12 @@ use crate::world::{Data, World};
 pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Result<Report> {
     // Unpacking would create the directory where snapd puts its link.
     ensure!(world.installed_version().is_some(), "etcd is not installed on this unit yet: see its status");
+    // Rebuilding takes long, and the answer is known.
+    if let (Origin::Store(_), Some(why)) = (&origin, restore_plan::why_not_here(world)) {
+        bail!(why);
+    }
     tools.progress("unpacking and checking the snapshot").await;
-    let attached = Attached::unpack(origin, world, tools).await?;
+    let attached = Attached::unpack(origin, world, true, tools).await?;
     let plan = attached.plan(world).await;
     let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let (bytes, quota) = (attached.content.bytes(), plan.as_ref().map_or(in_effect, |plan| plan.quota));
@@ -42,7 +46,10 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
         said.into_iter().map(|(key, value)| (format!("snapshot.{key}"), value)).collect();
     if let Ok(plan) = &plan {
         results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
-        let warnings = attached.warnings();
+        results
+            .extend((world.host.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())));
+        let warnings: Vec<String> =
+            attached.warnings().into_iter().chain(attached.later_etcd(world)).collect();
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
     }
     Ok(Report::ended(results, plan.map(drop)))
@@ -53,6 +60,7 @@ fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
     let (unit, contents) = (&world.unit, &attached.contents);
     let others: Vec<String> = world.peers.existing().map(|(other, _)| other.to_string()).collect();
     let all = [
+        Some("with Kubernetes, you first stop every kube-controller-manager and kube-scheduler".to_owned()),
         (!contents.alarms.is_empty()).then(|| "the snapshot's alarms are disarmed".to_owned()),
         contents.has_users.then(|| "the charm's user gets the role root if it lacks it".to_owned()),
         match plan.fence {
@@ -68,6 +76,7 @@ fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
         )),
         (!others.is_empty())
             .then(|| format!("the other units set their data aside and join: {}", others.join(", "))),
+        Some(format!("with Kubernetes, you then {KUBERNETES}")),
     ];
     all.into_iter().flatten().collect()
 }

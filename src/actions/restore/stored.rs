@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
+use crate::backups::bursts::Tally;
 use crate::backups::by_time::{self, Read};
 use crate::backups::catalog::Source;
 use crate::backups::choice::{self, Living, Until};
@@ -19,6 +20,7 @@ use crate::backups::names::{self, Point};
 use crate::backups::plan::Plan;
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
+use crate::backups::selection::Selection;
 use crate::backups::{member, times};
 use crate::data::restoring::archive::DATABASE;
 use crate::juju::Tools;
@@ -47,10 +49,12 @@ impl Default for Wish {
 }
 
 /// What was rebuilt.
-pub(super) struct Rebuilt {
+pub(crate) struct Rebuilt {
     /// Result keys and their values.
     pub facts: Vec<(&'static str, String)>,
     pub warning: Option<String>,
+    /// What the cluster has changed since, in words, if it is the cluster of these backups.
+    pub given_up: Option<String>,
     /// The public keys that this application's backups have to inherit.
     pub recipients: Vec<String>,
 }
@@ -58,12 +62,43 @@ pub(super) struct Rebuilt {
 impl Wish {
     /// Whether it names anything in the store; otherwise the attached file is meant.
     pub fn is_given(&self) -> Result<bool> {
-        let is_given = self.until()? != Until::Backup || !self.backup_id.is_empty();
+        let is_given = self.names_a_state()?;
         ensure!(
             is_given || (self.source.is_empty() && self.identity.is_empty()),
             "say what to restore from the store too: backup-id=, revision=, time=, or revision=latest"
         );
         Ok(is_given)
+    }
+
+    /// The last state of this application in the store, or of another.
+    pub fn latest(source: &str) -> Wish {
+        Wish { revision: LATEST.into(), source: source.to_owned(), ..Wish::default() }
+    }
+
+    /// A revision of this application, with the same private key.
+    pub fn of_this_cluster(&self, revision: i64) -> Wish {
+        Wish { revision: revision.into(), identity: self.identity.clone(), ..Wish::default() }
+    }
+
+    /// Whether it says which state is meant.
+    pub fn names_a_state(&self) -> Result<bool> {
+        Ok(self.until()? != Until::Backup || !self.backup_id.is_empty())
+    }
+
+    /// These parameters as they follow in another command.
+    pub fn words(source: &str, identity: &str) -> String {
+        let word = |(name, value): (&str, &str)| Some(format!(" {name}={}", shlex::try_quote(value).ok()?));
+        [("source", source), ("identity", identity)]
+            .into_iter()
+            .filter(|it| !it.1.is_empty())
+            .filter_map(word)
+            .collect()
+    }
+
+    /// Its own, and the backup that it names.
+    pub fn own_words(&self) -> String {
+        let backup = self.backup().ok().flatten().map(|id| format!(" backup-id={id}"));
+        Wish::words(&self.source, &self.identity) + &backup.unwrap_or_default()
     }
 
     fn until(&self) -> Result<Until> {
@@ -100,21 +135,64 @@ impl Wish {
             .with_context(|| format!("backup-id: {id:?}; accepted: latest, or an id from list-backups"))
     }
 
-    /// Leaves the snapshot in the workshop.
-    pub async fn rebuild(&self, world: &World, workshop: &Path, tools: &Tools) -> Result<Rebuilt> {
-        let (opened, progress) = (Opened::of(&world.host)?, Progress::default());
-        let (until, backup) = (self.until()?, self.backup()?);
-        let version = world.installed_version().context("etcd is not installed on this unit yet")?;
-        let keys = opened.keys(&self.identity, tools).await?;
-        let mut source = self.source(&opened, backup).await?;
-        let living = living(&opened, &mut source, until, world).await?;
-        let mut histories = history::all(&source);
+    /// What the store has of the application that is meant, and what this unit's member says about it.
+    pub async fn source(&self, opened: &Opened<'_>, world: &World) -> Result<(Source, Option<Living>)> {
+        let mut source = self.find(opened, self.backup()?).await?;
+        let living = living(opened, &mut source, self.until()?, world).await?;
+        Ok((source, living))
+    }
+
+    /// How to get there, and a warning if that may not be what was meant.
+    async fn plan(
+        &self,
+        source: &Source,
+        living: Option<Living>,
+        rebuild: &Rebuild<'_>,
+    ) -> Result<(Plan, Option<String>)> {
+        let (until, backup, mut histories) = (self.until()?, self.backup()?, history::all(source));
         histories.retain(|history| backup.is_none_or(|id| history.fulls.iter().any(|full| full.id == id)));
-        let etcd = (&*host::etcd_programs(), &version);
+        let read = read_times(rebuild, &histories, until).await?;
+        choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)
+    }
+
+    /// Leaves a database with only these keys in the workshop. Returns their revision, and perhaps a warning.
+    pub async fn keys(
+        &self,
+        world: &World,
+        selection: &Selection,
+        workshop: &Path,
+        progress: &Progress,
+        tools: &Tools,
+    ) -> Result<(i64, Option<String>)> {
+        let (opened, version) = (Opened::of(&world.host)?, installed(world)?);
+        let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
+        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, workshop, progress };
+        let (source, living) = self.source(&opened, world).await?;
+        let (plan, warning) = self.plan(&source, living, &rebuild).await?;
+        rebuild.write(&plan, plan.revision, selection).await?;
+        Ok((plan.revision, warning))
+    }
+
+    /// Leaves the snapshot in the workshop. `counts`: also read the log of what would be given up.
+    pub async fn rebuild(
+        &self,
+        world: &World,
+        workshop: &Path,
+        counts: bool,
+        tools: &Tools,
+    ) -> Result<Rebuilt> {
+        let (opened, version, progress) = (Opened::of(&world.host)?, installed(world)?, Progress::default());
+        let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
         let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, workshop, progress: &progress };
-        let read = read_times(&rebuild, &histories, until).await?;
-        let (plan, warning) = choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)?;
+        let (backup, (source, living)) = (self.backup()?, self.source(&opened, world).await?);
+        let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
+        let given_up = match living {
+            Some(living) => {
+                telling(given_up(&rebuild, &source, (&plan, living), counts), &progress, tools).await
+            }
+            None => None,
+        };
         // On the day of the disaster the new application has backups too, and they are the latest.
         if self.source.is_empty() && backup.is_none() && etcd::count_keys(&workshop.join(DATABASE))? == 0 {
             let others = others(&opened).await.unwrap_or_else(|_| vec!["see list-backups".to_owned()]);
@@ -132,11 +210,11 @@ impl Wish {
             ("source-revision", reached.revision.to_string()),
             ("source-time", times::text(reached.at_ms)),
         ];
-        Ok(Rebuilt { facts, warning, recipients: inherited(&rebuild, &plan, world).await? })
+        Ok(Rebuilt { facts, warning, given_up, recipients: inherited(&rebuild, &plan, world).await? })
     }
 
     /// The application to restore from. Only a backup's id that its own folder lacks is looked for in the others.
-    async fn source(&self, opened: &Opened<'_>, backup: Option<Point>) -> Result<Source> {
+    async fn find(&self, opened: &Opened<'_>, backup: Option<Point>) -> Result<Source> {
         let (store, named) = (&opened.store, self.source.trim_matches('/'));
         let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
         ensure!(named.is_empty() || names::is_source(named), unknown());
@@ -157,6 +235,52 @@ impl Wish {
             "backup-id: the store has no backup {id}, or not its manifest {id}.json; list-backups shows what it has"
         )
     }
+}
+
+fn installed(world: &World) -> Result<etcd::Version> {
+    world.installed_version().context("etcd is not installed on this unit yet")
+}
+
+/// The changes after a plan's revision, if the cluster has gone on from there. They are only `counted` and located on
+/// request, which reads the rest of the log. A failure to do so is no reason to refuse a restore.
+async fn given_up(
+    rebuild: &Rebuild<'_>,
+    source: &Source,
+    (plan, living): (&Plan, Living),
+    is_counted: bool,
+) -> Option<String> {
+    let is_ancestor = |history: &History<'_>| {
+        history.parts.iter().any(|(it, last)| it.id == plan.timeline && plan.revision <= *last)
+    };
+    let mut source = source.clone();
+    history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
+    let revisions =
+        format!("{} revisions after revision {}", (living.revision - plan.revision).max(0), plan.revision);
+    if !is_counted || living.revision <= plan.revision {
+        return Some(revisions);
+    }
+    let (mut places, mut reached) = (Tally::default(), plan.revision);
+    let count = async {
+        if plan.timeline.is_proved() {
+            listing::await_revision(rebuild.store, &mut source, living.revision, Depth::All).await?;
+        }
+        let later: Vec<_> = history::newest(&source).iter().flat_map(|it| it.chain(plan.revision)).collect();
+        let take = |revision: etcd::Revision| {
+            for change in revision.changes.iter().filter(|_| revision.number > plan.revision) {
+                places.add(Selection::around(&change.key).to_string(), 1);
+                reached = revision.number;
+            }
+        };
+        rebuild.reader().each_revision(&source.name, &later, take).await
+    };
+    Some(match count.await {
+        Err(error) => format!("{revisions}, whose changes cannot be counted: {error:#}"),
+        Ok(()) if reached == plan.revision => format!("{revisions}, which are not in the log"),
+        Ok(()) if reached < living.revision => {
+            format!("{revisions}; up to {reached} they have {} changes: {places}", places.total)
+        }
+        Ok(()) => format!("{} changes after revision {}: {places}", places.total, plan.revision),
+    })
 }
 
 /// The other applications that have something in the store.
@@ -207,7 +331,7 @@ async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Unt
     let mut read = Read::new();
     if let (Until::Time(at_ms), Some(history)) = (until, histories.first()) {
         for segment in by_time::to_read(histories, at_ms) {
-            read.insert(segment, rebuild.times(&history.source.name, &segment).await?);
+            read.insert(segment, rebuild.reader().times(&history.source.name, &segment).await?);
         }
     }
     Ok(read)

@@ -21,8 +21,10 @@ use crate::backups::history::{self, History};
 use crate::backups::listing::{self, Depth};
 use crate::backups::plan::{Plan, to_revision};
 use crate::backups::progress::Progress;
-use crate::backups::rebuild::{Rebuild, Unsound};
+use crate::backups::reader::Unsound;
+use crate::backups::rebuild::Rebuild;
 use crate::backups::seal::Keys;
+use crate::backups::selection::Selection;
 use crate::backups::spool::Spool;
 use crate::backups::store::Store;
 use crate::etcd::test_server::{self, Binaries, Pki, Server, eventually};
@@ -286,7 +288,10 @@ impl Stage {
                 let revision = wanted.revision;
                 let hash = async |scratch: &Client| Ok(scratch.hash_at(Some(revision)).await?);
                 let replay = async |rebuild: &Rebuild<'_>, plan: &Plan| {
-                    Ok((rebuild.write(plan, wanted.compacted).await?, rebuild.on_scratch(hash).await?))
+                    Ok((
+                        rebuild.write(plan, wanted.compacted, &Selection::All).await?,
+                        rebuild.on_scratch(hash).await?,
+                    ))
                 };
                 let (reached, found) = Box::pin(self.rebuilt(history, revision, replay)).await.unwrap();
                 assert_eq!((reached.revision, found), (revision, wanted));

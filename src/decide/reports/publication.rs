@@ -209,6 +209,7 @@ fn own_record(w: &World) -> UnitRecord {
         is_data_lost: false,
         removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
+        zone: w.zone.clone(),
         inherited: w.inherited_relations(),
     }
 }

@@ -74,6 +74,7 @@ pub(crate) fn first_hook(number: u32) -> World {
         unread: vec![],
         model: "m".into(),
         model_name: "prod".into(),
+        zone: None,
     };
     World {
         juju,
@@ -277,6 +278,7 @@ pub(crate) fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             removed: BTreeSet::new(),
             reached_at: BTreeMap::new(),
             inherited: BTreeSet::new(),
+            zone: None,
         },
         ingress: Some(address),
         request: None,

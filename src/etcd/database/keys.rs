@@ -10,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::pages::{Item, Pages, damaged};
 use super::revisions::{RECORDS, Revision, compacted};
+use crate::etcd::batch::{BATCH_BYTES, BATCH_KEYS, Stored};
 use crate::etcd::records::{KeyValue, decode};
 
 /// etcd has about a dozen.
@@ -58,6 +59,31 @@ fn revision_of(record: &Item<'_>) -> io::Result<i64> {
         return Err(damaged("the record of a key belongs to another revision"));
     }
     Ok(number)
+}
+
+/// Gives `take` the keys of a database that has no history, as many at a time as fit into one request, until it returns
+/// false.
+pub fn each_batch(database: &Path, mut take: impl FnMut(Vec<Stored>) -> bool) -> io::Result<()> {
+    let (pages, mut batch, mut bytes) = (Pages::open(database)?, Vec::new(), 0);
+    let Some(top) = pages.bucket(RECORDS)? else { return Ok(()) };
+    let mut pass = |batch: Vec<Stored>| match batch.is_empty() || take(batch) {
+        true => Ok(()),
+        false => Err(io::Error::from(io::ErrorKind::Interrupted)),
+    };
+    pages.walk(&top, &mut |record| {
+        let KeyValue { key, value, lease, created, revision, .. } = content(&record)?;
+        let key = key.unwrap_or_default();
+        // A request names each key twice.
+        let more = 2 * key.len() + value.len();
+        if batch.len() == BATCH_KEYS || bytes + more > BATCH_BYTES {
+            bytes = 0;
+            pass(std::mem::take(&mut batch))?;
+        }
+        bytes += more;
+        batch.push(Stored { key, value, lease, created, revision });
+        Ok(())
+    })?;
+    pass(batch)
 }
 
 /// How many keys etcd would serve. That takes a set of all keys, which may not fit in memory: so their hashes

@@ -80,25 +80,27 @@ fn walk(pages: &Pages, bucket: &[u8], visit: Visitor<'_>) -> io::Result<()> {
 
 /// The first pass.
 #[derive(Debug)]
-pub struct Survey {
+pub struct Survey<F> {
+    is_wanted: F,
     base: Pages,
     compacted: i64,
     keys: Keys,
 }
 
-impl Survey {
-    /// Reads the earlier database. History is dropped up to the revision `compacted`, or as far as it is there already.
-    pub fn of(base: &Path, compacted: i64) -> io::Result<Survey> {
+impl<F: Fn(&[u8]) -> bool> Survey<F> {
+    /// Reads the earlier database. History is dropped up to the revision `compacted`, or as far as it is there already;
+    /// so are the keys up to then that are not wanted.
+    pub fn of(base: &Path, compacted: i64, is_wanted: F) -> io::Result<Survey<F>> {
         let (base, mut keys) = (Pages::open(base)?, Keys::default());
         let compacted = compacted.max(revisions::compacted(&base)?);
         walk(&base, RECORDS, &mut |item| {
-            let at = revisions::Revision::read(item.key)?;
-            if at.number <= compacted {
-                keys.take(&at, &content(&item)?);
+            let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
+            if at.number <= compacted && is_wanted(record.key.as_deref().unwrap_or_default()) {
+                keys.take(&at, &record);
             }
             Ok(())
         })?;
-        Ok(Survey { base, compacted, keys })
+        Ok(Survey { is_wanted, base, compacted, keys })
     }
 
     /// Whether it has to see the revisions from this one on.
@@ -109,13 +111,15 @@ impl Survey {
     /// Takes in the next revision.
     pub fn add(&mut self, revision: &Revision) {
         for (sub, change) in (0..).zip(&revision.changes).filter(|_| revision.number <= self.compacted) {
-            self.keys.apply((revision.number, sub), change);
+            if (self.is_wanted)(&change.key) {
+                self.keys.apply((revision.number, sub), change);
+            }
         }
     }
 
     /// Begins the second pass, and writes what stays of the earlier database's keys to a new file.
     pub fn write(self, path: &Path) -> io::Result<Rebuilt> {
-        let Survey { base, compacted, mut keys } = self;
+        let Survey { base, compacted, mut keys, .. } = self;
         let mut kept: Vec<i64> = keys.0.values().map(|live| live.last.0).collect();
         kept.sort_unstable();
         let (mut writer, mut leases) = (Writer::create(path)?, BTreeMap::new());

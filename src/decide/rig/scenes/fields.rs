@@ -10,7 +10,7 @@ use super::scenes;
 use crate::world::{Addresses, Attempts, Authority, Etcd, Host, JujuFacts, Peers, Volume, World};
 
 /// The same in every world: they are only compared with what was recorded, or passed on.
-const CONSTANT: [&str; 2] = ["JujuFacts.model", "JujuFacts.model_name"];
+const CONSTANT: [&str; 3] = ["JujuFacts.model", "JujuFacts.model_name", "JujuFacts.zone"];
 
 const SCENES_MAX: usize = 5000;
 
@@ -27,7 +27,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(w => World { juju, authority, storage, host, etcd, attempts, now_s, machine_up_s }),
         texts!(&w.juju => JujuFacts {
             event, unit, version, leadership, options, proxies, addresses, peers, related, unread, model,
-            model_name, secrets,
+            model_name, secrets, zone,
         }),
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
         texts!(&w.peers => Peers {

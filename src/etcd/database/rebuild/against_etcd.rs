@@ -104,7 +104,7 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
     let before = etcd::describe(&base).unwrap();
     let log = || log.iter().filter(|it| (before.revision + 1..=revision).contains(&it.number));
     for compacted in [compacted, revision] {
-        let mut survey = Survey::of(&base, compacted).unwrap();
+        let mut survey = Survey::of(&base, compacted, |_| true).unwrap();
         log().for_each(|one| survey.add(one));
         let mut rebuilt = survey.write(&path).unwrap();
         for one in log() {

@@ -1,0 +1,54 @@
+//! `checkup`: what the cluster still lacks for production. It changes nothing, and succeeds whatever it finds.
+
+use std::io::{self, Write as _};
+use std::time::{Duration, Instant};
+
+use super::report::{Report, Results};
+use crate::decide::reports::checkup::{self, Measured};
+use crate::world::backups::Location;
+use crate::world::{Reading, World};
+
+/// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2, Ceph, and FUSE.
+const SHARED: [u32; 6] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400, 0x6573_5546];
+/// Each measurement ends after this time.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+pub(super) async fn run(world: &World) -> Report {
+    let (data, store) =
+        (world.host.place.data.clone(), world.host.backups.as_ref().and_then(|it| it.settings.clone()));
+    let is_shared = move || match store.map(|settings| settings.location) {
+        Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
+        Some(Location::Bucket(_)) | None => Ok(false),
+    };
+    let sync = measure(move || sync_time(&data)).await;
+    let measured = Measured { sync, is_store_shared: measure(is_shared).await == Reading::Known(true) };
+    let all = checkup::all(world, &measured);
+    let open = all.iter().filter(|(_, advice)| advice.is_some()).count();
+    let line = |(topic, advice): (&str, Option<String>)| {
+        (format!("checks.{topic}"), advice.unwrap_or("ok".to_owned()))
+    };
+    let mut results: Results = all.into_iter().map(line).collect();
+    results.insert("not-ok".to_owned(), open.to_string());
+    Report::of(results)
+}
+
+/// A disk that hangs, or a share that has gone away, blocks its thread.
+async fn measure<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Reading<T> {
+    match tokio::time::timeout(2 * PATIENCE, tokio::task::spawn_blocking(work)).await {
+        Ok(Ok(Ok(found))) => Reading::Known(found),
+        Ok(Ok(Err(error))) => Reading::Unknown(format!("cannot write beside etcd's data: {error}")),
+        Ok(Err(_)) | Err(_) => Reading::Unknown("the disk does not answer".to_owned()),
+    }
+}
+
+/// The 99th percentile of small writes like those to etcd's log, in a file without a name.
+fn sync_time(directory: &str) -> io::Result<Duration> {
+    let (mut file, begun, mut times) = (tempfile::tempfile_in(directory)?, Instant::now(), Vec::new());
+    while times.is_empty() || (times.len() < 200 && begun.elapsed() < PATIENCE) {
+        let since = Instant::now();
+        file.write_all(&[1; 2300]).and_then(|()| file.sync_data())?;
+        times.push(since.elapsed());
+    }
+    times.sort();
+    Ok(times[(times.len() - 1) * 99 / 100])
+}

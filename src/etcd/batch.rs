@@ -1,0 +1,127 @@
+//! Reads and changes many keys in one request, each only if it is still as it was seen.
+
+use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
+
+use super::Result;
+use super::client::Client;
+
+/// The most keys and bytes in a request. etcd accepts 128 operations with their nested ones, and 1.5 MiB.
+pub const BATCH_KEYS: usize = 100;
+/// See [`BATCH_KEYS`]. A larger key goes alone.
+pub const BATCH_BYTES: usize = 512 << 10;
+
+/// A key as etcd stores it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Stored {
+    /// The key.
+    pub key: Vec<u8>,
+    /// Its value.
+    pub value: Vec<u8>,
+    /// Its lease, or 0.
+    pub lease: i64,
+    /// The revision that has created it.
+    pub created: i64,
+    /// The revision of its last change.
+    pub revision: i64,
+}
+
+/// A change of one key.
+#[derive(Debug)]
+pub struct Swap {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The revision that its last change must have; 0 if it must be absent.
+    pub seen: i64,
+    /// Its new value; `None` deletes it.
+    pub value: Option<Vec<u8>>,
+}
+
+impl Client {
+    /// These keys at a revision, in their order.
+    pub async fn look_up(
+        &self,
+        keys: impl Iterator<Item = &[u8]>,
+        revision: i64,
+    ) -> Result<Vec<Option<Stored>>> {
+        // etcd refuses the empty key, which only its own tool writes.
+        let get = |key: &[u8]| {
+            TxnOp::get(
+                if key.is_empty() { b"\0" } else { key },
+                Some(GetOptions::new().with_revision(revision)),
+            )
+        };
+        let stored = |answer| {
+            let TxnOpResponse::Get(mut found) = answer else { return None };
+            let pair = found.take_kvs().pop()?;
+            let (lease, created, revision) = (pair.lease(), pair.create_revision(), pair.mod_revision());
+            let (key, value) = pair.into_key_value();
+            Some(Stored { key, value, lease, created, revision })
+        };
+        Ok(self
+            .batch("a read of keys", keys.map(get).collect())
+            .await?
+            .op_responses()
+            .into_iter()
+            .map(stored)
+            .collect())
+    }
+
+    /// Makes each change whose key is as it was seen. Returns how many, and the revision afterwards.
+    pub async fn swap(&self, swaps: Vec<Swap>) -> Result<(u64, i64)> {
+        let guarded = |Swap { key, seen, value }| {
+            let is_unchanged = Compare::mod_revision(key.clone(), CompareOp::Equal, seen);
+            let change = match value {
+                Some(value) => TxnOp::put(key, value, None),
+                None => TxnOp::delete(key, None),
+            };
+            TxnOp::txn(Txn::new().when([is_unchanged]).and_then([change]))
+        };
+        let answer = self.batch("a change of keys", swaps.into_iter().map(guarded).collect()).await?;
+        let is_made = |one: &TxnOpResponse| matches!(one, TxnOpResponse::Txn(nested) if nested.succeeded());
+        let made = answer.op_responses().into_iter().filter(is_made).count() as u64;
+        Ok((made, answer.header().map_or(0, etcd_client::ResponseHeader::revision)))
+    }
+
+    async fn batch(&self, call: &'static str, operations: Vec<TxnOp>) -> Result<TxnResponse> {
+        let send = async |client: etcd_client::Client| {
+            client
+                .kv_client()
+                .max_decoding_message_size(usize::MAX)
+                .txn(Txn::new().and_then(operations))
+                .await
+        };
+        self.call(call, send).await
+    }
+}
+
+#[cfg(test)]
+mod against_etcd {
+    use super::*;
+    use crate::etcd::test_server::{Pki, Server, on_every_version};
+
+    #[test]
+    fn a_key_that_has_changed_since_it_was_seen_stays() {
+        on_every_version(async |binaries| {
+            let pki = Pki::new();
+            let server = Server::alone(&binaries, &pki).await;
+            let (client, keys) =
+                (&server.client, Vec::from_iter((0..BATCH_KEYS).map(|number| vec![1, number as u8])));
+            client.put(&keys[0], b"seen").await.unwrap();
+            let revision = client.put(&keys[1], b"seen").await.unwrap();
+            for key in &keys[1..3] {
+                client.put(key, b"later").await.unwrap();
+            }
+            let look =
+                async |revision| client.look_up(keys.iter().map(Vec::as_slice), revision).await.unwrap();
+            let swap = |(key, seen): (&Vec<u8>, Option<Stored>)| Swap {
+                key: key.clone(),
+                seen: seen.map_or(0, |it| it.revision),
+                value: Some(b"back\n\0".into()),
+            };
+            let swaps = keys.iter().zip(look(revision).await).map(swap).collect();
+            assert_eq!(client.swap(swaps).await.unwrap(), (BATCH_KEYS as u64 - 2, revision + 3));
+            let values = Vec::from_iter(look(0).await.into_iter().take(4).map(|it| it.unwrap().value));
+            assert_eq!(values, [&b"back\n\0"[..], b"later", b"later", b"back\n\0"]);
+        });
+    }
+}
