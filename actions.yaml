@@ -113,7 +113,7 @@ list-changes:
 restore-keys:
   description: |
     Put the keys that a prefix or a namespace had at an earlier revision back into the running cluster, byte for byte,
-    as new revisions. No other key changes. Keys with a lease, and keys that are written meanwhile, are left out.
+    as new revisions, while etcd serves. Keys with a lease, and keys that are written meanwhile, are left out.
     Without confirm=true it only says what it would do. It can be repeated, and its result says how to take it back.
   params:
     prefix:
@@ -155,9 +155,11 @@ restore-keys:
       default: false
       description: Do it. Without this, nothing is changed.
     undo:
-      type: string
-      default: ""
-      description: Take back the run that has written these revisions, as its result or its log names them.
+      type: boolean
+      default: false
+      description: |
+        Take back what the runs of the last seven days for the same keys and revision have put, except for keys that
+        were changed since.
   additionalProperties: false
 checkup:
   description: |

@@ -8,6 +8,7 @@
 pub(crate) mod bursts;
 pub(crate) mod by_time;
 pub(crate) mod catalog;
+pub(crate) mod changes;
 pub(crate) mod choice;
 mod clocks;
 pub(crate) mod drill;

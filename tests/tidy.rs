@@ -42,6 +42,7 @@ const BOUNDARIES: &[Boundary] = &[
             "src/backups/bursts",
             "src/backups/by_time",
             "src/backups/catalog",
+            "src/backups/changes",
             "src/backups/choice",
             "src/backups/clocks",
             "src/backups/duty",

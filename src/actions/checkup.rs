@@ -8,8 +8,8 @@ use crate::decide::reports::checkup::{self, Measured};
 use crate::world::backups::Location;
 use crate::world::{Reading, World};
 
-/// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2, Ceph, and FUSE.
-const SHARED: [u32; 6] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400, 0x6573_5546];
+/// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
+const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400];
 /// Each measurement ends after this time.
 const PATIENCE: Duration = Duration::from_secs(5);
 

@@ -36,7 +36,7 @@ pub(super) async fn run(call: Call<'_>) -> Result<Report> {
         look = observe::local().await?;
     }
     weigh(&mut look.etcd, &reads);
-    let report = report(&look).await?;
+    let report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
     if let Err(error) = follow(report.failure.as_deref(), call).await {

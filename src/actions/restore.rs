@@ -138,15 +138,15 @@ fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Resul
     let next = format!("{}with Kubernetes, {KUBERNETES}", rejoin.unwrap_or_default());
     let has_log =
         world.host.backups.as_ref().and_then(|it| it.settings.as_ref()).is_some_and(|it| it.log_window_s > 0);
+    let old_data =
+        "attach the file snap/db of the old data as the snapshot, and run restore skip-hash-check=true";
     let undo = match (world.own_status().filter(|_| has_log), saved) {
         (_, Some(saved)) => format!("attach {} as the snapshot, and run restore", saved.display()),
-        (Some(own), None) => {
-            format!("run restore revision={}, or a later one from list-backups", own.revision)
-        }
-        (None, None) => {
-            "attach the file snap/db of the old data as the snapshot, and run restore skip-hash-check=true"
-                .to_owned()
-        }
+        (Some(own), None) => format!(
+            "run restore revision={} or a later one, if list-backups shows it; otherwise {old_data}",
+            own.revision
+        ),
+        (None, None) => old_data.to_owned(),
     };
     let lost = [("gave-up", attached.given_up()), ("undo", undo)];
     let all = lost.into_iter().filter(|_| world.host.data == Data::Present).chain([("next", next)]);

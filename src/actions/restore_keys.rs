@@ -1,14 +1,13 @@
 //! `restore-keys`: puts some keys of an earlier revision back into the running cluster, as new revisions.
 //!
 //! The keys are rebuilt into a database of their own, and compared with the cluster at one revision. Each is written
-//! only if it has not changed since then, so the action needs no lock and can be repeated. [`put_back`] decides.
+//! only if it has not changed since then, so the action needs no lock and can be repeated. [`Fate`] decides.
 
-use std::collections::HashMap;
-use std::ops::RangeInclusive;
-use std::path::Path;
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::backups::{Opened, workshop};
@@ -16,15 +15,17 @@ use super::report::{Report, Results};
 use super::restore::stored::Wish;
 use super::snapshot::target::telling;
 use crate::backups::progress::Progress;
-use crate::backups::put_back::{self, Fate, Preview};
-use crate::backups::selection::Selection;
+use crate::backups::put_back::{Fate, Preview, Receipts, Sizes, Undo};
+use crate::backups::selection::{self, Selection};
 use crate::data::restoring::archive::DATABASE;
-use crate::etcd::{self, Client, Stored, Swap, quota_bytes};
+use crate::etcd::{self, Client, Receipt, Stored, Swap, quota_bytes};
 use crate::juju::Tools;
 use crate::world::World;
 
 /// For one request, which has up to a hundred keys.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// For so many days a run can be taken back.
+const RECEIPT_DAYS: i64 = 7;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -32,7 +33,7 @@ pub(crate) struct Parameters {
     namespace: String,
     overwrite: bool,
     confirm: bool,
-    undo: String,
+    undo: bool,
     #[serde(flatten)]
     wish: Wish,
 }
@@ -58,17 +59,13 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         given.wish.names_a_state()?,
         "say from when: revision= or time=; the action list-changes finds it"
     );
-    let undone = (!given.undo.is_empty()).then(|| revisions(&given.undo)).transpose()?;
     let client = Opened::of(&world.host)?.client().await?.with_timeout(PATIENCE);
     let (workshop, progress) = (workshop()?, Progress::default());
     let run = Run { world, given, selection, client, workshop: workshop.path(), progress: &progress, tools };
     let work = async {
         let rebuilt = given.wish.keys(world, &run.selection, run.workshop, run.progress, tools).await;
         let (revision, warning) = rebuilt.context("nothing was changed")?;
-        let mut report = match undone {
-            Some(written) => run.undo(written).await?,
-            None => run.put(revision).await?,
-        };
+        let mut report = if given.undo { run.undo(revision).await? } else { run.put(revision).await? };
         report.results.insert("source-revision".to_owned(), revision.to_string());
         report.results.extend(warning.map(|warning| ("warning".to_owned(), warning)));
         anyhow::Ok(report)
@@ -76,25 +73,19 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     telling(Box::pin(work), &progress, tools).await
 }
 
-/// `FIRST..LAST`, or `FIRST..` if the run was killed.
-fn revisions(text: &str) -> Result<RangeInclusive<i64>> {
-    let read = |(first, last): (&str, &str)| {
-        let last = if last.is_empty() { i64::MAX } else { last.parse().ok()? };
-        Some(first.parse().ok().filter(|first| (2..=last).contains(first))?..=last)
-    };
-    text.split_once("..").and_then(read).with_context(|| {
-        format!("undo: {text:?}; accepted: the revisions from the result or the log of restore-keys, such as 1020..1031")
-    })
-}
+/// Keys of an earlier revision, each with what the cluster has.
+type Batch = Vec<(Stored, Option<Stored>)>;
 
 impl Run<'_> {
-    /// Gives `take` the rebuilt keys in batches, each with what the cluster has at this revision.
+    /// Gives `take` the keys that were rebuilt in this directory, compared with the cluster at `revision`.
     async fn each_batch(
         &self,
-        (phase, revision): (&'static str, i64),
-        mut take: impl AsyncFnMut(Vec<(Stored, Option<Stored>)>) -> Result<()>,
+        directory: &Path,
+        phase: &'static str,
+        revision: i64,
+        mut take: impl AsyncFnMut(Batch) -> Result<()>,
     ) -> Result<()> {
-        let (path, (send, mut batches)) = (self.workshop.join(DATABASE), tokio::sync::mpsc::channel(1));
+        let (path, (send, mut batches)) = (directory.join(DATABASE), tokio::sync::mpsc::channel(1));
         let (total, mut done) = (path.metadata()?.len(), 0);
         let reading = tokio::task::spawn_blocking(move || {
             etcd::each_batch(&path, |batch| send.blocking_send(batch).is_ok())
@@ -110,119 +101,176 @@ impl Run<'_> {
 
     /// The command that repeats this one for that revision, with more parameters.
     fn command(&self, revision: i64, more: &str) -> String {
-        let (application, keys) =
-            (self.world.unit.application(), self.selection.parameter().unwrap_or_default());
+        let (unit, keys) = (&self.world.unit, self.selection.parameter().unwrap_or_default());
         let store = self.given.wish.own_words();
         format!(
-            "juju run {application}/leader restore-keys {keys} revision={revision}{store}{more} confirm=true --wait=30m"
+            "juju run {unit} restore-keys {keys} revision={revision}{store}{more} confirm=true --wait=30m"
         )
     }
 
-    async fn put(&self, revision: i64) -> Result<Report> {
-        let (seen, overwrite) = (self.client.confirm_quorum().await?, self.given.overwrite);
-        let mut preview = Preview::default();
-        let note = async |batch: Vec<(Stored, Option<Stored>)>| {
+    async fn receipts(&self, revision: i64) -> Result<Receipts> {
+        let mut receipts = Receipts::of(&self.selection, revision);
+        self.client.receipts(&receipts.prefix).await?.iter().for_each(|(key, at)| receipts.add(key, *at));
+        Ok(receipts)
+    }
+
+    /// Rebuilds the keys as this cluster had them at a revision, and returns their directory.
+    async fn rebuild_own(&self, revision: i64) -> Result<PathBuf> {
+        let (directory, wish) =
+            (self.workshop.join(revision.to_string()), self.given.wish.of_this_cluster(revision));
+        std::fs::create_dir(&directory)?;
+        wish.keys(self.world, &self.selection, &directory, self.progress, self.tools).await?;
+        Ok(directory)
+    }
+
+    async fn preview(&self, seen: i64) -> Result<(Preview, Sizes)> {
+        let (mut preview, overwrite) = (Preview::default(), self.given.overwrite);
+        let note = async |batch: Batch| {
             batch.iter().for_each(|(then, now)| preview.add(then, Fate::of(then, now.as_ref(), overwrite)));
             Ok(())
         };
-        self.each_batch(("comparing the keys", seen), note).await.context("nothing was changed")?;
-        let (selection, wanted) = (&self.selection, preview.count(Fate::is_put));
+        self.each_batch(self.workshop, "comparing the keys", seen, note).await?;
+        let own = self.client.status().await?;
+        let sizes = Sizes {
+            in_use: own.db_in_use_bytes.unsigned_abs(),
+            file: own.db_size_bytes.unsigned_abs().max(self.world.etcd.largest_database_bytes.unwrap_or(0)),
+            quota: quota_bytes(self.world.host.valid_config().map_or(0, |file| file.quota_backend_bytes)),
+        };
+        Ok((preview, sizes))
+    }
+
+    async fn put(&self, revision: i64) -> Result<Report> {
+        let (seen, selection) = (self.client.confirm_quorum().await?, &self.selection);
+        let (preview, sizes) = self.preview(seen).await.context("nothing was changed")?;
         ensure!(
             !preview.fates.is_empty(),
             "nothing was changed: the {selection} had no keys at revision {revision}; check its name, or find an earlier revision with list-changes"
         );
-        let mut results = Results::from([("output".to_owned(), describe(&preview, selection, revision))]);
-        let quota = quota_bytes(self.world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
-        if let Some(why) =
-            preview.why_no_room(self.client.status().await?.db_in_use_bytes.unsigned_abs(), quota)
-        {
+        let (wanted, undo) = (preview.count(Fate::is_put), self.command(revision, " undo=true"));
+        let output = describe(&preview, selection, revision, self.given.confirm);
+        let mut results = Results::from([("output".to_owned(), output)]);
+        if let Some(why) = preview.refusal(sizes) {
             return Ok(Report { results, failure: Some(format!("nothing was changed: {why}")) });
         }
+        let receipts = self.receipts(revision).await?;
         if !self.given.confirm || wanted == 0 {
-            let more = if overwrite { " overwrite=true" } else { "" };
-            results.extend((wanted > 0).then(|| ("next".to_owned(), self.command(revision, more))));
+            let more = if self.given.overwrite { " overwrite=true" } else { "" };
+            let is_sound = wanted > 0 && preview.namespace.is_none();
+            results.extend(is_sound.then(|| ("next".to_owned(), self.command(revision, more))));
+            results.extend((!receipts.is_empty()).then(|| ("undo".to_owned(), undo)));
             results.insert("changed".to_owned(), "nothing".to_owned());
             return Ok(Report::of(results));
         }
+        if preview.fates.contains_key(&Fate::Overwritten) {
+            let why =
+                "nothing was changed: overwrite=true needs the present values in the store, for undo=true";
+            std::fs::remove_dir_all(self.rebuild_own(seen).await.context(why)?)?;
+        }
 
-        let undo = |last: &str| self.command(revision, &format!(" undo={}..{last}", seen + 1));
-        self.tools
-            .progress(&format!("if this is interrupted, repeat it, or take it back: {}", undo("")))
-            .await;
-        let (mut put, mut last) = (0, seen + 1);
-        let write = async |batch: Vec<(Stored, Option<Stored>)>| {
-            let meant =
-                batch.into_iter().filter(|(then, now)| Fate::of(then, now.as_ref(), overwrite).is_put());
-            let (made, reached) =
-                self.swap(meant.map(|(then, now)| swap(then.key, now.as_ref(), Some(then.value)))).await?;
-            (put, last) = (put + made, last.max(reached));
-            Ok(())
-        };
-        let outcome = self.each_batch(("putting the keys back", seen), write).await;
-        let last = if outcome.is_ok() { last.to_string() } else { String::new() };
-        results.extend([("put".to_owned(), put.to_string()), ("undo".to_owned(), undo(&last))]);
+        self.tools.progress(&format!("if this is interrupted, repeat it, or take it back: {undo}")).await;
+        let mut put = 0;
+        let outcome = self.write(&receipts, seen, &mut put).await;
+        results.extend([("put".to_owned(), put.to_string()), ("undo".to_owned(), undo)]);
         if outcome.is_ok() {
             results.insert("changed".to_owned(), changed(put, wanted, "put back"));
             results.extend(
                 preview.has_objects.then(|| ("next".to_owned(), "start the controller managers".to_owned())),
             );
         }
-        Ok(Report::ended(results, outcome.context("not all keys are back; run the same command again")))
+        Ok(Report::ended(results, outcome))
     }
 
-    async fn swap(&self, swaps: impl Iterator<Item = Swap>) -> Result<(u64, i64)> {
-        let swaps: Vec<Swap> = swaps.collect();
-        if swaps.is_empty() { Ok((0, 0)) } else { Ok(self.client.swap(swaps).await?) }
+    /// Puts the keys that have not changed since the revision `seen`, and counts them in `put`.
+    async fn write(&self, receipts: &Receipts, seen: i64, put: &mut u64) -> Result<()> {
+        let (lease, mut batches, mut too_large) = (self.client.grant(RECEIPT_DAYS * 86_400).await?, 0, None);
+        let write = async |mut batch: Batch| {
+            batch.retain(|(then, now)| Fate::of(then, now.as_ref(), self.given.overwrite).is_put());
+            let only = (batch.len() == 1).then(|| selection::shown(&batch[0].0.key));
+            let swaps = batch.into_iter().map(|(then, now)| Swap {
+                key: then.key,
+                seen: now.map_or(0, |now| now.revision),
+                value: Some(then.value),
+            });
+            batches += 1;
+            match self
+                .client
+                .swap(swaps.collect(), Some(Receipt { key: receipts.key(seen, batches), lease }))
+                .await
+            {
+                Ok(made) => *put += made,
+                // A value that only just fitted into a plain put must not hold up the keys after it.
+                Err(error) if only.is_some() && error.to_string().contains("too large") => too_large = only,
+                Err(error) => return Err(error.into()),
+            }
+            Ok(())
+        };
+        let again = "not all keys are back; run the same command again";
+        self.each_batch(self.workshop, "putting the keys back", seen, write).await.context(again)?;
+        too_large.map_or(Ok(()), |key| {
+            Err(anyhow!(
+                "keys such as {key} are too large for a guarded request, and are not back; all others are"
+            ))
+        })
     }
 
-    /// Deletes the keys that the run which has written these revisions has created, and gives those that it has
-    /// overwritten their values from before it.
-    async fn undo(&self, written: RangeInclusive<i64>) -> Result<Report> {
-        let (confirm, mut overwritten, mut created, mut undone) = (self.given.confirm, HashMap::new(), 0, 0);
-        let delete = async |batch: Vec<(Stored, Option<Stored>)>| {
-            let put = batch
-                .into_iter()
-                .filter_map(|(then, now)| now.filter(|now| put_back::was_put(&then, now, &written)));
-            let (new, old): (Vec<Stored>, Vec<Stored>) = put.partition(|now| written.contains(&now.created));
-            overwritten.extend(old.into_iter().map(|now| (now.key, now.revision)));
-            created += new.len() as u64;
-            undone += self
-                .swap(new.iter().filter(|_| confirm).map(|now| swap(now.key.clone(), Some(now), None)))
-                .await?
-                .0;
+    /// Deletes the keys that the runs for this revision have created, and gives those that they have overwritten
+    /// their earlier values.
+    async fn undo(&self, revision: i64) -> Result<Report> {
+        let (receipts, confirm) = (self.receipts(revision).await?, self.given.confirm);
+        ensure!(
+            !receipts.is_empty(),
+            "nothing was changed: no run for the {} and revision {revision} is left to take back from the last {RECEIPT_DAYS} days",
+            self.selection
+        );
+        let (mut overwritten, mut created, mut undone) = (BTreeMap::<i64, HashMap<_, _>>::new(), 0, 0);
+        let delete = async |batch: Batch| {
+            let mut swaps = Vec::new();
+            for now in batch.into_iter().filter_map(|(_, now)| now) {
+                match receipts.undo(&now) {
+                    Some(Undo::Delete) => swaps.push(Swap { key: now.key, seen: now.revision, value: None }),
+                    Some(Undo::ValueOf(seen)) => {
+                        drop(overwritten.entry(seen).or_default().insert(now.key, now.revision))
+                    }
+                    None => {}
+                }
+            }
+            created += swaps.len() as u64;
+            undone += if confirm { self.client.swap(swaps, None).await? } else { 0 };
             Ok(())
         };
         let again = "not all keys are taken back; run the same command again";
-        self.each_batch(("comparing the keys", 0), delete).await.context(again)?;
-        let (count, before) = (overwritten.len() as u64, written.start() - 1);
-        if confirm && count > 0 {
-            let wish = self.given.wish.of_this_cluster(before);
-            wish.keys(self.world, &self.selection, self.workshop, self.progress, self.tools)
-                .await
-                .context(again)?;
-            let write = async |batch: Vec<(Stored, Option<Stored>)>| {
-                let back = |then: Stored| {
-                    Some(Swap { seen: *overwritten.get(&then.key)?, key: then.key, value: Some(then.value) })
-                };
-                undone += self.swap(batch.into_iter().filter_map(|(then, _)| back(then))).await?.0;
-                Ok(())
-            };
-            self.each_batch(("giving the keys their earlier values", 0), write).await.context(again)?;
-        }
+        self.each_batch(self.workshop, "comparing the keys", 0, delete).await.context(again)?;
+        let count = overwritten.values().map(|keys| keys.len() as u64).sum::<u64>();
         let output = format!(
-            "Of the keys that were put back and have not changed since:\n  {created} were absent, to be deleted\n  {count} were overwritten, to get their values of revision {before}"
+            "Of the keys that were put back and have not changed since:\n  {created} were absent, and are deleted\n  {count} were overwritten, and get their earlier values"
         );
-        let changed = if confirm {
-            changed(undone, created + count, "taken back")
-        } else {
-            "nothing; add confirm=true".to_owned()
-        };
-        Ok(Report::of(Results::from([("output".to_owned(), output), ("changed".to_owned(), changed)])))
+        let mut outcome = "nothing; add confirm=true".to_owned();
+        if confirm {
+            for (seen, keys) in &overwritten {
+                undone += self.give_back(*seen, keys).await.context(again)?;
+            }
+            self.client.drop_receipts(&receipts.prefix).await?;
+            outcome = changed(undone, created + count, "taken back");
+        }
+        Ok(Report::of(Results::from([("output".to_owned(), output), ("changed".to_owned(), outcome)])))
     }
-}
 
-fn swap(key: Vec<u8>, now: Option<&Stored>, value: Option<Vec<u8>>) -> Swap {
-    Swap { key, seen: now.map_or(0, |now| now.revision), value }
+    /// Gives keys their values of the revision `seen`, if each still has the revision that `keys` has for it.
+    async fn give_back(&self, seen: i64, keys: &HashMap<Vec<u8>, i64>) -> Result<u64> {
+        let (directory, mut given) = (self.rebuild_own(seen).await?, 0);
+        let write = async |batch: Batch| {
+            let back = |then: Stored| {
+                Some(Swap { seen: *keys.get(&then.key)?, key: then.key, value: Some(then.value) })
+            };
+            given += self
+                .client
+                .swap(batch.into_iter().filter_map(|(then, _)| back(then)).collect(), None)
+                .await?;
+            Ok(())
+        };
+        self.each_batch(&directory, "giving the keys their earlier values", 0, write).await?;
+        Ok(given)
+    }
 }
 
 fn changed(made: u64, wanted: u64, what: &str) -> String {
@@ -232,20 +280,24 @@ fn changed(made: u64, wanted: u64, what: &str) -> String {
     }
 }
 
-fn describe(preview: &Preview, selection: &Selection, revision: i64) -> String {
+fn describe(preview: &Preview, selection: &Selection, revision: i64, is_confirmed: bool) -> String {
     let head = format!("At revision {revision} the {selection} had {} keys:", preview.count(|_| true));
-    let fates = preview.fates.iter().map(|(fate, count)| format!("  {count} {fate}"));
+    let fates = preview.fates.iter().map(|(fate, kinds)| format!("  {} are {fate}: {kinds}", kinds.total));
     let notes = [
         (
-            preview.is_too_late,
+            preview.namespace == Some(Fate::Terminating),
             "WARNING: the namespace was already being deleted then. Find an earlier revision with list-changes.",
         ),
         (
-            preview.has_objects,
-            "Every kube-controller-manager must be stopped meanwhile: it may delete objects that come back.",
+            preview.has_unreadable_namespace,
+            "The namespace's value is encrypted, so it is unknown whether it was already being deleted then.",
         ),
         (
-            preview.services > 0,
+            preview.has_objects && !is_confirmed,
+            "Stop every kube-controller-manager first: it may delete objects that come back.",
+        ),
+        (
+            preview.has_services,
             "Services come back: afterwards look for the events ClusterIPAlreadyAllocated and PortAlreadyAllocated.",
         ),
     ];

@@ -10,9 +10,16 @@ use std::fmt;
 use super::names::Point;
 use super::selection::{self, Object, Selection};
 use crate::etcd::{Change, Revision};
+use crate::options::OWN_KEYS;
 
 /// A burst ends after so many milliseconds without a change, or without a deletion if it has any.
 const PAUSE_MS: u64 = 15_000;
+/// The same once objects were marked for deletion, which pods outlive by 30 seconds.
+const GRACE_MS: u64 = 45_000;
+/// The same while a namespace is being deleted, which finalizers can hold up.
+const NAMESPACE_MS: u64 = 600_000;
+/// Revisions whose deletions differ by this factor do not belong together: a range was deleted amid the usual work.
+const LEAP: u64 = 10;
 /// The most bursts that are shown, and the most that are followed at a time.
 const SHOWN_MAX: usize = 20;
 const OPEN_MAX: usize = 2000;
@@ -61,26 +68,37 @@ pub(crate) struct Burst {
     pub kinds: Tally,
     /// Its deletions, without those of keys that expire all the time.
     pub losses: u64,
+    /// The most of them in one revision.
+    peak: u64,
+    /// What their keys begin with.
+    common: Option<Vec<u8>>,
     /// When it last had such a deletion, or a mark.
     removal_ms: Option<u64>,
+    /// How long it waits for the next.
+    pause_ms: u64,
     ends_namespace: bool,
 }
 
 impl Burst {
     fn new(place: Selection, at: Point) -> Burst {
-        let (kinds, removal_ms) = (Tally::default(), None);
+        let (deletions, kinds, losses, peak, common, removal_ms, ends_namespace) = Default::default();
+        let (first, last, pause_ms) = (at, at, PAUSE_MS);
         Burst {
             place,
-            first: at,
-            last: at,
-            deletions: 0,
+            first,
+            last,
+            deletions,
             kinds,
-            losses: 0,
+            losses,
+            peak,
+            common,
             removal_ms,
-            ends_namespace: false,
+            pause_ms,
+            ends_namespace,
         }
     }
 
+    /// Takes in a change of its only revision.
     fn count(&mut self, Change { key, value, .. }: &Change) {
         let expires = Object::of(key).is_some_and(|it| matches!(it.resource, b"events" | b"masterleases"));
         let is_namespace = selection::is_namespace(key);
@@ -90,28 +108,57 @@ impl Burst {
         let is_loss = value.is_none() && !expires;
         self.kinds.add(selection::shown(selection::kind(key)), 1);
         self.deletions += u64::from(value.is_none());
-        self.losses += u64::from(is_loss);
+        if is_loss {
+            (self.losses, self.peak) = (self.losses + 1, self.peak + 1);
+            self.narrow(key);
+        }
         self.removal_ms = self.removal_ms.or((is_mark || is_loss).then_some(self.last.at_ms));
         self.ends_namespace |= is_mark && is_namespace;
+        self.pause_ms = match (is_mark, is_namespace) {
+            (true, true) => NAMESPACE_MS,
+            (true, false) => self.pause_ms.max(GRACE_MS),
+            (false, true) if is_loss => 0,
+            (false, _) => self.pause_ms,
+        };
+    }
+
+    fn narrow(&mut self, key: &[u8]) {
+        let common = self.common.get_or_insert_with(|| key.to_vec());
+        common.truncate(common.iter().zip(key).take_while(|(one, other)| one == other).count());
     }
 
     fn is_over(&self, now_ms: u64) -> bool {
-        now_ms > self.removal_ms.unwrap_or(self.last.at_ms).saturating_add(PAUSE_MS)
+        now_ms > self.removal_ms.unwrap_or(self.last.at_ms).saturating_add(self.pause_ms)
     }
 
     fn goes_on_with(&self, next: &Burst) -> bool {
         let begins = (next.removal_ms.is_some() && self.removal_ms.is_none())
             || (next.ends_namespace && !self.ends_namespace);
-        !begins && !self.is_over(next.first.at_ms)
+        let (low, high) = (self.peak.min(next.peak), self.peak.max(next.peak));
+        let leaps = low > 0 && high >= LEAP * low && !self.ends_namespace;
+        !begins && !leaps && !self.is_over(next.first.at_ms)
     }
 
     fn append(&mut self, next: Burst) {
         (self.last, self.removal_ms) = (next.last, next.removal_ms.or(self.removal_ms));
+        // Nothing follows the deletion of a namespace's own key.
+        self.pause_ms = if next.pause_ms == 0 { 0 } else { self.pause_ms.max(next.pause_ms) };
         self.deletions += next.deletions;
-        self.losses += next.losses;
+        (self.losses, self.peak) = (self.losses + next.losses, self.peak.max(next.peak));
+        next.common.iter().for_each(|key| self.narrow(key));
         let total = self.kinds.total + next.kinds.total;
         next.kinds.named.into_iter().for_each(|(name, count)| self.kinds.add(name, count));
         self.kinds.total = total;
+    }
+
+    /// The keys to bring back: the directory that has all that were deleted, if that is narrower than its place.
+    pub fn lost(&self) -> Selection {
+        let common = self.common.as_deref().unwrap_or_default();
+        let directory = &common[..common.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)];
+        match !self.ends_namespace && self.place.has(&[directory, b"\0"].concat()) {
+            true => Selection::Prefix(directory.to_vec()),
+            false => self.place.clone(),
+        }
     }
 }
 
@@ -135,7 +182,8 @@ impl Bursts {
     pub fn add(&mut self, revision: &Revision) {
         let at = Point { revision: revision.number, at_ms: revision.at_ms };
         let mut news = BTreeMap::new();
-        for change in revision.changes.iter().filter(|change| self.selection.has(&change.key)) {
+        let is_meant = |key: &[u8]| self.selection.has(key) && !key.starts_with(OWN_KEYS.as_bytes());
+        for change in revision.changes.iter().filter(|change| is_meant(&change.key)) {
             let place = if self.selection == Selection::All {
                 Selection::around(&change.key)
             } else {
@@ -207,9 +255,9 @@ mod tests {
             (5, "leases/shop/a", Some(false)),
             (9, "pods/shop/a", None),
             (9, "events/other/a", None),
-            (20, "pods/shop/b", None),
-            (21, "namespaces/shop", Some(true)),
-            (21, "namespaces/shop", None),
+            (80, "pods/shop/b", None),
+            (81, "namespaces/shop", Some(true)),
+            (81, "namespaces/shop", None),
             (99, "pods/shop/again", Some(false)),
         ];
         let spans = |selection| {
@@ -229,6 +277,24 @@ mod tests {
             bursts(Selection::All, &changes).0[1].kinds.to_string(),
             "namespaces (3), pods (2), leases (1)"
         );
+    }
+
+    #[test]
+    fn a_deleted_range_stands_out_from_a_queue_beside_it() {
+        let mut all = Bursts::new(Selection::All);
+        for number in 1..100 {
+            let (directory, count) = if number == 70 { ("users", 200) } else { ("queue", 1) };
+            let deletion =
+                |one| Change { key: format!("/app/{directory}/{number}{one}").into(), ..Change::default() };
+            all.add(&Revision {
+                number,
+                at_ms: number as u64,
+                after_ms: 0,
+                changes: (0..count).map(deletion).collect(),
+            });
+        }
+        let largest = all.finish().0.into_iter().max_by_key(|burst| burst.losses).unwrap();
+        assert_eq!((largest.first.revision, largest.lost()), (70, Selection::Prefix("/app/users/".into())));
     }
 
     #[test]

@@ -152,7 +152,13 @@ impl Selection {
             Selection::Namespace(name) => ("namespace", name),
         };
         let text = str::from_utf8(bytes).ok().filter(|text| !text.contains(char::is_control))?;
-        Some(format!("{name}={}", shlex::try_quote(text).ok()?))
+        // Juju reads a parameter as YAML, to which `session:` is a map, and `2024` or `no` are no text.
+        let is_plain = text.chars().all(|sign| sign.is_ascii_alphanumeric() || "/-_.".contains(sign))
+            && text.starts_with(|sign: char| sign == '/' || sign.is_ascii_alphabetic())
+            && !["y", "n", "yes", "no", "on", "off", "true", "false", "null"]
+                .contains(&&*text.to_lowercase());
+        let value = if is_plain { text.to_owned() } else { serde_json::to_string(text).ok()? };
+        Some(format!("{name}={}", shlex::try_quote(&value).ok()?))
     }
 }
 
@@ -218,9 +224,10 @@ pub(crate) mod tests {
     fn any_key_stays_text() {
         assert_eq!(shown(b"a\n\xff\x1b[0m"), "a\\n\u{fffd}\\u{1b}[0m");
         let parameter = |key: &[u8]| Selection::around(key).parameter();
+        let typed = |key: &[u8]| shlex::split(&parameter(key).unwrap()).unwrap().concat();
         assert_eq!(
-            [parameter(b"/a b/c/d"), parameter(b"key17")],
-            [Some("prefix='/a b/'".into()), Some("prefix=key".into())]
+            [b"/a b/c/d", &b"key17"[..], b"session:4", b"/registry/pods/no/a"].map(typed),
+            [r#"prefix="/a b/""#, "prefix=key", r#"prefix="session:""#, r#"namespace="no""#]
         );
         assert_eq!([parameter(b"a\n/b"), parameter(b"\xff/")], [None, None]);
     }

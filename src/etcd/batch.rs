@@ -1,6 +1,8 @@
 //! Reads and changes many keys in one request, each only if it is still as it was seen.
 
-use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use etcd_client::{
+    Compare, CompareOp, DeleteOptions, GetOptions, PutOptions, Txn, TxnOp, TxnOpResponse, TxnResponse,
+};
 
 use super::Result;
 use super::client::Client;
@@ -36,7 +38,39 @@ pub struct Swap {
     pub value: Option<Vec<u8>>,
 }
 
+/// An empty key that is written together with a batch. Its revision is that of the batch, also if the answer is lost.
+#[derive(Debug)]
+pub struct Receipt {
+    /// The key.
+    pub key: String,
+    /// The lease with which it ends.
+    pub lease: i64,
+}
+
 impl Client {
+    /// Grants a lease that nobody renews.
+    pub async fn grant(&self, ttl_s: i64) -> Result<i64> {
+        Ok(self.call("lease grant", async |mut client| client.lease_grant(ttl_s, None).await).await?.id())
+    }
+
+    /// The keys of the receipts below a prefix, each with its revision.
+    pub async fn receipts(&self, prefix: &str) -> Result<Vec<(String, i64)>> {
+        let get = TxnOp::get(prefix, Some(GetOptions::new().with_prefix()));
+        let answer = self.batch("a read of keys", vec![get]).await?.op_responses();
+        let Some(TxnOpResponse::Get(found)) = answer.first() else { return Ok(Vec::new()) };
+        Ok(found
+            .kvs()
+            .iter()
+            .map(|it| (String::from_utf8_lossy(it.key()).into_owned(), it.mod_revision()))
+            .collect())
+    }
+
+    /// Deletes the receipts below a prefix.
+    pub async fn drop_receipts(&self, prefix: &str) -> Result<()> {
+        let delete = TxnOp::delete(prefix, Some(DeleteOptions::new().with_prefix()));
+        self.batch("a change of keys", vec![delete]).await.map(drop)
+    }
+
     /// These keys at a revision, in their order.
     pub async fn look_up(
         &self,
@@ -66,8 +100,12 @@ impl Client {
             .collect())
     }
 
-    /// Makes each change whose key is as it was seen. Returns how many, and the revision afterwards.
-    pub async fn swap(&self, swaps: Vec<Swap>) -> Result<(u64, i64)> {
+    /// Makes each change whose key is as it was seen. Returns how many.
+    pub async fn swap(&self, swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
+        if swaps.is_empty() {
+            return Ok(0);
+        }
+        let receipt = receipt.map(|it| TxnOp::put(it.key, "", Some(PutOptions::new().with_lease(it.lease))));
         let guarded = |Swap { key, seen, value }| {
             let is_unchanged = Compare::mod_revision(key.clone(), CompareOp::Equal, seen);
             let change = match value {
@@ -76,10 +114,10 @@ impl Client {
             };
             TxnOp::txn(Txn::new().when([is_unchanged]).and_then([change]))
         };
-        let answer = self.batch("a change of keys", swaps.into_iter().map(guarded).collect()).await?;
+        let answer =
+            self.batch("a change of keys", swaps.into_iter().map(guarded).chain(receipt).collect()).await?;
         let is_made = |one: &TxnOpResponse| matches!(one, TxnOpResponse::Txn(nested) if nested.succeeded());
-        let made = answer.op_responses().into_iter().filter(is_made).count() as u64;
-        Ok((made, answer.header().map_or(0, etcd_client::ResponseHeader::revision)))
+        Ok(answer.op_responses().into_iter().filter(is_made).count() as u64)
     }
 
     async fn batch(&self, call: &'static str, operations: Vec<TxnOp>) -> Result<TxnResponse> {
@@ -119,7 +157,11 @@ mod against_etcd {
                 value: Some(b"back\n\0".into()),
             };
             let swaps = keys.iter().zip(look(revision).await).map(swap).collect();
-            assert_eq!(client.swap(swaps).await.unwrap(), (BATCH_KEYS as u64 - 2, revision + 3));
+            let receipt = Receipt { key: "r/1".to_owned(), lease: client.grant(60).await.unwrap() };
+            assert_eq!(client.swap(swaps, Some(receipt)).await.unwrap(), BATCH_KEYS as u64 - 2);
+            assert_eq!(client.receipts("r/").await.unwrap(), [("r/1".to_owned(), revision + 3)]);
+            client.drop_receipts("r/").await.unwrap();
+            assert_eq!(client.receipts("r/").await.unwrap(), []);
             let values = Vec::from_iter(look(0).await.into_iter().take(4).map(|it| it.unwrap().value));
             assert_eq!(values, [&b"back\n\0"[..], b"later", b"later", b"back\n\0"]);
         });

@@ -2,6 +2,7 @@
 //! The pages about backups cover a directory as the store.
 
 mod format_1;
+mod single_keys;
 mod truth;
 
 use std::path::Path;

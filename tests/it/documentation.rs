@@ -65,7 +65,7 @@ const SHARED: [&[&str]; 5] = [
     ],
     &["README.md", "docs/how-to/try-without-juju.md"],
     &["docs/how-to/upgrade-etcd.md", "docs/how-to/downgrade-etcd.md"],
-    &["docs/how-to/back-up.md", "docs/how-to/restore-from-the-store.md"],
+    &["docs/how-to/back-up.md", "docs/how-to/undo-a-mistake.md", "docs/how-to/restore-from-the-store.md"],
 ];
 
 /// Pages with their own model.

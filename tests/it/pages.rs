@@ -77,7 +77,8 @@ impl Step {
             let Some((before, after)) = word.split_once('…') else { return word.to_owned() };
             let fitting = printed.split_whitespace().rev().find_map(|seen| {
                 let (_, rest) = seen.split_once(before)?;
-                Some(format!("{before}{}{after}", rest.split_once(after)?.0))
+                let middle = if after.is_empty() { rest } else { rest.split_once(after)?.0 };
+                Some(format!("{before}{middle}{after}"))
             });
             fitting.unwrap_or_else(|| panic!("{}: the output has nothing like {word}", self.line))
         };

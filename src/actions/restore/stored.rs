@@ -254,8 +254,11 @@ async fn given_up(
     };
     let mut source = source.clone();
     history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
-    let revisions =
-        format!("{} revisions after revision {}", (living.revision - plan.revision).max(0), plan.revision);
+    let revisions = format!(
+        "at least {} revisions after revision {}",
+        (living.revision - plan.revision).max(0),
+        plan.revision
+    );
     if !is_counted || living.revision <= plan.revision {
         return Some(revisions);
     }

@@ -36,10 +36,13 @@ pub fn all(w: &World, measured: &Measured) -> Vec<(&'static str, Advice)> {
     let client_port = w.host.gates.admits(&Anchor::ServerCaForClients).then(|| {
         format!("anybody with a certificate of the server CA gets in: juju config {application} client_authority=own")
     });
+    let plain = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http).then(|| {
+        format!("any user of a unit's machine gets in without TLS: juju config {application} bind_with_insecure_http=false")
+    });
     let cluster = [("etcd", version(w)), ("voters", voters(w)), ("zones", zones(w))];
     let rest = [
         ("monitoring", monitoring),
-        ("client-port", client_port),
+        ("client-port", plain.or(client_port)),
         ("disk", disk(w, measured)),
         ("room", room(w)),
     ];
@@ -53,7 +56,9 @@ fn unknown(w: &World) -> Advice {
 fn version(w: &World) -> Advice {
     let Some(oldest) = w.etcd.versions.values().min() else { return unknown(w) };
     let concern = etcd::concern(oldest, w.now_s)?;
-    Some(format!("{concern}: juju run {}/leader upgrade check=true", w.unit.application()))
+    let has_release = w.options.as_ref().is_ok_and(|options| options.release.is_some());
+    let options = if has_release { "bin-source=URL source-sum=SHA256" } else { "channel=TRACK/stable" };
+    Some(format!("{concern}: juju config {} {options}", w.unit.application()))
 }
 
 fn voters(w: &World) -> Advice {
@@ -109,7 +114,7 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
     let is_near = matches!(settings.location, Location::Directory(_)) && !measured.is_store_shared;
     let near = is_near.then(|| {
         format!(
-            "{} is on this machine: mount a share there, or juju integrate {application} s3-integrator",
+            "{} is on this machine: mount a share there, or juju config {application} --reset backup_directory and juju integrate {application} s3-integrator",
             settings.location
         )
     });
@@ -117,10 +122,11 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
         .recipients
         .is_empty()
         .then(|| format!("they are not: juju config {application} backup_recipients=age1…"));
+    let key = if settings.recipients.is_empty() || settings.keys.is_some() { "" } else { " identity=SECRET" };
     let drilled = match service.standing.as_ref().and_then(|it| it.figures.drill) {
         Some((at_s, true)) if w.now_s.saturating_sub(at_s) < 14 * 86_400 => None,
         _ => Some(format!(
-            "no drill has passed in the last two weeks: juju run {} verify-backup --wait=30m",
+            "no drill has passed in the last two weeks: juju run {} verify-backup{key} --wait=30m",
             w.unit
         )),
     };
@@ -133,9 +139,11 @@ fn disk(w: &World, measured: &Measured) -> Advice {
         Reading::Known(time) if *time <= SYNC_MAX => None,
         Reading::Known(time) => {
             let (time_ms, unit) = (time.as_millis(), &w.unit);
-            Some(format!(
-                "a sync takes up to {time_ms} ms on {unit}, and etcd wants 10: juju add-storage {unit} data=POOL, with a faster disk"
-            ))
+            let remedy = match w.storage {
+                None => format!("juju add-storage {unit} data=POOL, with a faster disk"),
+                Some(_) => format!("replace it: juju add-unit {}, with a faster disk", unit.application()),
+            };
+            Some(format!("a sync takes up to {time_ms} ms on {unit}, and etcd wants 10: {remedy}"))
         }
         Reading::Unknown(why) => Some(format!("unknown: {why}")),
     }

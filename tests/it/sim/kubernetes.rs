@@ -4,6 +4,7 @@
 //! One writer creates ConfigMaps through it all the time. An API server need not ask every member, so each
 //! member also has a writer of its own (`kubernetes/clients.py`).
 
+mod controllers;
 mod judge;
 
 use std::collections::BTreeMap;
@@ -22,13 +23,17 @@ const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/sim/kubernetes/cl
 /// Shell, in the consumer's directory.
 const PREPARE: &str = r#"mkdir kubernetes && touch kubernetes/acknowledged &&
 openssl genrsa -out kubernetes/accounts.key 2048 &&
-echo "$(openssl rand -hex 16),admin,admin,system:masters" > kubernetes/tokens.csv"#;
+echo "$(openssl rand -hex 16),admin,admin,system:masters" > kubernetes/tokens.csv &&
+echo "{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: [secrets],
+    providers: [{aesgcm: {keys: [{name: one, secret: '$(openssl rand -base64 32)'}]}}]}]}" |
+    sed '1s/^/---\n/' > kubernetes/encryption.yaml"#;
 /// The same, with the machine's `$address`. It gets copies, since it would read a changed client pair by itself.
 const API_SERVER: &str = r#"cp ca.crt client.crt client.key kubernetes/ &&
 exec kubernetes/kube-apiserver --etcd-servers="$(cat endpoints)" \
     --etcd-cafile=kubernetes/ca.crt --etcd-certfile=kubernetes/client.crt --etcd-keyfile=kubernetes/client.key \
     --bind-address=127.0.0.1 --advertise-address="$address" --cert-dir=kubernetes \
     --token-auth-file=kubernetes/tokens.csv --authorization-mode=RBAC --service-cluster-ip-range=192.0.2.0/24 \
+    --encryption-provider-config=kubernetes/encryption.yaml \
     --service-account-issuer=https://kube.invalid --service-account-key-file=kubernetes/accounts.key \
     --service-account-signing-key-file=kubernetes/accounts.key $(cat kubernetes/flags) > kubernetes/log 2>&1"#;
 /// How long the cached list may lag. The API server needs 40 s to notice that a member's machine is gone.
@@ -180,10 +185,7 @@ impl<'a> Kubernetes<'a> {
     /// Deletes all objects through the API server, as an operator might by mistake.
     pub fn delete_everything(&self) {
         let first = self.writes().into_iter().find(Write::is_object).unwrap();
-        let request = "curl -fsS -o /dev/null -X DELETE --cacert apiserver.crt --noproxy '*' \
-                       -H \"Authorization: Bearer $(cut -d, -f1 tokens.csv)\" \
-                       https://127.0.0.1:6443/api/v1/namespaces/default/configmaps";
-        self.model.shell(UNIT, &format!("cd {DATA}/kubernetes && {request}"));
+        self.request("DELETE", "/api/v1/namespaces/default/configmaps", &serde_json::Value::Null);
         assert!(!first.is_in(&self.keys()), "{first:?} is still there");
     }
 
