@@ -229,7 +229,7 @@ impl Run<'_> {
                 match receipts.undo(&now) {
                     Some(Undo::Delete) => swaps.push(Swap { key: now.key, seen: now.revision, value: None }),
                     Some(Undo::ValueOf(seen)) => {
-                        drop(overwritten.entry(seen).or_default().insert(now.key, now.revision))
+                        overwritten.entry(seen).or_default().insert(now.key, now.revision);
                     }
                     None => {}
                 }
