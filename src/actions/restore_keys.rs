@@ -19,6 +19,7 @@ use crate::backups::put_back::{Fate, Preview, Receipts, Sizes, Undo};
 use crate::backups::selection::{self, Selection};
 use crate::data::restoring::archive::DATABASE;
 use crate::etcd::{self, Client, Receipt, Stored, Swap, quota_bytes};
+use crate::host::directory;
 use crate::juju::Tools;
 use crate::world::World;
 
@@ -164,7 +165,7 @@ impl Run<'_> {
         if preview.fates.contains_key(&Fate::Overwritten) {
             let why =
                 "nothing was changed: overwrite=true needs the present values in the store, for undo=true";
-            std::fs::remove_dir_all(self.rebuild_own(seen).await.context(why)?)?;
+            directory::remove_if_exists(&self.rebuild_own(seen).await.context(why)?)?;
         }
 
         self.tools.progress(&format!("if this is interrupted, repeat it, or take it back: {undo}")).await;
