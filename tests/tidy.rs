@@ -302,7 +302,7 @@ fn the_code_map_has_a_place_for_every_file() {
     let map = text.split_once("## Code map").unwrap().1.split_once("\n## ").unwrap().0;
     let named: BTreeSet<&str> = quoted(map).collect();
     let is_named = |path: &str| match path.strip_prefix("src/decide/") {
-        Some("tests.rs") => true,
+        Some(rule) if rule.split('/').any(|name| name == "tests" || name == "tests.rs") => true,
         Some(rule) => rule.split('/').take(2).all(|name| named.contains(name.trim_end_matches(".rs"))),
         None => {
             named.contains(path) || named.iter().any(|name| name.ends_with('/') && path.starts_with(name))

@@ -15,6 +15,8 @@ use super::certificates::Pair;
 use super::databag::ended;
 use super::db::{ClientData, sorted};
 use super::description::{Description, PairIn, Part, Role};
+use crate::etcd::host_of;
+use crate::juju::UnitName;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "prometheus",
@@ -47,12 +49,12 @@ pub fn job(request: Map<String, Value>) -> Changes {
 }
 
 /// The request without its id. `charm_port`: where each unit serves the charm's own metrics. `units`: the name of
-/// the unit at each client URL, for alerts and panels.
+/// the unit at each address, for alerts and panels.
 pub fn request(
     data: &ClientData,
     origin: Origin<'_>,
     charm_port: u16,
-    units: &BTreeMap<String, String>,
+    units: &BTreeMap<&str, &UnitName>,
 ) -> Map<String, Value> {
     let address = |url: String| url.split_once("://").map_or(url.clone(), |(_, address)| address.to_owned());
     let targets: Vec<String> = sorted(&data.endpoints).into_iter().map(address).collect();
@@ -61,7 +63,7 @@ pub fn request(
     let labels = json!({ "juju_model_uuid": origin.model, "juju_application": origin.application });
     let naming = |url: &String| {
         let regex = format!(r"\Q{}\E:\d+", address(url.clone()).rsplit_once(':')?.0);
-        let unit = units.get(url)?;
+        let unit = units.get(host_of(url))?.to_string();
         Some(
             json!({ "source_labels": ["__address__"], "regex": regex, "target_label": "juju_unit", "replacement": unit }),
         )
@@ -102,7 +104,8 @@ mod tests {
             peers: BTreeMap::new(),
             version: "3.5.16".parse().unwrap(),
         };
-        let units = BTreeMap::from([("https://[fd00::2]:2379".to_owned(), "etcd/1".to_owned())]);
+        let unit = "etcd/1".parse().unwrap();
+        let units = BTreeMap::from([("fd00::2", &unit)]);
         let request = request(&data, Origin { model: "6a5d", application: "etcd" }, 2383, &units);
         let shared: Value =
             serde_json::from_str(job(request.clone())["job_etcd"].as_deref().unwrap()).unwrap();

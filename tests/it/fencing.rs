@@ -96,7 +96,9 @@ fn a_check_changes_nothing(model: &Model) {
         ["etcd-version", "keys", "users", "alarms", "quota-bytes"].map(|key| &results["snapshot"][key]);
     assert_eq!(said, ["3.5", "200", "off", "none", "2147483648"], "{results}");
     let plan = results["plan"].as_str().unwrap();
-    assert!(plan.starts_with("the old cluster is fenced") && plan.ends_with("etcd/1, etcd/2"), "{plan}");
+    let steps =
+        ["kube-controller-manager and kube-scheduler\nthe old cluster is fenced", "join: etcd/1, etcd/2\n"];
+    assert!(steps.iter().all(|step| plan.contains(step)), "{plan}");
     let (elsewhere, failure) = model.action("etcd/1", &["restore", "check=true"]);
     assert_eq!(elsewhere["snapshot"], results["snapshot"]);
     assert!(failure.is_some_and(|why| why.starts_with("this unit is not the leader")));

@@ -271,7 +271,7 @@ etcd  3.4.36   active      2  etcd              0  no       Healthy
         assert!(lines[2].starts_with("  nrpe/0  active"), "{}", lines[2]);
         assert!(lines[3].starts_with("etcd/10   error"), "{}", lines[3]);
         assert!(lines[3].ends_with("hook failed: \"install\""), "{}", lines[3]);
-        assert!(text.contains("0        started  10.213.0.2  juju-sim-0  ubuntu@22.04      Running\n"));
+        assert!(text.contains("0        started  10.213.0.2  juju-sim-0  ubuntu@22.04  zone-a  Running\n"));
         assert!(text.ends_with(
             "Integration provider  Requirer      Interface  Type  Message\netcd:cluster          etcd:cluster  etcd       peer\n"
         ));

@@ -10,6 +10,7 @@
 //! message while it lasts.
 
 use super::monitor;
+use crate::etcd::host_of;
 use crate::juju::one_line;
 use crate::reason::Warning;
 use crate::relations::certificates::Pair;
@@ -32,9 +33,10 @@ pub(crate) fn for_prometheus(
     if !w.leads() {
         return (Some(requests::withdraw(&one.published)), None);
     }
-    let others = w.peers.existing().map(|(unit, peer)| (peer.record.client_url.clone(), unit));
-    let units = others.chain([(w.own_record().client_url, &w.unit)]);
-    let units = units.filter_map(|(url, unit)| Some((url?, unit.to_string()))).collect();
+    let others =
+        w.peers.existing().map(|(unit, peer)| (peer.record.client_url.as_deref().map(host_of), unit));
+    let units = others.chain([(w.addresses.client.as_deref(), &w.unit)]);
+    let units = units.filter_map(|(host, unit)| Some((host?, unit))).collect();
     let request = data
         .zip(monitor::ports(w))
         .map(|(data, ports)| prometheus::request(data, origin(w), ports.remote, &units));

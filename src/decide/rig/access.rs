@@ -4,6 +4,7 @@
 //!
 //! [`oracle`] judges every single step by the pairs that the clients really hold.
 
+mod client;
 mod cluster;
 mod etcd;
 mod operator;

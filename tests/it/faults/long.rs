@@ -77,7 +77,7 @@ fn the_disk_of_one_member_hangs() {
         );
         assert_eq!(failure.unwrap(), "a member is unhealthy; see the results");
     }
-    model.run_action(&units[0], &["health"]);
+    units.iter().for_each(|unit| drop(model.run_action(unit, &["health"])));
     writer.stop(GAP_MS);
     model.assert_one_cluster();
     model.assert_no_hook_failed();

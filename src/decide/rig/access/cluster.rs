@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::{Map, Value};
 
+use super::client::Client;
 use super::etcd::{Server, change_user};
-use super::oracle::Client;
 use crate::decide::access::{gates, last_steps, ledger};
 use crate::decide::certificates::ca_rotation;
 use crate::decide::reports::publication::publication;

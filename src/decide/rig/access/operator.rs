@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use super::client::{Client, Kind};
 use super::cluster::{Cluster, offers, server_ca, signed, write};
-use super::oracle::{Client, Kind};
 use crate::decide::access::{people, users};
 use crate::issuing;
 use crate::juju::Databag;
