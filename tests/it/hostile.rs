@@ -250,8 +250,9 @@ fn every_action_answers_on_a_cluster_in_trouble() {
     model.run(&["lab", "cut", "etcd/1"]);
     all_end(&model, "etcd/0", PEER_CUT_OFF);
     model.run(&["lab", "heal", "etcd/1"]);
-    // The status tells of the failed `health` until the next check.
-    model.check("etcd/0").settle(3);
+    model.wait_for("etcd/0", crate::sim::Blocked, "The action health has failed");
+    crate::sim::wait_until("good health", || model.action("etcd/0", &["health"]).1.is_none());
+    model.settle(3);
     for unit in ["etcd/0", "etcd/1"] {
         let open = "find /home/ubuntu /var/snap/etcd/common /var/lib/etcd-charm -type f -perm /077 ! -path \"*/kept/*\" ! -name \"*.cr[tl]\"";
         assert_eq!(model.shell(unit, open), "", "others can read these");
