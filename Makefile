@@ -74,8 +74,10 @@ format: basics ## format the sources
 	@cargo fmt --all
 	@$(if $(wildcard $(TOFU)),$(TOFU) fmt -recursive terraform,echo 'format: terraform/ is left out: run "make setup"')
 
+# The first run sees the crates as they are shipped, without the helpers for tests and what those are allowed.
 lint: basics ## check formatting and run clippy; warnings are errors
 	@cargo fmt --all --check
+	@cargo clippy --locked --workspace -- -D warnings
 	@cargo clippy --locked --workspace --all-targets -- -D warnings
 
 # Needs neither root nor etcd. Runs fewer generated cases than `make test`.

@@ -85,7 +85,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         }
         Step::RenewClientRequests { make, forget } => Ok(authority::for_clients(make, forget, world).await?),
         Step::MakeAuthority => {
-            Ok(StateFile::Draft.write_record(&issuing::server_ca(world.unit.application())?)?)
+            Ok(StateFile::Draft.write_record(&issuing::server_ca(world.unit.application(), world.now_s)?)?)
         }
         Step::SignOwn => Ok(authority::sign_own(world, tools).await?),
         Step::ForgetDraft => Ok(StateFile::Draft.remove()?),

@@ -38,7 +38,6 @@ use crate::decide::data::ownership;
 use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::reconcile::remembered;
-use crate::state;
 
 /// Every action, by its name in `actions.yaml`, with its parameters.
 #[derive(Debug, Serialize, Deserialize, strum::EnumString)]
@@ -107,7 +106,7 @@ impl Action {
         if self.follows() != Follows::Nothing {
             remembered::forget()?;
         }
-        let moved = state::move_in();
+        let moved = crate::moving_in::move_in();
         let world = match self {
             // It must work whatever is wrong.
             Action::Debug => Err(anyhow!("Juju was not asked")),

@@ -1,5 +1,7 @@
 //! Holds the code and the files that Juju reads together: whatever only one of them declares fails a test.
 
+mod links;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};

@@ -22,13 +22,9 @@
 //! A run may be killed anywhere. The next one continues from what it observes, and from a few marks for what
 //! cannot be observed: [`state`].
 //!
-//! The outside world is reached through four modules, which know nothing about the charm or each other:
-//! [`juju`] (hook tools), [`host`] (snap, systemd, files), [`mod@etcd`] (its API, its configuration, its log)
-//! and [`tls`] (certificates). [`relations`] has the data of each relation as types. Only [`process`] starts
-//! programs, only [`clock`] reads the clock, and [`paths`] says where things are on a unit.
-//!
-//! With a store, the same program also runs as a service that takes [`backups`]; for monitoring, as the
-//! [`monitor`].
+//! Three crates are below this one: [`etcd_charm_ports`] reaches the outside world, [`etcd_charm_rules`] decides, and
+//! [`backups`] takes and restores backups. With a backup store, the same program also runs as [`backups::service`]; for
+//! monitoring, as the [`monitor`].
 //!
 //! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
@@ -39,34 +35,24 @@
 
 pub mod act;
 pub mod actions;
-pub mod backups;
-pub mod clock;
-pub mod data;
-pub mod decide;
+mod authority_key;
 #[cfg(test)]
 mod declared;
-pub mod etcd;
-pub mod event;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
-pub mod host;
-mod issuing;
-pub mod json;
-pub mod juju;
 pub mod monitor;
+mod moving_in;
 pub mod observe;
-pub mod options;
-pub mod paths;
-pub mod process;
 pub mod publish;
-pub mod reason;
 pub mod reconcile;
-pub mod relations;
-mod retry;
 mod sealing;
 mod servers;
-pub mod state;
-pub mod step;
-pub mod tls;
-pub mod world;
-pub mod yaml;
+
+pub use etcd_charm_backups as backups;
+use etcd_charm_backups::data;
+pub use etcd_charm_ports::juju;
+#[cfg(test)]
+use etcd_charm_ports::yaml;
+use etcd_charm_ports::{clock, etcd, host, json, paths, process, retry, times, tls};
+pub use etcd_charm_rules::event;
+use etcd_charm_rules::{decide, issuing, options, reason, relations, state, step, world};

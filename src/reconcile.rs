@@ -17,7 +17,6 @@ use crate::juju::{Context, Status, Tools};
 use crate::observe::{self, Facts};
 use crate::publish::{self, Published};
 use crate::reason::{Reason, StepReason};
-use crate::state;
 use crate::step::{Step, StepKind};
 use crate::world::{Attempts, Service, World};
 
@@ -45,14 +44,14 @@ const TELL_STEP_AFTER: Duration = Duration::from_secs(10);
 /// the whole hook can help.
 pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     if event == Event::UpdateStatus
-        && state::move_in().is_ok()
+        && crate::moving_in::move_in().is_ok()
         && fast_path::all_is_well(context, tools).await
     {
         return Ok(());
     }
     // Before anything can fail: Juju does not repeat what it has announced with a hook that is skipped.
     let hook = remembered::begin(context, tools)?;
-    state::move_in()?;
+    crate::moving_in::move_in()?;
     let tools = &hook.tools;
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;

@@ -30,80 +30,22 @@ struct Boundary {
     forbidden: &'static [&'static str],
 }
 
+/// The crates keep the layers apart. These are the boundaries inside one of them.
 const BOUNDARIES: &[Boundary] = &[
     Boundary {
-        why: "decisions and their types are pure: no tool, no process, no file, no clock",
-        inside: &[
-            "src/decide",
-            "src/reason",
-            "src/relations",
-            "src/step",
-            "src/world",
-            "src/backups/bursts",
-            "src/backups/by_time",
-            "src/backups/catalog",
-            "src/backups/changes",
-            "src/backups/choice",
-            "src/backups/clocks",
-            "src/backups/duty",
-            "src/backups/flaws",
-            "src/backups/history",
-            "src/backups/kinship",
-            "src/backups/lag",
-            "src/backups/memory",
-            "src/backups/names",
-            "src/backups/plan",
-            "src/backups/put_back",
-            "src/backups/retention",
-            "src/backups/selection",
-            "src/backups/view",
-        ],
-        forbidden: &[
-            "crate::act",
-            "crate::clock",
-            "crate::observe",
-            "crate::juju::tools",
-            "crate::juju::Tools",
-            "crate::process",
-            "crate::servers",
-            "std::env",
-            "std::fs",
-            "std::process",
-            "tokio::",
-            "SystemTime::now",
-            "Instant::now",
-        ],
-    },
-    Boundary {
         why: "observing and acting ask no rule: what they need is in the step, or follows from the world",
-        inside: &["src/act", "src/backups", "src/observe", "src/servers", "src/world"],
+        inside: &["src/act", "src/observe", "src/servers", "crates/rules/src/world"],
         forbidden: &["crate::decide", "decide::"],
     },
     Boundary {
-        why: "the YAML library is behind one small module in each crate",
-        inside: &["src", "simulator/src"],
+        why: "the YAML library is behind one small module",
+        inside: &["crates/ports/src", "simulator/src"],
         forbidden: &["yaml_serde"],
     },
-    Boundary {
-        why: "the ports know nothing of the charm",
-        inside: &["src/juju", "src/host", "src/etcd", "src/tls"],
-        forbidden: &[
-            "crate::act",
-            "crate::decide",
-            "crate::observe",
-            "crate::options",
-            "crate::reason",
-            "crate::relations",
-            "crate::servers",
-            "crate::state",
-            "crate::step",
-            "crate::world",
-        ],
-    },
-    port(&["src/juju"], &["crate::host", "crate::etcd", "crate::tls"]),
-    port(&["src/host"], &["crate::juju", "crate::etcd", "crate::tls"]),
-    port(&["src/etcd"], &["crate::juju", "crate::host", "crate::tls"]),
-    port(&["src/tls"], &["crate::juju", "crate::host", "crate::etcd"]),
+    port(&["crates/ports/src/juju"], &["crate::host", "crate::etcd", "crate::tls"]),
+    port(&["crates/ports/src/host"], &["crate::juju", "crate::etcd", "crate::tls"]),
+    port(&["crates/ports/src/etcd"], &["crate::juju", "crate::host", "crate::tls"]),
+    port(&["crates/ports/src/tls"], &["crate::juju", "crate::host", "crate::etcd"]),
     Boundary {
         why: "the simulator runs any charm: it knows nothing of etcd's",
         inside: &["simulator/src"],
@@ -135,18 +77,19 @@ impl Source {
     }
 
     /// The files of modules that are declared here only for tests.
-    fn test_modules(&self) -> impl Iterator<Item = String> {
+    fn test_modules(&self) -> Vec<String> {
         let path = Path::new(&self.path);
         let parent = path.parent().unwrap_or(Path::new(""));
         let folder = match path.file_stem().and_then(|stem| stem.to_str()) {
             Some("mod" | "main" | "lib") | None => parent.to_owned(),
             Some(stem) => parent.join(stem),
         };
-        let declared = self.text.split("#[cfg(test)]\n").skip(1).filter_map(|after| {
+        let text = self.text.replace("any(test, feature = \"testing\")", "test");
+        let declared = text.split("#[cfg(test)]\n").skip(1).filter_map(|after| {
             let line = after.lines().next()?.trim().strip_suffix(';')?;
             line.rsplit_once("mod ").map(|(_, name)| name.to_owned())
         });
-        declared.map(move |name| format!("{}/{name}.rs", folder.display()))
+        declared.map(|name| format!("{}/{name}.rs", folder.display())).collect()
     }
 }
 
@@ -168,7 +111,9 @@ fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
 /// Every text file in the project that people write, sorted by path.
 fn sources() -> Vec<Source> {
     let mut files = Vec::new();
-    for folder in [".ci", ".config", ".github", "docs", "scripts", "simulator", "src", "templates", "tests"] {
+    for folder in
+        [".ci", ".config", ".github", "crates", "docs", "scripts", "simulator", "src", "templates", "tests"]
+    {
         collect(&project().join(folder), &mut files);
     }
     files.extend(
@@ -246,6 +191,21 @@ fn dependencies_point_one_way() {
     expect_none(complaints);
 }
 
+/// The backups' decisions share a crate with the code that carries them out, so its `clippy.toml` cannot guard them.
+#[test]
+fn files_that_call_themselves_pure_do_no_io() {
+    let forbidden = ["crate::clock", "crate::process", "files::", "std::env", "std::fs", "tokio::", "::now("];
+    let is_pure = |source: &Source| {
+        source.text.lines().take_while(|line| line.starts_with("//!")).any(|line| line.contains(" Pure."))
+    };
+    let mut complaints = Vec::new();
+    for source in rust_files().into_iter().filter(is_pure) {
+        let impure = source.shipped_lines().filter(|(_, line)| forbidden.iter().any(|it| line.contains(it)));
+        complaints.extend(impure.map(|(number, line)| format!("{}:{number}: {line}", source.path)));
+    }
+    expect_none(complaints);
+}
+
 #[test]
 fn charm_and_simulator_share_no_code() {
     let read = |path: &str| fs::read_to_string(project().join(path)).unwrap();
@@ -262,7 +222,7 @@ fn quoted(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn pages_for_contributors_name_only_what_exists() {
     let mut complaints = Vec::new();
-    for page in ["CONTRIBUTING.md", "GLOSSARY.md", "SECURITY.md", "CHANGELOG.md"] {
+    for page in ["ARCHITECTURE.md", "CONTRIBUTING.md", "GLOSSARY.md", "SECURITY.md", "CHANGELOG.md"] {
         let text = fs::read_to_string(project().join(page)).unwrap();
         let is_file = |name: &str| {
             let folder = name.split_once('/').map(|(folder, _)| folder);
@@ -278,7 +238,8 @@ fn pages_for_contributors_name_only_what_exists() {
             }
         }
         for target in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            if !target.starts_with("https://") && !project().join(target).exists() {
+            if !target.starts_with("https://") && !project().join(target.split('#').next().unwrap()).exists()
+            {
                 complaints.push(format!("{page}: {target} does not exist"));
             }
         }
@@ -295,24 +256,21 @@ fn pages_for_contributors_name_only_what_exists() {
     expect_none(complaints);
 }
 
-/// Every file of the charm is named: itself, by its folder, or as a rule.
+/// Each module at the top of a crate is named, and each topic of the rules.
 #[test]
-fn the_code_map_has_a_place_for_every_file() {
+fn the_code_map_has_a_place_for_every_module() {
     let text = fs::read_to_string(project().join("ARCHITECTURE.md")).unwrap();
     let map = text.split_once("## Code map").unwrap().1.split_once("\n## ").unwrap().0;
     let named: BTreeSet<&str> = quoted(map).collect();
-    let is_named = |path: &str| match path.strip_prefix("src/decide/") {
-        Some(rule) if rule.split('/').any(|name| name == "tests" || name == "tests.rs") => true,
-        Some(rule) => rule.split('/').take(2).all(|name| named.contains(name.trim_end_matches(".rs"))),
-        None => {
-            named.contains(path) || named.iter().any(|name| name.ends_with('/') && path.starts_with(name))
-        }
+    let folders =
+        ["src", "crates/ports/src", "crates/rules/src", "crates/rules/src/decide", "crates/backups/src"];
+    let is_unnamed = |source: &Source| {
+        let (folder, file) = source.path.rsplit_once('/').unwrap();
+        let module = file.trim_end_matches(".rs");
+        folders.contains(&folder) && !named.contains(module) && !["lib", "main", "tests"].contains(&module)
     };
-    let all = rust_files().into_iter().filter(|source| source.path.starts_with("src/"));
-    let unnamed = all.filter(|source| !is_named(&source.path));
-    let unnamed = unnamed.map(|source| format!("ARCHITECTURE.md: the code map has no {}", source.path));
-    let gone = named.iter().filter(|name| name.starts_with("src/") && !project().join(name).exists());
-    expect_none(unnamed.chain(gone.map(|name| format!("ARCHITECTURE.md: {name} does not exist"))));
+    let unnamed = rust_files().into_iter().filter(is_unnamed);
+    expect_none(unnamed.map(|source| format!("ARCHITECTURE.md: the code map has no {}", source.path)));
 }
 
 #[test]
@@ -336,7 +294,7 @@ fn shipped_lines_leave_out_comments_and_tests() {
 #[test]
 fn test_modules_are_found_beside_their_parent() {
     let text = "mod a;\n#[cfg(test)]\nmod fake;\n#[cfg(test)]\npub(crate) mod tests;\n";
-    let of = |path: &str| Source { path: path.into(), text: text.into() }.test_modules().collect::<Vec<_>>();
+    let of = |path: &str| Source { path: path.into(), text: text.into() }.test_modules();
     assert_eq!(of("src/juju/tools.rs"), ["src/juju/tools/fake.rs", "src/juju/tools/tests.rs"]);
     assert_eq!(of("src/juju/mod.rs"), ["src/juju/fake.rs", "src/juju/tests.rs"]);
 }

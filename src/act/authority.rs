@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 
+use crate::authority_key;
 use crate::clock;
 use crate::host;
 use crate::issuing;
@@ -62,7 +63,7 @@ pub(super) async fn for_clients(
 /// Signs this unit's certificate without waiting for another unit.
 pub(super) async fn sign_own(world: &World, tools: &Tools) -> Result<()> {
     let own = world.host.request.as_ref().context("cannot sign without a request")?;
-    let authority = issuing::key::at_hand(world, tools).await?;
-    let certificate = Some(issuing::server(&authority, &own.request)?);
+    let authority = authority_key::at_hand(world, tools).await?;
+    let certificate = Some(issuing::server(&authority, &own.request, world.now_s)?);
     StateFile::OwnRequest.write_record(&OwnRequest { certificate, ..own.clone() })
 }

@@ -231,7 +231,7 @@ mod tests {
     use super::*;
     use std::io::Read as _;
 
-    const KEY: &str = include_str!("../tls/fixtures/rsa.pkcs1.key");
+    const KEY: &str = include_str!("../../crates/ports/src/tls/fixtures/rsa.pkcs1.key");
 
     fn unpacked(packed: &[u8]) -> String {
         let mut text = String::new();
@@ -254,8 +254,8 @@ mod tests {
     #[test]
     fn certificates_are_described_without_their_keys() {
         let text = certificates(Some(&Credentials {
-            ca: include_str!("../tls/fixtures/ecdsa.crt").to_owned(),
-            server_certificate: include_str!("../tls/fixtures/rsa.crt").to_owned(),
+            ca: include_str!("../../crates/ports/src/tls/fixtures/ecdsa.crt").to_owned(),
+            server_certificate: include_str!("../../crates/ports/src/tls/fixtures/rsa.crt").to_owned(),
             server_key: KEY.to_owned(),
             client_certificate: "nonsense".to_owned(),
             client_key: KEY.to_owned(),

@@ -8,9 +8,9 @@ use anyhow::{Context as _, Result, bail};
 
 use super::cluster::{Cluster, Exclusive, Surveyed, name, release, why_no_room, why_not_busy};
 use super::report::{Report, Results};
-use super::snapshot::target::human;
 use crate::act::{self, LOOK_FIRST};
 use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus};
+use crate::host::disk::human;
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::retry::insist;

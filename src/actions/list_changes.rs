@@ -11,10 +11,11 @@ use crate::backups::bursts::{Burst, Bursts};
 use crate::backups::progress::Progress;
 use crate::backups::reader::Reader;
 use crate::backups::selection::Selection;
-use crate::backups::{changes, history, times};
+use crate::backups::{changes, history};
 use crate::clock;
 use crate::juju::Tools;
 use crate::options::{moment, typed};
+use crate::times;
 use crate::world::World;
 
 #[derive(Debug, Serialize, Deserialize)]

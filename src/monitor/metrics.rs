@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn what_is_left_of_a_certificate_is_told_in_days_and_as_a_part() {
-        let mut one = Certificate::leaf(include_str!("../tls/fixtures/rsa.crt")).unwrap();
+        let mut one = Certificate::leaf(include_str!("../../crates/ports/src/tls/fixtures/rsa.crt")).unwrap();
         (one.not_before_s, one.not_after_s) = (0, 10 * 86_400);
         let facts = Facts { has_store: false, standing: None, certificates: vec![("server", one)] };
         let expected = [

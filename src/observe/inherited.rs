@@ -288,8 +288,10 @@ mod tests {
 
     #[test]
     fn only_the_applications_copy_of_a_trusted_ca_is_left_over() {
-        let (ca, other) =
-            (include_str!("../tls/fixtures/rsa.crt"), include_str!("../tls/fixtures/ecdsa.crt"));
+        let (ca, other) = (
+            include_str!("../../crates/ports/src/tls/fixtures/rsa.crt"),
+            include_str!("../../crates/ports/src/tls/fixtures/ecdsa.crt"),
+        );
         let file = |name: &str| format!("usr/local/share/ca-certificates/{name}.crt");
         let root = machine(&[
             (&file("etcd"), ca),

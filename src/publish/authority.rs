@@ -3,6 +3,7 @@
 
 use anyhow::{Context as _, Result};
 
+use crate::authority_key;
 use crate::decide::certificates::client_certificates::{forgets_authority, to_share};
 use crate::decide::certificates::internal_authority::{Issue, to_issue};
 use crate::issuing;
@@ -22,7 +23,7 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
     let (record, done) = if let Some(record) = to_share(world) {
         // The internal CA is deleted with its key once nobody trusts it.
         if forgets_authority(world, &record) {
-            issuing::key::forget(world, tools).await?;
+            authority_key::forget(world, tools).await?;
             key = Some((KEY.to_owned(), None));
         }
         (record, "Shared client certificates")
@@ -30,18 +31,18 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
         let Some(issue) = to_issue(world) else { return Ok(None) };
         let Issue { mut record, units, client, consumers, keep } = issue;
         if keep || client || !units.is_empty() || !consumers.is_empty() {
-            let authority = issuing::key::at_hand(world, tools).await?;
+            let authority = authority_key::at_hand(world, tools).await?;
             if client {
-                record.client = Some(issuing::yearly_client(&authority, SHARED_NAME)?);
+                record.client = Some(issuing::yearly_client(&authority, SHARED_NAME, world.now_s)?);
             }
             for (tag, request) in units {
-                record.issued.insert(tag, issuing::server(&authority, &request)?);
+                record.issued.insert(tag, issuing::server(&authority, &request, world.now_s)?);
             }
             for (tag, name) in consumers {
-                record.consumers.insert(tag, issuing::yearly_client(&authority, &name)?);
+                record.consumers.insert(tag, issuing::yearly_client(&authority, &name, world.now_s)?);
             }
             if keep {
-                key = Some((KEY.to_owned(), issuing::key::keep(&authority, world, tools).await?));
+                key = Some((KEY.to_owned(), authority_key::keep(&authority, world, tools).await?));
             }
         }
         (record, "Issued certificates")

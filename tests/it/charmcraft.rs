@@ -10,7 +10,7 @@ use crate::sim::{given, run_script};
 /// A program with the charm's names and with what makes its build hard: a procedural macro, a feature of a
 /// dependency, and protoc. It prints how it was built.
 const MINIATURE: &str = r#"
-rm -r Cargo.* src tests
+rm -r Cargo.* crates src tests
 mkdir src tracing
 cat >Cargo.toml <<'END'
 package = { name = "etcd-charm", edition = "2024", build = "build.rs" }

@@ -179,8 +179,11 @@ fn circles(graph: &Graph) -> Vec<String> {
 
 #[test]
 fn no_two_files_need_each_other() {
-    let mut crates = ["src/lib.rs", "simulator/src/lib.rs", "tests/it/main.rs"].map(Crate::of);
+    let roots = ["crates/rules", "crates/ports", "crates/backups", ".", "simulator"]
+        .map(|it| format!("{it}/src/lib.rs"));
+    let mut crates =
+        Vec::from_iter(roots.iter().map(String::as_str).chain(["tests/it/main.rs"]).map(Crate::of));
     // Declared only for tests, but large enough to count.
-    crates[0].read(&["decide", "rig"].map(str::to_owned).to_vec(), "src/decide/rig.rs");
-    expect_none(crates.map(|one| circles(&one.graph())).concat());
+    crates[0].read(&["decide", "rig"].map(str::to_owned).to_vec(), "crates/rules/src/decide/rig.rs");
+    expect_none(crates.iter().flat_map(|one| circles(&one.graph())));
 }

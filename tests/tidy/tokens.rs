@@ -2,8 +2,9 @@
 
 /// Words, `::` and single characters, without comments, string literals, lifetimes and test-only code.
 pub(super) fn tokens(text: &str) -> Vec<String> {
+    let text = text.replace("any(test, feature = \"testing\")", "test");
     let mut found: Vec<String> = Vec::new();
-    let mut rest = text;
+    let mut rest = text.as_str();
     while let Some(sign) = rest.chars().next() {
         let is_word = |char: char| char.is_alphanumeric() || char == '_';
         let raw = rest.strip_prefix('r').map(|after| after.trim_start_matches('#'));

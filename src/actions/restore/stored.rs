@@ -16,15 +16,16 @@ use crate::backups::choice::{self, Living, Until};
 use crate::backups::history::{self, History};
 use crate::backups::kinship::Kinship;
 use crate::backups::listing::{self, Depth};
+use crate::backups::member;
 use crate::backups::names::{self, Point};
 use crate::backups::plan::Plan;
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
 use crate::backups::selection::Selection;
-use crate::backups::{member, times};
 use crate::data::restoring::archive::DATABASE;
 use crate::juju::Tools;
 use crate::options::moment;
+use crate::times;
 use crate::world::World;
 use crate::{clock, etcd, host};
 

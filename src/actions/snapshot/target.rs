@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use crate::actions::report::{HOME, Results, expanded};
+use crate::host::disk::human;
 use crate::host::{Written, files};
 use crate::juju::{Tools, UnitName};
 
@@ -65,22 +66,6 @@ pub(super) fn archive_results(unit: &UnitName, path: &Path, bytes: u64, sha256: 
         ("snapshot.sha256".to_owned(), sha256),
         ("copy.cmd".to_owned(), format!("juju scp {source} .")),
     ])
-}
-
-/// In the format of `du -h`, as the earlier charm showed it: `68K`, `1.3G`, rounded up.
-pub(in crate::actions) fn human(bytes: u64) -> String {
-    let mut unit = 1024;
-    for suffix in ["K", "M", "G"] {
-        let tenths = (bytes * 10).div_ceil(unit);
-        if tenths < 100 {
-            return format!("{}.{}{suffix}", tenths / 10, tenths % 10);
-        }
-        if bytes.div_ceil(unit) < 1024 {
-            return format!("{}{suffix}", bytes.div_ceil(unit));
-        }
-        unit *= 1024;
-    }
-    format!("{}T", bytes.div_ceil(unit))
 }
 
 const TELL_EVERY: Duration = Duration::from_secs(5);
@@ -176,23 +161,5 @@ mod tests {
         let work = crate::retry::insist(20 * TELL_EVERY, async || fake.calls().pop().ok_or("no call"));
         let told = telling(work, "saved 7 of 9 MiB", &fake.tools()).await;
         assert_eq!(told.as_deref(), Ok("action-log|--|saved 7 of 9 MiB"));
-    }
-
-    #[test]
-    fn sizes_are_rounded_up_as_du_does() {
-        let cases = [
-            (1, "0.1K"),
-            (20_481, "21K"),
-            (68 << 10, "68K"),
-            (1023 << 10, "1023K"),
-            ((1023 << 10) + 1, "1.0M"),
-            (1 << 20, "1.0M"),
-            (1_395_864_371, "1.3G"),
-            (10 << 30, "10G"),
-            (3 << 40, "3T"),
-        ];
-        for (bytes, text) in cases {
-            assert_eq!(human(bytes), text, "{bytes}");
-        }
     }
 }

@@ -1,5 +1,5 @@
 //! Faults that could make the backups say something untrue, with a real etcd. The simulation in
-//! `src/backups/simulation.rs` has the same in every combination.
+//! `crates/backups/src/simulation.rs` has the same in every combination.
 
 use super::{cluster, put, text};
 use crate::PRESENT;

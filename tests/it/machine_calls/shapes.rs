@@ -16,25 +16,25 @@ struct Shape {
 
 /// How a call begins if its program is named in another function.
 const BEGINNINGS: [(&str, &str, &str); 7] = [
-    ("src/host/systemd.rs", "self.tell(", "systemctl"),
-    ("src/host/systemd.rs", "self.bring_about(", "systemctl"),
-    ("src/host/systemd.rs", "self.systemctl()", "systemctl"),
-    ("src/host/volume.rs", "self.tell(", "systemctl"),
-    ("src/host/snap", ".command(", "snap"),
-    ("src/host/snap", ".change(", "snap"),
-    ("src/host/snap", "let words = [", "snap"),
+    ("crates/ports/src/host/systemd.rs", "self.tell(", "systemctl"),
+    ("crates/ports/src/host/systemd.rs", "self.bring_about(", "systemctl"),
+    ("crates/ports/src/host/systemd.rs", "self.systemctl()", "systemctl"),
+    ("crates/ports/src/host/volume.rs", "self.tell(", "systemctl"),
+    ("crates/ports/src/host/snap", ".command(", "snap"),
+    ("crates/ports/src/host/snap", ".change(", "snap"),
+    ("crates/ports/src/host/snap", "let words = [", "snap"),
 ];
 
 /// Calls whose program is not a literal: which program it is, or why the call needs no row.
 const NAMED: [(&str, &str, &str); 10] = [
     ("src/actions/snap_upgrade.rs", "\"/usr/bin/etcd\"", "the Debian package's own"),
-    ("src/data/restoring/v3.rs", "&tool", "etcd's own"),
-    ("src/data/backup/v2.rs", "etcdctl", "etcd's own"),
-    ("src/host/snap.rs", "&self.program", "snap, by `command` and `change`"),
-    ("src/host/systemd.rs", "&self.program", "systemctl, by `systemctl`"),
-    ("src/host/v2_keys.rs", "etcd_programs().join(\"etcdctl\")", "etcd's own"),
-    ("src/juju/tools.rs", "directory.join(tool)", "Juju's own"),
-    ("src/juju/tools.rs", "tool", "Juju's own"),
+    ("crates/backups/src/data/restoring/v3.rs", "&tool", "etcd's own"),
+    ("crates/backups/src/data/backup/v2.rs", "etcdctl", "etcd's own"),
+    ("crates/ports/src/host/snap.rs", "&self.program", "snap, by `command` and `change`"),
+    ("crates/ports/src/host/systemd.rs", "&self.program", "systemctl, by `systemctl`"),
+    ("crates/ports/src/host/v2_keys.rs", "etcd_programs().join(\"etcdctl\")", "etcd's own"),
+    ("crates/ports/src/juju/tools.rs", "directory.join(tool)", "Juju's own"),
+    ("crates/ports/src/juju/tools.rs", "tool", "Juju's own"),
     ("src/act/download.rs", "etcd", "etcd's own"),
     ("src/reconcile.rs", "&facts, tools", "a run of the charm, not of a program"),
 ];
@@ -97,10 +97,10 @@ fn fits(shape: &Shape, call: &[&str]) -> bool {
 fn shapes() -> Vec<Shape> {
     let root = Path::new(crate::PROJECT);
     let mut shapes = Vec::new();
-    for path in files(&root.join("src")) {
+    for path in ["src", "crates"].iter().flat_map(|folder| files(&root.join(folder))) {
         let text = std::fs::read_to_string(&path).unwrap();
         let place = path.strip_prefix(root).unwrap().display().to_string();
-        if place != "src/process.rs" && !place.ends_with("/tests.rs") {
+        if place != "crates/ports/src/process.rs" && !place.ends_with("/tests.rs") {
             shapes.extend(in_source(&place, &shipped(&text)));
         }
     }
@@ -125,6 +125,7 @@ fn files(folder: &Path) -> Vec<std::path::PathBuf> {
 
 /// Without comments and test modules.
 fn shipped(text: &str) -> String {
+    let text = text.replace("any(test, feature = \"testing\"))]\npub mod", "test)]\nmod");
     let end = text.find("#[cfg(test)]\nmod tests {").unwrap_or(text.len());
     let lines = text[..end].lines().filter(|line| !line.trim_start().starts_with("//"));
     lines.collect::<Vec<_>>().join("\n")
@@ -147,7 +148,7 @@ fn in_source(place: &str, text: &str) -> Vec<Shape> {
         for (at, _) in text.match_indices(begin) {
             let words = words(text, at, begin);
             // Only the functions themselves, with their arguments.
-            if !words.is_empty() && !place.starts_with("src/host/snap_file") {
+            if !words.is_empty() && !place.starts_with("crates/ports/src/host/snap_file") {
                 shapes.push(Shape { place: (*file).to_owned(), program: (*program).to_owned(), words });
             }
         }

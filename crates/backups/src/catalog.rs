@@ -1,0 +1,229 @@
+//! What a store holds of one application, as told by the [`names`](super::names) of its objects. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use super::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
+use crate::etcd::{MemberId, Minor, Version};
+
+/// The format of a store, in each manifest.
+pub(crate) const FORMAT: u32 = 2;
+
+/// What a full backup says about itself; readable without a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Manifest {
+    pub format: u32,
+    /// Size of the snapshot, unpacked.
+    pub bytes: u64,
+    /// SHA-256 of the same.
+    pub sha256: String,
+    /// CRC-32C of the object; not in format 1.
+    pub crc32c: Option<u32>,
+    pub etcd_version: String,
+    /// The public keys to which it is encrypted.
+    pub recipients: Vec<String>,
+}
+
+impl Manifest {
+    pub fn minor(&self) -> Option<Minor> {
+        self.etcd_version.parse().ok().map(|version: Version| version.minor_version())
+    }
+
+    /// What a drill of this backup counts for.
+    pub fn scope(&self) -> Option<u32> {
+        self.minor().map(|minor| scope(&self.recipients, minor))
+    }
+}
+
+/// See [`Drill::scope`].
+pub(crate) fn scope(recipients: &[String], minor: Minor) -> u32 {
+    crc32c::crc32c(format!("{minor} {}", recipients.join(" ")).as_bytes())
+}
+
+/// Everything of one application.
+#[derive(Debug, Clone, Default)]
+pub struct Source {
+    pub name: String,
+    /// Oldest first.
+    pub timelines: Vec<Timeline>,
+    pub drills: Vec<Drill>,
+    pub members: Vec<MemberId>,
+    /// The store has lost all backups, and the operator has not accepted that.
+    pub is_lost: bool,
+    /// The flaws that the operator has accepted, each by the last revision before it.
+    pub accepted: Vec<i64>,
+}
+
+impl Source {
+    /// The name of one of its objects in the store.
+    pub fn path(&self, object: &str) -> String {
+        format!("{}/{object}", self.name)
+    }
+
+    pub fn timeline(&self, id: TimelineId) -> Option<&Timeline> {
+        self.timelines.iter().rfind(|timeline| timeline.id == id)
+    }
+
+    /// The whole full backups of all timelines, oldest first.
+    pub fn fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
+        self.timelines.iter().flat_map(|timeline| &timeline.fulls).filter(|full| full.is_whole())
+    }
+
+    /// Sorts the timelines. Those of format 1 have nothing but their times to go by.
+    pub fn sort(&mut self) {
+        self.timelines
+            .retain(|timeline| timeline.points().next().is_some() || !timeline.unfinished.is_empty());
+        self.timelines.sort_by_cached_key(|timeline| match timeline.id.era {
+            Some(_) => (Some(u64::MAX), timeline.id),
+            None => (timeline.points().map(|point| point.at_ms).max(), timeline.id),
+        });
+    }
+}
+
+/// The objects in one timeline's folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timeline {
+    pub id: TimelineId,
+    pub origin: Option<Origin>,
+    /// Sorted.
+    pub fulls: Vec<Full>,
+    /// Objects without a manifest: being written, or left by a writer that was killed.
+    pub unfinished: Vec<Full>,
+    /// Sorted. In format 1 they may overlap.
+    pub segments: Vec<Segment>,
+    /// Its writer has recorded a revision twice, so its machine was set back while it ran.
+    pub is_forked: bool,
+    /// The bytes of its log in coarse stretches, each with its last revision.
+    pub log_bytes: Vec<(i64, u64)>,
+}
+
+impl Timeline {
+    pub fn empty(id: TimelineId) -> Timeline {
+        let (fulls, unfinished, segments, log_bytes) = Default::default();
+        Timeline { id, origin: None, fulls, unfinished, segments, is_forked: false, log_bytes }
+    }
+
+    /// Counts the next segment. Even the smallest takes a block and a request.
+    pub fn count(&mut self, last: i64, bytes: u64) {
+        let bytes = bytes.max(4 << 10);
+        match self.log_bytes.last_mut().filter(|(_, so_far)| *so_far < 16 << 20) {
+            Some(stretch) => *stretch = (last, stretch.1.saturating_add(bytes)),
+            None => self.log_bytes.push((last, bytes)),
+        }
+    }
+
+    /// Sorts the segments. From a fork on, nobody can tell which of them belong together.
+    pub fn sort(&mut self) {
+        self.segments.sort();
+        self.segments.dedup();
+        let overlaps = |pair: &[Segment]| pair[1].first.revision <= pair[0].last.revision;
+        if let Some(fork) = self.segments.windows(2).position(overlaps).filter(|_| self.id.is_proved()) {
+            self.segments[fork..].iter_mut().for_each(|segment| segment.is_damaged = true);
+            self.is_forked = true;
+        }
+    }
+
+    /// Merges neighbouring segments but the last, so that a week of log takes no memory. The merged ones name no
+    /// object, and have no sums.
+    pub fn fold(&mut self) {
+        let last = self.segments.pop();
+        self.segments.dedup_by(|next, merged| {
+            let joins =
+                next.first.revision == merged.last.revision + 1 && next.is_damaged == merged.is_damaged;
+            if joins {
+                (merged.last, merged.sums) = (next.last, None);
+            }
+            joins
+        });
+        self.segments.extend(last);
+        self.segments.shrink_to_fit();
+    }
+
+    /// The last revision of its last segment; 0 if there is none.
+    pub fn log_end(&self) -> i64 {
+        self.segments.iter().map(|segment| segment.last.revision).max().unwrap_or(0)
+    }
+
+    /// The end of its log, if a member can prove that it has the same history.
+    pub fn tip(&self) -> Option<Tip> {
+        let logged = self.segments.iter().rev().filter(|segment| !segment.is_damaged).find_map(Segment::tip);
+        logged.or(self.origin.map(|origin| origin.tip)).filter(|_| self.id.is_proved())
+    }
+
+    /// Its origin, every full backup, and the end of every segment: revisions that had happened by a time.
+    pub fn points(&self) -> impl Iterator<Item = Point> {
+        let ends = self.segments.iter().map(|segment| segment.last);
+        self.origin.iter().map(Origin::point).chain(self.fulls.iter().map(|full| full.id)).chain(ends)
+    }
+
+    /// The highest revision that any of its objects names.
+    pub fn highest(&self) -> i64 {
+        self.points().map(|point| point.revision).max().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::etcd::ClusterId;
+
+    /// Revision N happens N seconds after 1970.
+    pub fn point(revision: i64) -> Point {
+        Point { revision, at_ms: revision as u64 * 1000 }
+    }
+
+    /// The fingerprint of revision N is N.
+    pub fn tip(revision: i64) -> Tip {
+        Tip { revision, fingerprint: revision as u64 }
+    }
+
+    pub fn id(number: u32) -> TimelineId {
+        TimelineId { era: Some(0), number, cluster: ClusterId(0xc), writer: 1 }
+    }
+
+    pub fn timeline(id: TimelineId, fulls: &[i64], segments: &[(i64, i64)]) -> Timeline {
+        let (is_encrypted, is_damaged) = (false, false);
+        let full = |at: &i64| Full { timeline: id, id: point(*at), is_encrypted, bytes: Some(1), is_damaged };
+        let segment = |&(first, last): &(i64, i64)| {
+            let sums = id.is_proved().then_some((last as u64, 0));
+            Segment { timeline: id, first: point(first), last: point(last), sums, is_encrypted, is_damaged }
+        };
+        let (fulls, segments) = (fulls.iter().map(full).collect(), segments.iter().map(segment).collect());
+        let mut timeline = Timeline { fulls, segments, ..Timeline::empty(id) };
+        timeline.sort();
+        timeline
+    }
+
+    /// Makes it continue the timeline with the number before its own.
+    pub(crate) fn continuing(revision: i64, timeline: Timeline) -> Timeline {
+        let (parent, at_ms) = (Some(id(timeline.id.number - 1)), point(revision).at_ms);
+        let origin = Origin {
+            timeline: timeline.id,
+            tip: tip(revision),
+            at_ms,
+            parent,
+            link: crate::names::Link::Continues,
+        };
+        Timeline { origin: Some(origin), ..timeline }
+    }
+
+    pub fn source(timelines: impl Into<Vec<Timeline>>) -> Source {
+        Source { name: "etcd-1".to_owned(), timelines: timelines.into(), ..Source::default() }
+    }
+
+    #[test]
+    fn a_log_that_forks_ends_before_the_fork() {
+        let forked = timeline(id(1), &[1], &[(2, 3), (4, 9), (4, 5), (6, 12)]);
+        assert_eq!((forked.is_forked, forked.tip(), forked.highest()), (true, Some(tip(3)), 12));
+        let of_format_1 = timeline(TimelineId::parse("c-1").unwrap(), &[1], &[(4, 9), (4, 5)]);
+        assert!(!of_format_1.is_forked, "it has several writers");
+    }
+
+    #[test]
+    fn folding_keeps_the_holes_and_the_last_segment() {
+        let mut folded = timeline(id(1), &[], &[(2, 3), (4, 5), (7, 8), (9, 9), (10, 12)]);
+        folded.fold();
+        let left: Vec<_> = folded.segments.iter().map(|it| (it.first.revision, it.last.revision)).collect();
+        assert_eq!((left, folded.tip()), (vec![(2, 5), (7, 9), (10, 12)], Some(tip(12))));
+    }
+}

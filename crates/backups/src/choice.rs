@@ -1,0 +1,89 @@
+//! What `restore` makes of the operator's wish. Pure.
+
+use super::by_time::{self, Read};
+use super::history::History;
+use super::names::{Link, Point};
+use super::plan::{self, Plan};
+use crate::etcd::ClusterId;
+
+/// How far the log is replayed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// Not at all.
+    Backup,
+    Revision(i64),
+    /// In milliseconds since 1970.
+    Time(u64),
+    End,
+}
+
+/// The cluster of the application whose backups these are, if a member of it answers.
+#[derive(Debug, Clone, Copy)]
+pub struct Living {
+    pub cluster: ClusterId,
+    /// Its revision when the action began.
+    pub revision: i64,
+    /// It has a quorum, and has proved the newest timeline to be its history.
+    pub is_proved: bool,
+}
+
+/// The plan, and a warning if it may not give what was meant by the latest. `base`: the full backup that was named.
+pub fn choose(
+    histories: &[History<'_>],
+    until: Until,
+    base: Option<Point>,
+    living: Option<Living>,
+    read: &Read,
+) -> Result<(Plan, Option<String>), String> {
+    let newest = histories.first().and_then(|history| history.source.timelines.last()).map(|it| it.id);
+    let proved = newest.zip(living.filter(|living| living.is_proved).map(|living| living.revision));
+    // For format 1 the last state has always stood for all later times, if there is no cluster to ask.
+    let last = histories
+        .first()
+        .filter(|it| living.is_none() && newest.is_some_and(|id| id.era.is_none() && id == it.id()));
+    let assumed = last.map(|history| (history.id(), history.timeline.highest()));
+    let plan = match until {
+        Until::Backup => plan::of_backup(histories, base),
+        Until::Revision(revision) => plan::of_revision(histories, revision, base),
+        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, proved.or(assumed), base),
+        Until::End => plan::of_latest(histories, base),
+    }?;
+    let is_proved = proved.is_some_and(|(timeline, _)| timeline == plan.timeline);
+    let warning = match (until, living) {
+        (Until::End, Some(Living { revision, .. })) if plan.revision < revision => {
+            Some(format!("the cluster had reached revision {revision}, which the store does not have"))
+        }
+        (Until::End, Some(_)) if !is_proved => {
+            Some("the cluster could not confirm that this is its last state".to_owned())
+        }
+        (Until::Time(_), None) if assumed == Some((plan.timeline, plan.revision)) => Some(
+            "this is the last state in the store, which may lack later writes from before that time"
+                .to_owned(),
+        ),
+        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => Some(format!(
+            "this revision is of the timeline {}, after which the cluster was set back, so it may have been undone",
+            plan.timeline
+        )),
+        (Until::End, None) => plan::why_not_last(histories, &plan),
+        (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
+            let is_earlier =
+                plan.timeline.cluster != cluster || plan.revision > revision || Some(plan.timeline) != newest;
+            is_earlier.then(|| {
+                "the cluster's present history has no backup yet: this one is of an earlier history"
+                    .to_owned()
+            })
+        }
+        _ => None,
+    };
+    Ok((plan, warning))
+}
+
+/// Whether a later timeline of the same cluster has replaced the plan's.
+fn was_set_back(histories: &[History<'_>], plan: &Plan) -> bool {
+    let mut origins = histories.iter().filter_map(|history| history.parts[0].0.origin);
+    origins.any(|it| {
+        it.link == Link::Replaces
+            && it.timeline > plan.timeline
+            && it.timeline.cluster == plan.timeline.cluster
+    })
+}

@@ -1,0 +1,78 @@
+//! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both.
+//!
+//! Invariant: it fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
+
+use anyhow::{Context as _, Error, Result, ensure};
+
+use super::full::Taker;
+use super::kinship::Kinship;
+use super::listing::{self, Depth};
+use super::names::Drill;
+use super::plan::{self, Plan};
+use super::reader::Unsound;
+use super::rebuild::Rebuild;
+use super::selection::Selection;
+use super::{history, member, remembered, room};
+use crate::etcd::{self, Hash};
+
+/// A drill that has come to a result.
+pub struct Drilled {
+    pub drill: Drill,
+    pub revision: i64,
+    /// Why it has failed.
+    pub failure: Option<Error>,
+}
+
+/// Records the result in the store. An error: the drill could not run, which says nothing about the backups.
+pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
+    let Taker { settings, store, client, work, .. } = taker;
+    ensure!(
+        rebuild.keys.fit(&settings.recipients),
+        "no private key for backup_recipients is given: name its Juju secret or file in backup_identity, or in identity="
+    );
+    let bytes = client.status().await?.db_size_bytes;
+    room::check(rebuild.workshop, 3 * bytes.unsigned_abs())?;
+    // Without a log only a new backup has a revision that the cluster can still hash.
+    let taken = if settings.log_window_s == 0 { Some(taker.take().await?.id) } else { None };
+    client.confirm_quorum().await?;
+    let hashing = client.clone().with_timeout(etcd::patience(bytes));
+    let wanted =
+        hashing.hash_at(taken.map(|id| id.revision)).await.context("cannot get the cluster's hash")?;
+
+    rebuild.progress.say(format!("waiting until the store has revision {}", wanted.revision));
+    let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+    listing::await_revision(store, &mut source, wanted.revision, Depth::SinceLastFull).await?;
+    let kinship = member::kinship(client, &source, settings, u32::MAX).await?;
+    let newest = history::newest(&source).filter(|_| kinship != Kinship::Foreign);
+    let newest = newest.context("the cluster's present history has no backup yet")?;
+    let plan = plan::to_revision(&newest, wanted.revision, taken).map_err(Error::msg)?;
+    let scope = listing::manifest(store, &source.name, &plan.full).await?.ok().and_then(|it| it.scope());
+
+    let failure = match compare(rebuild, &plan, wanted).await {
+        Err(error) if !error.is::<Unsound>() => return Err(error),
+        outcome => outcome.err(),
+    };
+    let at_ms = remembered::time(work).latest_ms;
+    let drill = Drill { backup: plan.full.id, at_ms, scope, has_passed: failure.is_none() };
+    let note = failure
+        .as_ref()
+        .map_or(format!("revision {}: {wanted}\n", wanted.revision), |it| format!("{it:#}\n"));
+    store.put(&source.path(&drill.to_string()), note.into()).await?;
+    Ok(Drilled { drill, revision: wanted.revision, failure })
+}
+
+async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {
+    // The hash covers the history since the last compaction.
+    rebuild.write(plan, wanted.compacted, &Selection::All).await?;
+    let found = rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(Some(plan.revision)).await?)).await?;
+    ensure!(
+        found.compacted == wanted.compacted,
+        "etcd has compacted meanwhile, so the hashes cannot be compared"
+    );
+    let revision = wanted.revision;
+    ensure!(
+        found == wanted,
+        Unsound(format!("revision {revision} has {found} when rebuilt, but {wanted} in the cluster"))
+    );
+    Ok(())
+}

@@ -1,0 +1,323 @@
+//! Everything that the backup service of a unit decides. Pure: the service tells it what it has seen, and asks what
+//! to do. Here: what it makes of a look at the store. `log` has the recording, `chores` the long work, and `report`
+//! its health.
+//!
+//! One unit writes the newest timeline, for as long as it can. The others watch the store and their members. Once
+//! the store lacks a write, they record too, and the first in rank continues the history in a timeline of its own.
+//! A unit whose store is its own, such as a second disk, finds nobody else's timeline there and does everything.
+
+mod chores;
+mod log;
+mod report;
+#[cfg(test)]
+pub(super) mod tests;
+
+use super::catalog::{Manifest, Source, Timeline};
+use super::clocks::{Moment, Time};
+use super::kinship::{self, Answer, Kinship};
+use super::memory::Memory;
+use super::names::{Origin, Segment, TimelineId, Tip};
+use super::view::View;
+use crate::etcd::{MemberId, Minor};
+use crate::world::backups::Settings;
+
+/// Seconds between two looks. Each costs three requests.
+const LOOK_EVERY_S: u64 = 15;
+/// The same while something is about to change.
+const LOOK_SOON_S: u64 = 4;
+/// A working log has every write in the store within this many seconds.
+const STORED_WITHIN_S: u64 = 10;
+
+/// This unit's member, while it has a quorum.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    pub id: MemberId,
+    pub minor: Minor,
+    pub db_bytes: u64,
+    /// All voters by their rank: the raft leader, then the others by their ids.
+    pub voters: Vec<MemberId>,
+}
+
+/// A time at which the service asked something.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Asked {
+    lived_s: u64,
+    earliest_ms: u64,
+}
+
+/// A look that has begun.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Ticket {
+    at_s: u64,
+    /// The last revision of this unit's open timeline that had gone to the store.
+    sent: Option<i64>,
+    /// Segments of its other timelines were waiting.
+    has_backlog: bool,
+}
+
+/// What a look has found.
+#[derive(Debug)]
+pub struct Found<'a> {
+    pub source: &'a Source,
+    /// That of its [last full backup](super::view::last_full), unless it is damaged.
+    pub manifest: Option<Manifest>,
+    /// About the [`Duty::tip_to_prove`]; `None` if the member did not answer.
+    pub answer: Option<Answer>,
+}
+
+/// Where the recorder starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// After this tip, if the member has it.
+    From(Tip),
+    /// After the present revision.
+    Present,
+}
+
+/// What becomes of a segment that waits on the unit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Upload,
+    Keep,
+    Delete,
+}
+
+/// The service's long work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Chore {
+    /// With the reason.
+    Full(&'static str),
+    Drill,
+    ReadBack,
+}
+
+/// See the module. Seconds are those of [`Memory::lived_s`].
+#[derive(Debug)]
+pub(crate) struct Duty {
+    pub settings: Settings,
+    pub memory: Memory,
+    now: Moment,
+    member: Option<Member>,
+    /// When the service started, or the member last failed to answer.
+    absent_s: u64,
+    /// The last look that has succeeded, and when it began.
+    view: Option<(View, u64)>,
+    /// When the last look has ended, and whether it has succeeded.
+    looked: Option<(u64, bool)>,
+    /// Something has happened that the next look will show.
+    is_curious: bool,
+    /// When all of the store was last listed, and with how many requests.
+    thorough: Option<(u64, u64)>,
+    /// The store has lost all backups, and does not say so itself yet.
+    is_missing: bool,
+    /// The newest history cannot be restored as far as its log has come.
+    has_hole: bool,
+    /// The recorder's watch is open, and has proved the position.
+    is_following: bool,
+    /// The store's tip, if the member has proved it, and has been beyond it ever since.
+    proved: Option<Tip>,
+    /// Since when the looks have shown that nobody brings this member's writes to the store.
+    needed_s: Option<u64>,
+    /// The origins of this unit's timelines that the store lacks.
+    unsent: Vec<Origin>,
+    /// Since when a full backup and a drill have been due, and when this unit last took one.
+    full_due_s: Option<u64>,
+    drill_due_s: Option<u64>,
+    taken_s: Option<u64>,
+}
+
+impl Duty {
+    pub fn new(settings: Settings, mut memory: Memory, boot: &str, now: Moment) -> Duty {
+        memory.wake(&settings, boot, now);
+        let is_other =
+            |(id, _): &(TimelineId, Tip)| id.cluster != settings.cluster || settings.log_window_s == 0;
+        let must_close = memory.position.as_ref().is_some_and(is_other);
+        let mut duty = Duty {
+            absent_s: memory.lived_s(),
+            settings,
+            memory,
+            now,
+            member: None,
+            view: None,
+            looked: None,
+            is_curious: true,
+            thorough: None,
+            is_missing: false,
+            has_hole: false,
+            is_following: false,
+            proved: None,
+            needed_s: None,
+            unsent: Vec::new(),
+            full_due_s: None,
+            drill_due_s: None,
+            taken_s: None,
+        };
+        if must_close {
+            duty.close();
+        }
+        duty
+    }
+
+    /// Called before every other method.
+    pub fn tick(&mut self, now: Moment) {
+        self.now = now;
+        self.memory.tick(now);
+    }
+
+    pub fn time(&self) -> Time {
+        self.memory.clocks.time(self.now)
+    }
+
+    fn now_s(&self) -> u64 {
+        self.memory.lived_s()
+    }
+
+    /// Called before a linearizable read.
+    pub fn asks(&self) -> Asked {
+        Asked { lived_s: self.now_s(), earliest_ms: self.time().earliest_ms }
+    }
+
+    /// That read has returned this revision.
+    pub fn member_answers(&mut self, asked: Asked, member: Member, revision: i64) {
+        self.proved.take_if(|tip| revision <= tip.revision);
+        self.memory.lag.saw(revision, asked.lived_s, asked.earliest_ms);
+        self.is_curious |= self.member.replace(member).is_none();
+    }
+
+    pub fn member_id(&self) -> Option<MemberId> {
+        self.member.as_ref().map(|member| member.id)
+    }
+
+    pub fn member_fails(&mut self) {
+        (self.member, self.absent_s, self.needed_s, self.proved) = (None, self.now_s(), None, None);
+    }
+
+    /// Somebody has changed the store.
+    pub fn look_again(&mut self) {
+        self.is_curious = true;
+    }
+
+    pub fn wants_look(&self) -> bool {
+        let Some((at_s, has_succeeded)) = self.looked.filter(|_| !self.is_curious) else { return true };
+        let is_standing_by = self.open_run().is_some() && !self.writes_newest();
+        let has_full = self.view().is_some_and(|view| view.own_full().is_some());
+        let is_settled = has_succeeded && has_full && self.needed_s.is_none() && !is_standing_by;
+        self.now_s() >= at_s + if is_settled { LOOK_EVERY_S } else { LOOK_SOON_S }
+    }
+
+    /// Whether all of the store is listed, since only that shows a lost object. It costs as much as the other looks.
+    pub fn wants_thorough_look(&self) -> bool {
+        let is_due = |(at_s, requests)| self.now_s() >= at_s + LOOK_EVERY_S * requests / 3;
+        self.view.is_some() && self.thorough.is_none_or(is_due)
+    }
+
+    pub fn listed_thoroughly(&mut self, source: &Source) {
+        let requests = source.timelines.iter().map(|timeline| 2 + timeline.segments.len() as u64 / 1000);
+        self.thorough = Some((self.now_s(), 1 + requests.sum::<u64>()));
+    }
+
+    /// `spool`: the segments that wait on this unit.
+    pub fn begin_look(&mut self, spool: &[Segment]) -> Ticket {
+        self.is_curious = false;
+        let own = self.open_run().map(|run| (run.origin.timeline, run.end));
+        let waiting =
+            |id| spool.iter().find(|segment| segment.timeline == id).map(|it| it.first.revision - 1);
+        let has_backlog = spool.iter().any(|segment| Some(segment.timeline) != own.map(|(id, _)| id));
+        Ticket { at_s: self.now_s(), sent: own.map(|(id, end)| waiting(id).unwrap_or(end)), has_backlog }
+    }
+
+    /// The tip for whose fingerprint the member is asked, which makes it read all later revisions.
+    pub fn tip_to_prove(&self, source: &Source) -> Option<Tip> {
+        let newest = source.timelines.last().filter(|newest| newest.id.cluster == self.settings.cluster)?;
+        newest.tip().filter(|_| self.settings.log_window_s > 0 && self.known_tip(newest).is_none())
+    }
+
+    /// Its tip, if that needs no proof: a recorder that runs has proved its own timeline.
+    fn known_tip(&self, timeline: &Timeline) -> Option<Tip> {
+        timeline.tip().filter(|tip| self.follows(timeline.id) || self.proved == Some(*tip))
+    }
+
+    pub fn look_fails(&mut self) {
+        (self.looked, self.needed_s) = (Some((self.now_s(), false)), None);
+        self.memory.lag.fail(self.now_s());
+    }
+
+    /// `spool`: the segments that wait on this unit now. `writer`: a random number, should it found a timeline.
+    pub fn end_look(&mut self, ticket: Ticket, found: Found<'_>, spool: &[Segment], writer: u32) {
+        let Found { source, manifest, answer } = found;
+        self.check_runs(source, spool);
+        let mut view = View::of(source, &self.settings, &self.memory, self.view(), self.time().latest_ms);
+        (view.manifest, view.kinship) = (manifest, answer.map(|answer| self.kinship(source, answer)));
+        let is_beyond = |tip: &Tip| answer.is_some_and(|answer| answer.revision > tip.revision);
+        self.proved = view.tip.filter(|tip| view.kinship == Some(Kinship::Proved) && is_beyond(tip));
+        self.is_missing = self.memory.misses_backups(&self.settings, source);
+        if !self.is_missing {
+            self.memory.check_landmarks(source);
+            self.memory.store.oldest = source.fulls().min().copied();
+        }
+        self.memory.number =
+            source.timelines.iter().map(|it| it.id.number).fold(self.memory.number, u32::max);
+        if view.kinship.is_some_and(|kinship| kinship != Kinship::Superseded) {
+            self.memory.last = self.memory.last.max(view.newest);
+        }
+        let sent = ticket.sent.filter(|_| view.newest.is_some_and(|newest| self.follows(newest)));
+        self.has_hole =
+            view.tip.map(|tip| tip.revision).max(sent) > Some(view.restorable()) && !ticket.has_backlog;
+        self.weigh_lag(&view, ticket.at_s);
+
+        // The operator has seen all of the store, and this unit may have missed a late upload.
+        let has_open_flaw = view.flaws.iter().any(|(_, is_accepted)| !is_accepted);
+        self.thorough.take_if(|_| {
+            has_open_flaw && self.view.as_ref().is_some_and(|(it, _)| it.accepted != view.accepted)
+        });
+        let before = self.view.take().filter(|_| self.looked.is_some_and(|(_, has_succeeded)| has_succeeded));
+        let has_advanced =
+            before.is_some_and(|(before, _)| (before.newest, before.tip) != (view.newest, view.tip));
+        (self.view, self.looked) = (Some((view, ticket.at_s)), Some((self.now_s(), true)));
+        self.share_the_log(has_advanced, spool, writer);
+    }
+
+    fn kinship(&self, source: &Source, answer: Answer) -> Kinship {
+        let Some(newest) = source.timelines.last() else { return Kinship::Foreign };
+        let own = self.known_tip(newest).map(|tip| tip.fingerprint);
+        let answer = Answer { fingerprint: answer.fingerprint.or(own), ..answer };
+        kinship::of(newest, &self.settings, self.memory.era(&self.settings), answer)
+    }
+
+    fn weigh_lag(&mut self, view: &View, at_s: u64) {
+        let window_s = self.settings.log_window_s;
+        let stored = match view.kinship {
+            None => return,
+            Some(_) if window_s == 0 => {
+                let era = Some(self.memory.era(&self.settings));
+                view.own_full().filter(|full| full.timeline.era >= era).map_or(0, |_| i64::MAX)
+            }
+            Some(Kinship::Proved) => view.restorable(),
+            Some(_) => 0,
+        };
+        self.memory.lag.confirm(stored, at_s);
+        let is_sound = stored > 0 && window_s > 0 && !self.has_hole && !self.is_missing;
+        if let Some((timeline, full)) = view.newest.zip(view.full).filter(|_| is_sound) {
+            self.memory.note_landmark(timeline, full, window_s);
+        }
+    }
+
+    fn view(&self) -> Option<&View> {
+        self.view.as_ref().map(|(view, _)| view)
+    }
+
+    /// The view, if the store is as it says and may be written to.
+    fn usable_view(&self) -> Option<&View> {
+        self.view()
+            .filter(|_| self.looked.is_some_and(|(_, has_succeeded)| has_succeeded) && !self.is_missing)
+    }
+
+    /// Whether the store has lost all backups, and has to be marked so before anything else is written there.
+    pub fn misses_backups(&self) -> bool {
+        self.is_missing
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.view().is_some_and(|view| view.kinship == Some(Kinship::Superseded))
+    }
+}

@@ -1,0 +1,241 @@
+//! Who records the log, in which timeline, and what goes to the store. Pure.
+//!
+//! Invariants: a timeline gets only revisions that one watch has seen follow a proved tip; no unit writes into
+//! another's timeline; a unit that a later restore or recovery has superseded founds none.
+
+use super::{Duty, Fate, STORED_WITHIN_S, Start};
+use crate::catalog::Source;
+use crate::flaws::Flaw;
+use crate::kinship::Kinship;
+use crate::memory::Run;
+use crate::names::{Link, Origin, Segment, TimelineId, Tip};
+
+/// A unit that cannot see what the store has records once a write is this many seconds old.
+const BLIND_S: u64 = 30;
+/// Each rank waits so many seconds longer than the one before, which is enough to see that one's timeline.
+const TURN_S: u64 = 6;
+
+impl Duty {
+    /// The timeline that this unit's recorder continues.
+    pub(super) fn open_run(&self) -> Option<&Run> {
+        self.memory.runs.last().filter(|run| run.is_open)
+    }
+
+    pub(super) fn follows(&self, id: TimelineId) -> bool {
+        self.is_following && self.open_run().is_some_and(|run| run.origin.timeline == id)
+    }
+
+    pub(super) fn writes_newest(&self) -> bool {
+        self.open_run()
+            .is_some_and(|run| self.view().is_some_and(|view| view.newest == Some(run.origin.timeline)))
+    }
+
+    /// Ends this unit's timeline. What it has recorded goes to the store, since it may be the only copy.
+    pub(super) fn close(&mut self) {
+        if self.open_run().is_some_and(|run| run.end > run.origin.tip.revision) {
+            self.publish();
+        }
+        self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
+        self.proved = None;
+        (self.memory.position, self.is_following, self.is_curious) = (None, false, true);
+    }
+
+    /// The same, but deletes what has not gone to the store.
+    fn abandon(&mut self) {
+        self.close();
+        if let Some(run) = self.memory.runs.last_mut() {
+            self.unsent.retain(|origin| *origin != run.origin);
+            (run.end, run.is_published) = (0, false);
+        }
+    }
+
+    fn publish(&mut self) {
+        if let Some(origin) = self.open_run().filter(|run| !run.is_published).map(|run| run.origin) {
+            self.unsent.push(origin);
+            self.memory.runs.last_mut().into_iter().for_each(|run| run.is_published = true);
+        }
+    }
+
+    /// Compares this unit's timelines with the store, and forgets those that it has whole.
+    pub(super) fn check_runs(&mut self, source: &Source, spool: &[Segment]) {
+        let stored = |run: &Run| source.timeline(run.origin.timeline);
+        let mut must_close = false;
+        for run in &mut self.memory.runs {
+            // Nothing goes to the store before the first look. So if it has more than had been recorded at the start,
+            // this machine's disk was set back, and what has been recorded since is another history.
+            let recorded = run.unchecked_after.take().unwrap_or(run.end);
+            if stored(run).is_some_and(|stored| stored.highest() > recorded || stored.is_forked) {
+                run.end = run.end.min(recorded);
+                must_close |= run.is_open;
+            }
+        }
+        if must_close {
+            self.close();
+        }
+        let open = self.open_run().copied();
+        let has_origin = |run: &Run| stored(run).is_some_and(|timeline| timeline.origin.is_some());
+        let waits = |run: &Run| spool.iter().any(|segment| segment.timeline == run.origin.timeline);
+        let lacks_origin = |run: &Run| run.is_published && !has_origin(run);
+        self.memory.runs.retain(|run| Some(*run) == open || waits(run) || lacks_origin(run));
+        let unsent = self.memory.runs.iter().filter(|run| lacks_origin(run));
+        self.unsent = unsent.map(|run| run.origin).collect();
+    }
+
+    /// Decides after a look whether this unit stands by, takes over, or gives way. `has_advanced`: the store has got
+    /// further since the look before.
+    pub(super) fn share_the_log(&mut self, has_advanced: bool, spool: &[Segment], writer: u32) {
+        let Some((view, at_s)) = self.view.clone().filter(|_| self.settings.log_window_s > 0) else { return };
+        let Some(kinship) = view.kinship else { return };
+        let behind_s = view.tip.and_then(|tip| self.memory.lag.beyond_since_s(tip.revision));
+        let goes_on = kinship == Kinship::Proved && view.tip != self.memory.dead_end;
+        let is_current = goes_on && behind_s.is_none_or(|it| at_s < it + STORED_WITHIN_S);
+        let is_catching_up = has_advanced && view.is_akin() && view.tip.is_some();
+        let is_needed =
+            !(is_current || is_catching_up || self.writes_newest() || kinship == Kinship::Superseded);
+        self.needed_s = is_needed.then(|| self.needed_s.unwrap_or(at_s));
+
+        let Some(run) = self.open_run().copied() else {
+            if goes_on {
+                self.memory.position = view.newest.zip(view.tip);
+            }
+            return;
+        };
+        let (own, era) = (run.origin.timeline, self.memory.era(&self.settings));
+        let is_outranked = view.newest > Some(own);
+        // Only a recorder without room has not started by then, and it must not keep its spool for ever.
+        let is_own = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
+        if kinship == Kinship::Superseded {
+            self.close();
+        } else if is_current && is_own && (is_outranked || !run.is_published) {
+            let first =
+                spool.iter().find(|it| it.timeline == own).map_or(run.end + 1, |it| it.first.revision);
+            let fills = |(flaw, _): &(Flaw, bool)| flaw.after < run.end && first <= flaw.until;
+            match (first <= run.end && (self.has_hole || view.flaws.iter().any(fills)), is_outranked) {
+                // Its timeline is about to be the newest, so it goes on with it.
+                (true, false) => return self.publish(),
+                (true, true) => self.close(),
+                (false, _) => self.abandon(),
+            }
+            self.memory.position = view.newest.zip(view.tip);
+        } else if (self.is_following || kinship == Kinship::Proved && self.writes_newest())
+            && run.is_published
+            && (own.era < Some(era) || is_outranked && self.has_turn())
+        {
+            self.found(self.memory.position.map_or(run.origin.tip, |(_, tip)| tip), Some(own), writer);
+            self.publish();
+        } else if self.has_turn() {
+            self.publish();
+        }
+    }
+
+    /// Whether the looks have shown for long enough that neither the writer nor a unit of a higher rank does the work.
+    fn has_turn(&self) -> bool {
+        let (Some(member), Some((view, at_s)), Some(needed_s)) = (&self.member, &self.view, self.needed_s)
+        else {
+            return false;
+        };
+        let rank = member.voters.iter().take_while(|voter| **voter != member.id).count() as u64;
+        let has_writer = view.is_akin() && view.tip.is_some() && member.voters.len() > 1;
+        !self.is_missing && *at_s >= needed_s + TURN_S * (rank + u64::from(has_writer))
+    }
+
+    /// Opens a timeline that begins after this tip. `continued`: the one that is known to have the same.
+    fn found(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
+        let number = self.memory.number.saturating_add(1);
+        let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
+        let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
+        // A time before the end of the last history then shows that one of the two clocks was wrong.
+        let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
+        let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.memory.last));
+        let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
+        let link =
+            continued.map_or(if is_foreign { Link::Replaces } else { Link::Follows }, |_| Link::Continues);
+        let origin = Origin { timeline, tip, at_ms, parent, link };
+        self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
+        self.memory.runs.push(Run {
+            origin,
+            end: tip.revision,
+            is_published: false,
+            is_open: true,
+            unchecked_after: None,
+        });
+        (self.memory.position, self.memory.last, self.memory.number) =
+            (Some((timeline, tip)), Some(timeline), number);
+    }
+
+    /// Where the recorder starts now, if it does.
+    pub fn start(&self) -> Option<Start> {
+        self.member.as_ref().filter(|_| self.settings.log_window_s > 0 && !self.is_superseded())?;
+        // Without a backup to start from, a log is of no use until the store can take one.
+        let Some((_, tip)) = self.memory.position else { return self.has_turn().then_some(Start::Present) };
+        let is_old =
+            self.memory.lag.beyond_since_s(tip.revision).is_some_and(|it| self.now_s() >= it + BLIND_S);
+        (self.open_run().is_some() || self.needed_s.is_some() || is_old).then_some(Start::From(tip))
+    }
+
+    /// `seen`: what the member has at that start, if anything. Returns whether the recorder goes on from there.
+    pub fn begin(&mut self, start: Start, seen: Option<Tip>, writer: u32) -> bool {
+        match (start, seen) {
+            _ if self.start() != Some(start) => return false,
+            (Start::From(tip), _) if seen != Some(tip) => {
+                self.close();
+                return false;
+            }
+            (Start::From(_), _) if self.open_run().is_some() => {}
+            (Start::From(tip), _) => self.found(tip, self.memory.position.map(|(id, _)| id), writer),
+            (Start::Present, Some(tip)) => self.found(tip, None, writer),
+            (Start::Present, None) => return false,
+        }
+        if self.has_turn() {
+            self.publish();
+        }
+        (self.is_following, self.is_curious) = (true, true);
+        true
+    }
+
+    /// The timeline for the revisions that the recorder has got, unless it has to stop and drop them.
+    pub fn recording(&self) -> Option<TimelineId> {
+        self.open_run().filter(|_| self.is_following).map(|run| run.origin.timeline)
+    }
+
+    /// The two times between which a revision has happened that arrives now.
+    pub fn times_of(&self, revision: i64) -> (u64, u64) {
+        let at_ms = self.time().latest_ms;
+        (self.memory.lag.after_ms(revision).min(at_ms), at_ms)
+    }
+
+    /// This segment waits on the unit.
+    pub fn recorded(&mut self, segment: &Segment) {
+        self.memory.position = segment.tip().map(|tip| (segment.timeline, tip));
+        self.memory.runs.last_mut().into_iter().for_each(|run| run.end = segment.last.revision);
+    }
+
+    /// The recorder's watch has ended. `is_broken`: at a revision that cannot be recorded.
+    pub fn stop(&mut self, is_broken: bool) {
+        if is_broken && self.is_following {
+            self.memory.dead_end = self.memory.position.map(|(_, tip)| tip);
+            self.close();
+        }
+        self.is_following = false;
+    }
+
+    /// An origin to put into the store, before any segment.
+    pub fn unsent_origin(&self) -> Option<Origin> {
+        self.usable_view().and(self.unsent.first().copied())
+    }
+
+    pub fn sent(&mut self, origin: Origin) {
+        self.unsent.retain(|unsent| *unsent != origin);
+        self.is_curious = true;
+    }
+
+    /// A segment of a timeline that this unit does not know is from format 1, or from a memory that was lost.
+    pub fn fate(&self, segment: &Segment) -> Fate {
+        match self.memory.runs.iter().find(|run| run.origin.timeline == segment.timeline) {
+            Some(run) if segment.last.revision > run.end => Fate::Delete,
+            Some(run) if !run.is_published => Fate::Keep,
+            _ if self.usable_view().is_none() || !self.unsent.is_empty() => Fate::Keep,
+            _ => Fate::Upload,
+        }
+    }
+}

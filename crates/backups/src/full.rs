@@ -1,0 +1,143 @@
+//! Takes a full backup. The snapshot goes to a local file first: a slow store must not keep the server's stream
+//! open.
+//!
+//! Invariants: a backup has a manifest only if etcd's digest matched and its object was read back unchanged; it joins
+//! a log only if its member has proved to have that log's history.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek as _, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+
+use super::catalog::{FORMAT, Manifest};
+use super::kinship::{self, Kinship};
+use super::listing::{self, Depth};
+use super::names::{Full, Point, TimelineId};
+use super::progress::Progress;
+use super::store::Store;
+use super::{member, remembered, room, seal};
+use crate::data::backup::while_locked;
+use crate::etcd::{self, Client, SnapshotSummary};
+use crate::host::files;
+use crate::world::backups::Settings;
+
+/// How long a backup waits for the log to reach its revision. That is enough for another unit to take the log over.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// Saves a server's snapshot in this file, which is not synced. `copies`: how many times its size the caller needs
+/// there. `begun` is called as soon as its content is settled.
+async fn save<T>(
+    client: &Client,
+    (path, copies): (&Path, u64),
+    progress: &Progress,
+    begun: impl FnOnce() -> T,
+) -> Result<(SnapshotSummary, T)> {
+    let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
+    let (total, noted) = (stream.bytes(), begun());
+    room::check(path.parent().unwrap_or(path), copies * total)?;
+    let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
+    let saving = stream.save(&mut file, |bytes| progress.bytes("saving the snapshot", bytes, total));
+    let saved = tokio::time::timeout(2 * etcd::patience(total.cast_signed()), saving).await;
+    Ok((saved.context("the snapshot takes too long")??, noted))
+}
+
+/// This unit's way to take a backup.
+#[derive(Clone, Copy)]
+pub struct Taker<'a> {
+    pub settings: &'a Settings,
+    pub store: &'a Store,
+    pub client: &'a Client,
+    /// The directory with the service's memory.
+    pub work: &'a Path,
+    /// An empty private directory.
+    pub workshop: &'a Path,
+    pub progress: &'a Progress,
+    /// The operator wants it in the store whatever has happened to the earlier ones.
+    pub accepts_loss: bool,
+}
+
+impl Taker<'_> {
+    pub async fn take(&self) -> Result<Full> {
+        let Taker { settings, store, client, workshop, progress, .. } = *self;
+        client.confirm_quorum().await?;
+        let (path, time) = (workshop.join("full.db"), || remembered::time(self.work).latest_ms);
+        let (snapshot, at_ms) = while_locked(client, save(client, (&path, 2), progress, time)).await?;
+        let id =
+            Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
+
+        progress.say("compressing the snapshot");
+        let (sealed, timeline) = tokio::join!(self.seal(&path), self.timeline(id));
+        let (sealed, timeline) = (sealed.context("cannot compress the snapshot")?, timeline?);
+        let (bytes, is_encrypted) = (sealed.metadata()?.len(), !settings.recipients.is_empty());
+        let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
+        let name = format!("{}/{}", settings.source, full.object());
+        let sent = store.upload(&name, sealed, |done| progress.bytes("uploading", done, bytes)).await?;
+        let reading = |done| progress.bytes("reading the backup back", done, bytes);
+        let read = store.download(&name, (&mut io::sink(), bytes), reading).await?;
+        ensure!(read == sent, "the store returns {name} different from how it was written");
+        let manifest = Manifest {
+            format: FORMAT,
+            bytes: snapshot.bytes,
+            sha256: snapshot.sha256,
+            crc32c: Some(sent),
+            etcd_version: snapshot.version.to_string(),
+            recipients: settings.recipients.clone(),
+        };
+        store
+            .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)
+            .await?;
+        let listed = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        ensure!(listed.fulls().any(|other| *other == full), "the store does not list {name}");
+        Ok(full)
+    }
+
+    /// Replaces the snapshot's file by one without a name.
+    async fn seal(&self, path: &Path) -> Result<File> {
+        let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.workshop)?);
+        files::remove_if_exists(path)?;
+        let recipients = self.settings.recipients.clone();
+        let sealed = tokio::task::spawn_blocking(move || {
+            let mut buffered = BufWriter::with_capacity(1 << 18, &to);
+            seal::seal(from, &mut buffered, &recipients)?;
+            buffered.flush()?;
+            drop(buffered);
+            to.rewind()?;
+            anyhow::Ok(to)
+        });
+        sealed.await?
+    }
+
+    /// The timeline for this backup. The member is asked all the while, so a restart on other data ends the wait.
+    async fn timeline(&self, id: Point) -> Result<TimelineId> {
+        let (Taker { settings, store, client, .. }, since) = (*self, Instant::now());
+        let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        loop {
+            let memory = remembered::read(self.work);
+            // A new backup would hide that the earlier ones are gone.
+            let is_missing = memory.misses_backups(settings, &source);
+            ensure!(self.accepts_loss || !is_missing, "{}", kinship::MISSING);
+            let home =
+                kinship::home(&source, &memory, settings, id.revision).filter(|_| settings.log_window_s > 0);
+            let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
+            ensure!(answer.revision >= id.revision, "the cluster was set back during the backup");
+            if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {
+                return Ok(timeline);
+            }
+            if settings.log_window_s == 0 || is_missing || since.elapsed() >= PATIENCE {
+                let kinship = member::kinship(client, &source, settings, memory.era(settings)).await?;
+                ensure!(self.accepts_loss || kinship != Kinship::Superseded, "{}", kinship::SUPERSEDED);
+                let origin = kinship::home_without_log(&source, &memory, settings, id);
+                store.create_folder().await?;
+                store.put(&source.path(&origin.to_string()), Vec::new()).await?;
+                return Ok(origin.timeline);
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            if since.elapsed() > Duration::from_secs(10) {
+                self.progress.say(format!("waiting until the log has revision {}", id.revision));
+            }
+            listing::update(store, &mut source, Depth::SinceLastFull).await?;
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Whether the newest timeline in the store is the history of this unit's member, and where a new full backup
+//! belongs. Pure.
+
+use super::catalog::{Source, Timeline};
+use super::memory::Memory;
+use super::names::{Link, Origin, Point, TimelineId, Tip};
+use crate::world::backups::Settings;
+
+/// What the operator is told in place of a backup: see [`Memory::misses_backups`] and [`Kinship::Superseded`].
+pub const MISSING: &str =
+    "the store has lost all backups: mount their share, or run create-backup accept-loss=true";
+pub(crate) const SUPERSEDED: &str = "this member predates a restore or recovery whose backups are in the store, so it takes none: see the unit's status";
+
+/// What a member has answered after the store was listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Answer {
+    /// The cluster's present revision.
+    pub revision: i64,
+    /// Its fingerprint of the revision that it was asked for; `None` if it was not asked, or no longer has that.
+    pub fingerprint: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kinship {
+    /// The member has the timeline's tip.
+    Proved,
+    /// Nothing contradicts it, but nothing proves it either.
+    Unknown,
+    /// It is another history, which this member's replaces.
+    Foreign,
+    /// It is that of a later restore or recovery, which has replaced this member.
+    Superseded,
+}
+
+/// `era`: the latest that this unit knows to be its own.
+pub fn of(newest: &Timeline, settings: &Settings, era: u32, answer: Answer) -> Kinship {
+    let is_same = newest.tip().zip(answer.fingerprint).map(|(tip, found)| tip.fingerprint == found);
+    let is_other = newest.id.cluster != settings.cluster || answer.revision < newest.highest();
+    match is_same {
+        Some(true) if !is_other && !newest.is_forked => Kinship::Proved,
+        None if !is_other && !newest.is_forked => Kinship::Unknown,
+        _ if newest.id.era > Some(era) => Kinship::Superseded,
+        _ => Kinship::Foreign,
+    }
+}
+
+/// The timeline for a full backup of this revision, provided that the member then proves to have the tip. `None`
+/// until the log has got that far: only then is the backup known to be of the same history.
+pub fn home(
+    source: &Source,
+    memory: &Memory,
+    settings: &Settings,
+    revision: i64,
+) -> Option<(TimelineId, Tip)> {
+    let newest = source.timelines.last().filter(|it| it.id.cluster == settings.cluster && !it.is_forked)?;
+    let is_checked = memory.runs.iter().all(|run| run.unchecked_after.is_none());
+    let recorded = memory.position.filter(|(id, _)| *id == newest.id && is_checked);
+    let tip = newest.tip().max(recorded.map(|(_, tip)| tip))?;
+    (tip.revision >= revision && newest.highest() <= tip.revision).then_some((newest.id, tip))
+}
+
+/// The timeline for a full backup that no log leads to. It has no log itself, and its revisions only ever rise.
+pub(crate) fn home_without_log(source: &Source, memory: &Memory, settings: &Settings, full: Point) -> Origin {
+    let newest = source.timelines.last();
+    let era = newest.and_then(|newest| newest.id.era).max(Some(memory.era(settings)));
+    let fits = |it: &&Timeline| {
+        (it.id.cluster, it.id.era, it.id.writer) == (settings.cluster, era, 0)
+            && it.highest() <= full.revision
+    };
+    newest.filter(fits).and_then(|newest| newest.origin).unwrap_or_else(|| {
+        let number = source.timelines.iter().map(|timeline| timeline.id.number).fold(memory.number, u32::max);
+        Origin {
+            timeline: TimelineId {
+                era,
+                number: number.saturating_add(1),
+                cluster: settings.cluster,
+                writer: 0,
+            },
+            tip: Tip { revision: full.revision, fingerprint: 0 },
+            at_ms: full.at_ms,
+            parent: newest.map(|newest| newest.id),
+            link: Link::Follows,
+        }
+    })
+}

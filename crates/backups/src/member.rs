@@ -1,0 +1,73 @@
+//! How backups reach this unit's server. Its files are read for each connection, since hooks replace them.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+
+use super::catalog::Source;
+use super::kinship::{self, Answer, Kinship};
+use super::names::Tip;
+use crate::etcd::{self, Client, ClusterId, Credentials, Error, History};
+use crate::host::record;
+use crate::world::backups::Settings;
+
+/// A watch never starts further back. etcd reads all later revisions again for each thousand that it sends, so a
+/// full backup costs it less.
+const BACK_MAX: i64 = 200_000;
+
+/// A client for the server whose files are in `common`, if that serves this cluster.
+pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
+    let file = |name| record::text(common.join(name))?.context("this unit does not run etcd yet");
+    let credentials = Credentials {
+        ca_pem: file("ca.crt")?.into(),
+        cert_pem: file("client.crt")?.into(),
+        key_pem: file("client.key")?.into(),
+    };
+    let config = etcd::read_config(&file("etcd.conf.yml")?)?;
+    let listeners = config.listen_client_urls.iter().filter_map(|url| etcd::tls_listener(url));
+    let near = listeners.filter(|at| at.ip().is_unspecified() || at.ip().is_loopback());
+    let mut causes = Vec::new();
+    for endpoint in near.map(|at| etcd::loopback(at.port())).chain(config.advertise_client_urls.clone()) {
+        let connected = async {
+            let client = Client::connect(&endpoint, &credentials)?.of_cluster(Some(cluster));
+            client.members().await.map(|_| client)
+        };
+        match connected.await {
+            Ok(client) => return Ok(client),
+            Err(error) => causes.push(error.to_string()),
+        }
+    }
+    causes.truncate(1);
+    Err(Error::NobodyServes(causes).into())
+}
+
+/// A watch from this revision on, or from the present one, with the cluster's present revision. `None` if the
+/// member does not have that revision.
+pub(super) async fn watch(
+    client: &Client,
+    from: Option<i64>,
+    settings: &Settings,
+) -> Result<(Option<(History, Tip)>, i64)> {
+    let present = client.confirm_quorum().await?;
+    let revision = from.unwrap_or(present);
+    if !(0..=BACK_MAX).contains(&(present - revision)) {
+        return Ok((None, present));
+    }
+    let opened = client.history(revision, &settings.salt.0).await?;
+    Ok((opened.map(|(history, fingerprint)| (history, Tip { revision, fingerprint })), present))
+}
+
+/// What the member says about this tip, or only its revision.
+pub(super) async fn answer(client: &Client, tip: Option<Tip>, settings: &Settings) -> Result<Answer> {
+    let (opened, revision) = match tip {
+        Some(tip) => watch(client, Some(tip.revision), settings).await?,
+        None => (None, client.confirm_quorum().await?),
+    };
+    Ok(Answer { revision, fingerprint: opened.map(|(_, tip)| tip.fingerprint) })
+}
+
+/// How the newest timeline is related to this member. `era`: the latest that its unit knows to be its own.
+pub async fn kinship(client: &Client, source: &Source, settings: &Settings, era: u32) -> Result<Kinship> {
+    let Some(newest) = source.timelines.last() else { return Ok(Kinship::Foreign) };
+    Ok(kinship::of(newest, settings, era, answer(client, newest.tip(), settings).await?))
+}

@@ -1,0 +1,161 @@
+//! What the service of a unit remembers across restarts and boots. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use super::catalog::Source;
+use super::clocks::{Clocks, Moment, Time};
+use super::lag::Lag;
+use super::names::{Full, Origin, Point, TimelineId, Tip};
+use super::retention::Window;
+use crate::etcd::ClusterId;
+use crate::world::backups::Settings;
+
+/// A window has at most this many landmarks, so retention deletes that part of a window late.
+const LANDMARKS: u64 = 100;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Memory {
+    /// The machine's boot, and its uptime at the last tick.
+    boot: String,
+    up_ms: u64,
+    lived_ms: u64,
+    pub clocks: Clocks,
+    /// The cluster and the era that `lag` is about.
+    cluster: Option<(ClusterId, u32)>,
+    pub lag: Lag,
+    /// The last revision that this unit has recorded, or has found both in the store and in its member.
+    pub position: Option<(TimelineId, Tip)>,
+    /// The last tip after which it could not record. The next timeline does not try again from there.
+    pub dead_end: Option<Tip>,
+    /// This unit's timelines, until the store has all of them.
+    pub runs: Vec<Run>,
+    /// The greatest timeline that it has founded or accepted, and the highest number that it has seen.
+    pub last: Option<TimelineId>,
+    pub number: u32,
+    pub store: KnownStore,
+}
+
+/// A timeline that this unit has founded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Run {
+    pub origin: Origin,
+    /// Its last revision. Segments beyond it were not recorded to the end, or are not needed.
+    pub end: i64,
+    /// It goes to the store. Until then it only protects its revisions from a compaction.
+    pub is_published: bool,
+    /// The recorder continues it. Only the last can be open, and none is opened again.
+    pub is_open: bool,
+    /// Where it was when the service started, until a look has shown that the store has no more of it.
+    pub unchecked_after: Option<i64>,
+}
+
+/// What holds for one store only.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct KnownStore {
+    place: String,
+    /// Its oldest full backup. Retention deletes that only once there is a later one.
+    pub oldest: Option<Full>,
+    /// When the newest history had which last full backup; oldest first.
+    landmarks: Vec<(u64, TimelineId, Full)>,
+    /// When the next round of reading back begins, and the last object of one that is under way.
+    pub read_back_s: u64,
+    pub read_until: Option<(TimelineId, Point)>,
+}
+
+impl Memory {
+    /// Called when the service starts.
+    pub fn wake(&mut self, settings: &Settings, boot: &str, now: Moment) {
+        let has_booted = self.boot != boot;
+        if has_booted {
+            // A container's uptime is that of its host, so it says nothing about the time that has passed.
+            (self.boot, self.up_ms, self.clocks) = (boot.to_owned(), now.up_ms, Clocks::default());
+            self.lived_ms += 1000;
+        }
+        self.tick(now);
+        let is_other_store = self.store.place != place(settings);
+        if is_other_store {
+            self.store =
+                KnownStore { place: place(settings), read_back_s: u64::MAX, ..KnownStore::default() };
+        }
+        self.store.read_back_s = self.store.read_back_s.min(self.next_read_back_s(settings));
+        let cluster = (settings.cluster, settings.era);
+        let is_other = self.cluster.replace(cluster) != Some(cluster) || is_other_store;
+        if is_other {
+            self.lag = Lag::default();
+        }
+        if has_booted || is_other {
+            self.lag.doubt(self.lived_s());
+        }
+        self.runs.iter_mut().for_each(|run| run.unchecked_after = run.unchecked_after.or(Some(run.end)));
+    }
+
+    pub fn tick(&mut self, now: Moment) {
+        self.lived_ms += now.up_ms.saturating_sub(self.up_ms);
+        self.up_ms = now.up_ms;
+        self.clocks.tick(now);
+    }
+
+    /// For how long the service has been there, over all boots of its machine. At least so much time has passed.
+    pub fn lived_s(&self) -> u64 {
+        self.lived_ms / 1000
+    }
+
+    /// The time, for an action that has read this memory from its file.
+    pub fn time(&self, boot: &str, now: Moment) -> Time {
+        if self.boot == boot { self.clocks.time(now) } else { Clocks::default().time(now) }
+    }
+
+    /// Every object stays for a window, so a round that begins by then finds it.
+    pub fn next_read_back_s(&self, settings: &Settings) -> u64 {
+        self.lived_s() + settings.log_window_s * 3 / 4
+    }
+
+    pub fn era(&self, settings: &Settings) -> u32 {
+        self.last.and_then(|last| last.era).unwrap_or(0).max(settings.era)
+    }
+
+    /// Whether this store has lost all backups that this unit knew, and has no later one.
+    pub fn misses_backups(&self, settings: &Settings, source: &Source) -> bool {
+        let oldest = self.store.oldest.filter(|_| self.store.place == place(settings) && !source.is_lost);
+        oldest.is_some_and(|oldest| !source.fulls().any(|full| *full >= oldest))
+    }
+
+    /// Takes note that this is the newest timeline now, and that the last full backup of its history.
+    pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window_s: u64) {
+        let (now_s, landmarks) = (self.lived_s(), &mut self.store.landmarks);
+        let is_new =
+            |&(at_s, id, point): &_| (id, point) != (timeline, full) && now_s >= at_s + window_s / LANDMARKS;
+        if landmarks.last().is_none_or(is_new) {
+            landmarks.push((now_s, timeline, full));
+        }
+        let old = landmarks.iter().take_while(|(at_s, ..)| at_s + window_s < now_s).count();
+        landmarks.drain(..old.saturating_sub(1));
+    }
+
+    /// A store that has lost the last landmark may have got older timelines since.
+    pub fn check_landmarks(&mut self, source: &Source) {
+        if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
+            self.store.landmarks.clear();
+        }
+    }
+
+    /// The earliest full backup that the log's window is known to need.
+    pub fn first_landmark(&self) -> Option<Full> {
+        self.store.landmarks.first().map(|(.., full)| *full)
+    }
+
+    pub fn window(&self, window_s: u64) -> Window {
+        match self.store.landmarks.iter().rfind(|(at_s, ..)| at_s + window_s < self.lived_s()) {
+            _ if window_s == 0 => Window::Off,
+            Some(&(_, timeline, full)) => Window::Since(timeline, full.id),
+            None => Window::Unknown,
+        }
+    }
+}
+
+fn place(settings: &Settings) -> String {
+    format!("{} {}", settings.location, settings.source)
+}

@@ -1,0 +1,178 @@
+//! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a
+//! later one, writes a new database from it and the log. Invariant: the result has exactly the planned revision.
+
+#[cfg(test)]
+mod against_etcd;
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Error, Result, ensure};
+use tokio::task::spawn_blocking;
+
+use super::names::Point;
+use super::plan::Plan;
+use super::progress::Progress;
+use super::reader::{Reader, STEP, Unsound, parts};
+use super::seal::Keys;
+use super::selection::Selection;
+use super::store::Store;
+use super::{listing, room};
+use crate::data::restoring::archive::DATABASE;
+use crate::data::restoring::{v3, versions};
+use crate::etcd::{self, Client, Revision, Survey, Version};
+use crate::host::files;
+
+pub struct Rebuild<'a> {
+    pub store: &'a Store,
+    pub keys: &'a Keys,
+    /// The programs of the etcd that runs here, and their version.
+    pub etcd: (&'a Path, &'a Version),
+    /// An empty private directory.
+    pub workshop: &'a Path,
+    pub progress: &'a Progress,
+}
+
+impl Rebuild<'_> {
+    pub fn reader(&self) -> Reader<'_> {
+        Reader { store: self.store, keys: self.keys, workshop: self.workshop, progress: self.progress }
+    }
+
+    fn database(&self) -> PathBuf {
+        self.workshop.join(DATABASE)
+    }
+
+    /// Leaves a database of the planned revision in the workshop, and returns when that revision was seen. One that
+    /// is written here has no history, which might not fit the quota, and counts only once a real etcd has served it.
+    pub async fn snapshot(&self, plan: &Plan) -> Result<Point> {
+        if plan.segments.is_empty() {
+            return self.unpack(plan).await.map(|()| plan.full.id);
+        }
+        let reached = self.write(plan, plan.revision, &Selection::All).await?;
+        let served = self.on_scratch(async |client| Ok(client.confirm_quorum().await?)).await?;
+        // A lease may run out on a busy machine.
+        ensure!(served >= plan.revision, "etcd serves the rebuilt data at revision {served}");
+        Ok(reached)
+    }
+
+    /// Leaves a database of the planned revision in the workshop, with the selected keys and their history from the
+    /// revision `compacted` on.
+    pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
+        self.unpack(plan).await?;
+        self.reader().download(&plan.source, &plan.segments).await?;
+        let (base, path) = (self.workshop.join("base"), self.database());
+        std::fs::rename(&path, &base)?;
+        let (bytes, from, only) = (base.metadata()?.len(), base.clone(), selection.clone());
+        let damaged = |error: io::Error| match error.kind() {
+            io::ErrorKind::InvalidData => {
+                Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
+            }
+            _ => Error::new(error).context("cannot write the rebuilt database"),
+        };
+
+        self.progress.say("reading the full backup");
+        let mut survey = spawn_blocking(move || Survey::of(&from, compacted, move |key| only.has(key)))
+            .await?
+            .map_err(damaged)?;
+        let mut reached = plan.full.id;
+        let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
+        let first = parts(plan, |first, _| survey.needs(first));
+        self.reader()
+            .read(&plan.source, &first, "reading the log", |revisions| {
+                for revision in &revisions {
+                    note(revision);
+                    survey.add(revision);
+                }
+                Ok(())
+            })
+            .await?;
+
+        self.progress.say("writing the keys of the full backup");
+        room::check(self.workshop, bytes)?;
+        let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
+        let second = parts(plan, |first, last| rebuilt.needs(first, last));
+        self.reader()
+            .read(&plan.source, &second, "writing the keys of the log", |revisions| {
+                room::check(self.workshop, STEP)?;
+                revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+            })
+            .await?;
+        spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
+
+        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.reader().path(segment)))?;
+        files::remove_if_exists(base)?;
+        let revision = etcd::describe(&self.database())?.revision;
+        ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
+        Ok(reached)
+    }
+
+    /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
+    pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
+        self.progress.say("checking the result in a scratch etcd");
+        let bytes = self.database().metadata()?.len();
+        room::check(self.workshop, bytes)?;
+        let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.workshop.join("scratch"));
+        v3::on_scratch((self.etcd.0, patience), &self.database(), &data, work).await
+    }
+
+    /// Puts the plan's full backup into the workshop, and checks it.
+    async fn unpack(&self, plan: &Plan) -> Result<()> {
+        let (full, name) = (plan.full, plan.path(&plan.full.object()));
+        let manifest = listing::manifest(self.store, &plan.source, &full).await?;
+        let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
+        let bytes = full.bytes.with_context(|| format!("{name} is missing"))?;
+        ensure!(
+            self.keys.fit(&manifest.recipients),
+            "{name} is encrypted, and none of the given private keys opens it: name the Juju secret or the file with the key for {} in identity=",
+            manifest.recipients.join(" or ").escape_debug()
+        );
+        room::check(self.workshop, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
+        let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.workshop)?);
+        let downloading = |done| self.progress.bytes("downloading the full backup", done, bytes);
+        self.store.download(&name, (&mut object, bytes), downloading).await?;
+
+        self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
+        let (mut object, keys, path) = (object.into_inner()?, self.keys.clone(), self.database());
+        let unpacked = spawn_blocking(move || {
+            io::Seek::rewind(&mut object)?;
+            let from = BufReader::with_capacity(1 << 18, object);
+            let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
+            let found = etcd::check_snapshot(Copying { from, to: File::create(&path)? })?;
+            ensure!(
+                found == (manifest.bytes, manifest.sha256),
+                "it is not the snapshot that its manifest names"
+            );
+            ensure!(
+                etcd::describe(&path)?.revision == full.id.revision,
+                "it has another revision than its name"
+            );
+            Ok(())
+        });
+        unpacked.await?.map_err(|error| match is_disk_full(&error) {
+            true => error.context(format!("cannot unpack {name}")),
+            false => error.context(Unsound(format!("{name} is damaged"))),
+        })?;
+        versions::check(&self.database(), Some(self.etcd.1))
+    }
+}
+
+fn is_disk_full(error: &Error) -> bool {
+    error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|it| it.kind() == io::ErrorKind::StorageFull)
+}
+
+/// Writes what is read through it.
+struct Copying<R> {
+    from: R,
+    to: File,
+}
+
+impl<R: Read> Read for Copying<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.from.read(buffer)?;
+        self.to.write_all(&buffer[..count]).map(|()| count)
+    }
+}

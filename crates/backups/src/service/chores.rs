@@ -1,0 +1,146 @@
+//! The service's long work, one piece at a time: full backups, retention, drills and reading back.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+
+use super::looking::Looks;
+use super::shared::{Shared, Task};
+use crate::drill;
+use crate::duty::Chore;
+use crate::full::Taker;
+use crate::host::directory::Workshop;
+use crate::listing::{self, Depth};
+use crate::names::MEMBER;
+use crate::progress::Progress;
+use crate::read_back::{self, Object};
+use crate::rebuild::Rebuild;
+use crate::retention::{self, Expired};
+
+/// The pause after a failure doubles from this…
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+/// …to this.
+const PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
+/// How long objects are read back before other chores get their turn.
+const READING: Duration = Duration::from_secs(5);
+
+/// When a chore that has failed may be tried again.
+#[derive(Default)]
+struct Pause(Option<(Instant, Duration)>);
+
+impl Pause {
+    fn is_over(&self) -> bool {
+        self.0.is_none_or(|(since, pause)| since.elapsed() >= pause)
+    }
+
+    fn after(&mut self, outcome: Option<()>) {
+        let pause = self.0.map_or(PAUSE_MIN, |(_, pause)| (2 * pause).min(PAUSE_MAX));
+        self.0 = outcome.is_none().then(|| (Instant::now(), pause));
+    }
+}
+
+pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
+    let mut pauses = [Task::Full, Task::Drill, Task::ReadBack].map(|task| (task, Pause::default()));
+    let mut unread = Vec::new();
+    loop {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        for (task, pause) in &mut pauses {
+            let outcome = match due(shared, *task) {
+                None => Ok(()),
+                Some(_) if !pause.is_over() => continue,
+                Some(Chore::ReadBack) => {
+                    read(shared, looks, &mut unread).await.context("cannot read the backups back")
+                }
+                Some(Chore::Drill) => work(shared, looks, *task).await.context("cannot do a drill"),
+                Some(Chore::Full(_)) => {
+                    let taken = work(shared, looks, *task).await.context("cannot take a full backup");
+                    // After a failure too: a store that is full would otherwise stay so.
+                    shared.note(Task::Prune, prune(shared, looks).await.context("cannot delete old backups"));
+                    taken
+                }
+            };
+            pause.after(shared.note(*task, outcome));
+        }
+        if !shared.duty().is_in_charge() {
+            shared.note(Task::Prune, Ok(()));
+        }
+    }
+}
+
+/// The chore of this task, if it is due.
+fn due(shared: &Shared, task: Task) -> Option<Chore> {
+    let can_drill = task == Task::Drill && shared.keys().is_ok();
+    let mut duty = shared.duty();
+    match task {
+        Task::Full => duty.full(),
+        Task::Drill => duty.drill(can_drill),
+        _ => duty.reading_back(),
+    }
+}
+
+/// A full backup or a drill.
+async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
+    // Another unit or an action may have done it since the last look.
+    looks.thoroughly().await?;
+    let Some(chore) = due(shared, task) else { return Ok(()) };
+    let (store, client, progress) = (&*shared.store()?, &shared.client().await?, &Progress::default());
+    let (settings, work) = (&shared.settings, &shared.places.work);
+    let path = work.join("service");
+    let workshop = Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
+    let workshop = workshop.path();
+    let taker = Taker { settings, store, client, work, workshop, progress, accepts_loss: false };
+    shared.save()?;
+    if let Chore::Full(why) = chore {
+        tracing::info!("took the full backup {}: {why}", taker.take().await?.id);
+        shared.duty().took_full();
+    } else {
+        let etcd = (&*(shared.places.programs)(), &client.status().await?.version);
+        let drilled =
+            drill::run(&Rebuild { store, keys: &shared.keys()?, etcd, workshop, progress }, taker).await?;
+        match drilled.failure {
+            Some(error) => tracing::error!("the drill has failed: {error:#}"),
+            None => tracing::info!("the drill has passed at revision {}", drilled.revision),
+        }
+    }
+    looks.quickly().await
+}
+
+/// Only ever in this application's folder.
+async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
+    let store = shared.store()?;
+    let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
+    let Some(policy) = shared.duty().policy(&source) else { return Ok(()) };
+    let mut has_deleted = false;
+    for object in retention::expired(&source, policy).flat_map(|expired| Expired::objects(&expired)) {
+        store.delete(&source.path(&object)).await?;
+        has_deleted = true;
+    }
+    let members = shared.client().await?.members().await?;
+    for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
+        store.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
+    }
+    store.sweep().await?;
+    drop(source);
+    if has_deleted { looks.thoroughly().await } else { Ok(()) }
+}
+
+/// `unread`: what is left of the round, unless it has to be listed.
+async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> Result<()> {
+    let (store, name, since) = (shared.store()?, &shared.settings.source, Instant::now());
+    if unread.is_empty() {
+        let source = listing::source(&store, name, Depth::All).await?;
+        *unread = read_back::left(&source, shared.duty().memory.store.read_until);
+    }
+    while let Some(object) = unread.pop_if(|_| since.elapsed() < READING) {
+        // One that cannot be read is reported, but must not hold up the round.
+        shared.duty().read_back(Some(object.place()));
+        if read_back::check(&store, name, object).await? {
+            looks.thoroughly().await?;
+        }
+    }
+    if unread.is_empty() {
+        unread.shrink_to_fit();
+        shared.duty().read_back(None);
+    }
+    Ok(())
+}

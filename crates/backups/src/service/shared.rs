@@ -1,0 +1,181 @@
+//! What the service's loops share. Nothing here stays borrowed while a loop waits.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+
+use crate::duty::{Duty, Fate};
+use crate::etcd::Client;
+use crate::paths::backups::SPOOL;
+use crate::seal::Keys;
+use crate::spool::Spool;
+use crate::store::Store;
+use crate::world::backups::{Settings, Standing};
+use crate::{member, remembered};
+
+/// Where the service finds and keeps its files.
+pub(super) struct Places {
+    /// etcd's configuration and certificates.
+    pub common: PathBuf,
+    /// Its own, on disk.
+    pub work: PathBuf,
+    /// Its own, until the next boot; everybody may read them.
+    pub reports: PathBuf,
+    /// Finds etcd's programs, which may be replaced.
+    pub programs: Box<dyn Fn() -> PathBuf>,
+}
+
+/// What can fail, the likeliest cause of the others first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Task {
+    Member,
+    Look,
+    Upload,
+    Record,
+    Full,
+    Memory,
+    List,
+    Drill,
+    ReadBack,
+    Prune,
+}
+
+pub(super) struct Shared {
+    pub settings: Settings,
+    pub places: Places,
+    pub spool: Spool,
+    pub is_stopping: Cell<bool>,
+    duty: RefCell<Duty>,
+    store: RefCell<Option<Rc<Store>>>,
+    client: RefCell<Option<Client>>,
+    /// Since when each task has been failing, and why.
+    failures: RefCell<BTreeMap<Task, (Instant, String)>>,
+}
+
+impl Shared {
+    pub fn new(settings: Settings, places: Places) -> Result<Shared> {
+        crate::host::files::make_dir(&places.work, 0o700)?;
+        let memory = remembered::read(&places.work);
+        Ok(Shared {
+            spool: Spool::open(places.work.join(SPOOL))?,
+            is_stopping: Cell::new(false),
+            duty: RefCell::new(Duty::new(settings.clone(), memory, &remembered::boot(), remembered::now())),
+            store: RefCell::default(),
+            client: RefCell::default(),
+            failures: RefCell::default(),
+            settings,
+            places,
+        })
+    }
+
+    /// The decisions, as of now.
+    pub fn duty(&self) -> RefMut<'_, Duty> {
+        let mut duty = self.duty.borrow_mut();
+        duty.tick(remembered::now());
+        duty
+    }
+
+    pub fn save(&self) -> Result<()> {
+        remembered::write(&self.places.work, &self.duty().memory)
+    }
+
+    pub fn store(&self) -> Result<Rc<Store>> {
+        let mut store = self.store.borrow_mut();
+        let opened = store.take().map_or_else(|| Store::open(&self.settings).map(Rc::new), Ok)?;
+        Ok(store.insert(opened).clone())
+    }
+
+    /// The next use of the store reads the machine's certificate authorities again.
+    pub fn close_store(&self) {
+        self.store.take();
+    }
+
+    pub async fn client(&self) -> Result<Client> {
+        if let Some(client) = self.client.borrow().clone() {
+            return Ok(client);
+        }
+        let client = member::connect(&self.places.common, self.settings.cluster).await?;
+        self.client.replace(Some(client.clone()));
+        Ok(client)
+    }
+
+    /// The next connection reads the certificates again.
+    pub fn disconnect(&self) {
+        self.client.take();
+    }
+
+    /// The private keys, if they open what is written now. A file is read each time.
+    pub fn keys(&self) -> Result<Keys> {
+        let recipients = &self.settings.recipients;
+        let keys = Keys::load(self.settings.keys.as_ref()).or_else(|error| match recipients.is_empty() {
+            true => Ok(Keys::default()),
+            false => Err(error),
+        })?;
+        ensure!(
+            keys.fit(recipients),
+            "it has no key for backup_recipients, so it opens no new backup: add one"
+        );
+        Ok(keys)
+    }
+
+    /// Remembers how a task has ended, and logs when that changes.
+    pub fn note<T>(&self, task: Task, outcome: Result<T>) -> Option<T> {
+        let mut failures = self.failures.borrow_mut();
+        let before = failures.remove(&task);
+        match &outcome {
+            Ok(_) if before.is_some() => tracing::info!("{task:?} no longer fails"),
+            Ok(_) => {}
+            Err(error) => {
+                let why = format!("{error:#}").replace(char::is_control, " ");
+                if before.is_none() {
+                    tracing::warn!("{why}");
+                }
+                failures.insert(task, (before.map_or_else(Instant::now, |(since, _)| since), why));
+            }
+        }
+        outcome.ok()
+    }
+
+    pub fn standing(&self) -> Standing {
+        let (failures, no_key) =
+            (self.failures.borrow(), self.keys().err().map(|error| format!("{error:#}")));
+        let all: Vec<_> =
+            failures.values().map(|(since, why)| (since.elapsed().as_secs(), why.as_str())).collect();
+        self.duty().standing(&all, no_key.as_deref())
+    }
+
+    /// Deletes the waiting segments that nobody needs.
+    pub fn tidy_spool(&self) -> Result<()> {
+        let duty = self.duty();
+        let mut needless =
+            self.spool.waiting().into_iter().filter(|segment| duty.fate(segment) == Fate::Delete);
+        needless.try_for_each(|segment| self.spool.remove(&segment))
+    }
+
+    /// Brings to the store what waits for it.
+    pub async fn upload(&self) -> Result<()> {
+        let source = &self.settings.source;
+        self.tidy_spool()?;
+        while let Some(origin) = { self.duty().unsent_origin() } {
+            // The timeline must outlast a kill once the store knows it.
+            self.save()?;
+            self.store()?.put(&format!("{source}/{origin}"), Vec::new()).await?;
+            self.duty().sent(origin);
+        }
+        for segment in self.spool.waiting() {
+            if self.duty().fate(&segment) == Fate::Upload {
+                self.spool.upload(&segment, &*self.store()?, source).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A number that tells this unit's next timeline from those that others found at the same time.
+pub(super) fn random_writer() -> u32 {
+    uuid::Uuid::new_v4().as_fields().0
+}

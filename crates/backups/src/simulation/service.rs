@@ -1,0 +1,439 @@
+//! One unit's service: the real decisions, and in place of its loops one turn for each tick. Looks and full backups
+//! take time, so that other things happen between their beginning and their end.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::cluster::{Cluster, State};
+use super::shelf::{self, Entry, Shelf};
+use super::stage::{Link, MINUTE_MS, Stage};
+use crate::catalog::{Source, Timeline};
+use crate::clocks::Moment;
+use crate::duty::tests::{manifest, settings};
+use crate::duty::{Duty, Fate, Found, Member, Start, Ticket};
+use crate::etcd::MemberId;
+use crate::kinship::{self, Kinship};
+use crate::memory::Memory;
+use crate::names::{Drill, Point, Segment, Tip};
+use crate::world::backups::{BackupService, Settings, Standing};
+use crate::{flaws, history, plan, retention};
+
+/// So many segments fill a unit's spool.
+const SPOOL_MAX: usize = 60;
+
+/// What outlasts a kill.
+#[derive(Clone, Default)]
+pub struct Disk {
+    memory: Memory,
+    spool: BTreeMap<Segment, Vec<Entry>>,
+}
+
+/// What a hook makes of the service's last report.
+pub struct Report {
+    pub is_well: bool,
+    pub is_critical: bool,
+    /// The log has caught up, whatever it lacks from before.
+    pub is_current: bool,
+    pub is_about_clocks: bool,
+    pub words: String,
+}
+
+/// Which servers a connection goes to: their cluster, and which start of it.
+type Servers = (usize, u32);
+
+struct Process {
+    duty: Duty,
+    known: Source,
+    /// A look under way: when it ends, and what the store has answered, if it has.
+    look: Option<(Ticket, u64, Option<Source>)>,
+    /// The recorder's watch, its last revision and its open segment.
+    watch: Option<(Servers, i64, Vec<Entry>)>,
+    snapshot: Option<Snapshot>,
+    compared_ms: u64,
+    turns: u64,
+}
+
+/// A full backup that waits for its timeline.
+#[derive(Clone, Copy)]
+struct Snapshot {
+    servers: Servers,
+    state: State,
+    id: Point,
+    until_ms: u64,
+    accepts_loss: bool,
+}
+
+#[derive(Default)]
+pub struct Service {
+    unit: usize,
+    pub disk: Disk,
+    pub standing: Option<Standing>,
+    pub reported_ms: u64,
+    pub reported_skew_ms: i64,
+    /// Since when its memory has followed this machine's clock without a break.
+    pub remembers_ms: u64,
+    process: Option<Process>,
+    /// That of `create-backup`.
+    action: Option<Snapshot>,
+}
+
+impl fmt::Display for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let position = self.disk.memory.position.map(|(id, tip)| format!("{id} {}", tip.revision));
+        let words = self.standing.as_ref().map(ToString::to_string);
+        write!(f, "{} {position:?} spool {} {words:?}", self.process.is_some(), self.disk.spool.len())
+    }
+}
+
+/// One unit's surroundings during its turn.
+struct Turn<'a> {
+    stage: &'a Stage,
+    unit: usize,
+    shelf: &'a mut Shelf,
+    disk: &'a mut Disk,
+    random: fastrand::Rng,
+}
+
+impl Service {
+    pub fn new(unit: usize) -> Service {
+        Service { unit, remembers_ms: u64::MAX, ..Service::default() }
+    }
+
+    pub fn spooled(&self) -> usize {
+        self.disk.spool.len()
+    }
+
+    pub fn kill(&mut self) {
+        self.process = None;
+    }
+
+    pub fn power_off(&mut self) {
+        *self = Service { disk: std::mem::take(&mut self.disk), ..Service::new(self.unit) };
+    }
+
+    pub fn report(&self, stage: &Stage) -> Option<Report> {
+        let standing = self.standing.clone()?;
+        let (is_critical, words) = (standing.is_critical, standing.trouble.clone().unwrap_or_default());
+        let is_current = (standing.log.starts_with("current") || standing.log == "off") && self.spooled() < 2;
+        let service = BackupService { standing: Some(standing), ..BackupService::default() };
+        let is_well = service.is_well(stage.wall_ms(self.unit) / 1000);
+        Some(Report {
+            is_well,
+            is_current,
+            is_critical,
+            is_about_clocks: words.starts_with("the clock"),
+            words,
+        })
+    }
+
+    pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
+        let now = Moment { up_ms: stage.up_ms(self.unit), wall_ms: stage.wall_ms(self.unit) };
+        let at_ms = self.disk.memory.time(&stage.boot(self.unit), now).latest_ms;
+        self.action = snapshot(stage, self.unit, at_ms, accepts_loss);
+    }
+
+    /// `runs`: the service does, and not only an action. Returns the store as it was, if something was deleted.
+    pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Option<Shelf> {
+        let (unit, at) = (self.unit, stage.shelf_of(self.unit));
+        let (mut shelf, random) = (std::mem::take(&mut stage.shelves[at]), stage.random.fork());
+        let mut turn = Turn { stage, unit, shelf: &mut shelf, disk: &mut self.disk, random };
+        turn.place(&mut self.action);
+        let mut before = None;
+        if runs {
+            let process = self.process.get_or_insert_with(|| turn.start());
+            process.duty.tick(turn.now());
+            turn.follow(process);
+            turn.look(process);
+            turn.record(process);
+            turn.upload(process);
+            before = turn.chores(process);
+            process.turns += 1;
+            if process.turns % 3 == 1 {
+                turn.save(process);
+                self.remembers_ms = self.remembers_ms.min(stage.now_ms);
+            }
+            self.standing = Some(process.duty.standing(&[], None));
+            (self.reported_ms, self.reported_skew_ms) = (stage.now_ms, stage.machines[unit].skew_ms);
+        }
+        stage.shelves[at] = shelf;
+        before
+    }
+}
+
+fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
+    stage.member(unit).map(|member| (stage.machines[unit].cluster, member.starts))
+}
+
+fn snapshot(stage: &Stage, unit: usize, at_ms: u64, accepts_loss: bool) -> Option<Snapshot> {
+    let (member, servers) = stage.member(unit).zip(servers(stage, unit))?;
+    let id = Point { revision: member.revision(), at_ms };
+    Some(Snapshot { servers, state: member.present(), id, until_ms: stage.now_ms + 45_000, accepts_loss })
+}
+
+impl<'a> Turn<'a> {
+    fn now(&self) -> Moment {
+        Moment { up_ms: self.stage.up_ms(self.unit), wall_ms: self.stage.wall_ms(self.unit) }
+    }
+
+    fn member(&self) -> Option<&'a Cluster> {
+        self.stage.member(self.unit)
+    }
+
+    fn reaches_store(&self) -> bool {
+        self.stage.machines[self.unit].link == Link::Works
+    }
+
+    fn settings(&self) -> Settings {
+        let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
+        Settings {
+            keep: self.stage.keep,
+            log_window_s: self.stage.window_ms / 1000,
+            ..settings(told.id, told.era)
+        }
+    }
+
+    fn spool(&self) -> Vec<Segment> {
+        self.disk.spool.keys().copied().collect()
+    }
+
+    fn save(&mut self, process: &Process) {
+        self.disk.memory.clone_from(&process.duty.memory);
+    }
+
+    fn start(&self) -> Process {
+        let duty =
+            Duty::new(self.settings(), self.disk.memory.clone(), &self.stage.boot(self.unit), self.now());
+        Process {
+            duty,
+            known: Source::default(),
+            look: None,
+            watch: None,
+            snapshot: None,
+            compared_ms: 0,
+            turns: 0,
+        }
+    }
+
+    fn follow(&self, process: &mut Process) {
+        let (stage, duty) = (self.stage, &mut process.duty);
+        let Some(member) = self.member() else {
+            process.compared_ms = 0;
+            return duty.member_fails();
+        };
+        let quorum = stage.quorum(stage.machines[self.unit].cluster);
+        if stage.now_ms >= process.compared_ms + 30_000 {
+            let others = quorum.iter().filter(|other| **other != self.unit);
+            duty.memory
+                .clocks
+                .compare(others.map(|other| Moment { wall_ms: stage.wall_ms(*other), ..self.now() }));
+            process.compared_ms = stage.now_ms;
+        }
+        let mut voters: Vec<usize> = if member.voters == 1 { quorum } else { (0..member.voters).collect() };
+        voters.sort_by_key(|voter| *voter != member.leader);
+        let voters = voters.into_iter().map(|voter| MemberId(voter as u64)).collect();
+        let own = Member {
+            id: MemberId(self.unit as u64),
+            minor: manifest().minor().unwrap(),
+            db_bytes: 0,
+            voters,
+        };
+        duty.member_answers(duty.asks(), own, member.revision());
+    }
+
+    fn look(&mut self, process: &mut Process) {
+        let (duty, now_ms) = (&mut process.duty, self.stage.now_ms);
+        if process.look.is_none() && duty.wants_look() {
+            let mut source =
+                if duty.wants_thorough_look() { Source::default() } else { process.known.clone() };
+            let (end_ms, is_thorough) =
+                (now_ms + u64::from(self.random.u8(..4) == 0), source.timelines.is_empty());
+            let ticket = duty.begin_look(&self.spool());
+            process.look = Some(match self.stage.machines[self.unit].link {
+                Link::Works => {
+                    self.shelf.update(&mut source);
+                    is_thorough.then(|| duty.listed_thoroughly(&source));
+                    (ticket, end_ms, Some(source))
+                }
+                Link::Refuses => (ticket, now_ms, None),
+                Link::Hangs => (ticket, now_ms + MINUTE_MS, None),
+            });
+        }
+        match process.look.take_if(|(_, end_ms, _)| now_ms >= *end_ms) {
+            Some((ticket, _, Some(source))) => self.end_look(process, ticket, source),
+            Some(_) => duty.look_fails(),
+            None => {}
+        }
+    }
+
+    fn end_look(&mut self, process: &mut Process, ticket: Ticket, mut source: Source) {
+        let (duty, own) = (&mut process.duty, MemberId(self.unit as u64));
+        source.timelines.iter_mut().for_each(Timeline::fold);
+        // A watch that has broken says so at once.
+        if process.watch.as_ref().is_some_and(|(to, ..)| !self.is_still(*to)) {
+            self.record(process);
+            return self.end_look(process, ticket, source);
+        }
+        let answer = self.member().map(|member| shelf::answer(member, duty.tip_to_prove(&source)));
+        let found = Found { source: &source, manifest: Some(manifest()), answer };
+        duty.end_look(ticket, found, &self.spool(), self.random.u32(..));
+        if self.reaches_store() && duty.misses_backups() {
+            self.shelf.names.is_lost = true;
+            duty.look_again();
+        } else if self.reaches_store() && !self.shelf.names.members.contains(&own) {
+            self.shelf.names.members.push(own);
+        }
+        process.known = source;
+        self.save(process);
+    }
+
+    /// Whether the member still runs as it did. Without a quorum it does.
+    fn is_still(&self, (cluster, starts): Servers) -> bool {
+        self.stage.machines[self.unit].cluster == cluster
+            && self.stage.etcd.clusters[cluster].starts == starts
+    }
+
+    fn record(&mut self, process: &mut Process) {
+        let duty = &mut process.duty;
+        let Some((to, mut last, mut open)) = process.watch.take() else {
+            self.disk.spool.retain(|segment, _| duty.fate(segment) != Fate::Delete);
+            let start = duty.start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
+            let (Some(start), Some(member)) = (start, self.member()) else { return };
+            let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
+            let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
+            if duty.begin(start, seen, self.random.u32(..)) {
+                process.watch = servers(self.stage, self.unit).map(|to| (to, revision, Vec::new()));
+            }
+            return;
+        };
+        let Some(timeline) = duty.recording().filter(|_| self.disk.spool.len() < SPOOL_MAX) else {
+            return duty.stop(false);
+        };
+        if let Some(end) = open.last() {
+            let first = Point {
+                revision: last + 1 - open.len() as i64,
+                at_ms: open.iter().map(|it| it.after_ms).min().unwrap(),
+            };
+            let last = Point { revision: last, at_ms: open.iter().map(|it| it.at_ms).max().unwrap() };
+            let (sums, is_encrypted, is_damaged) = (Some((end.state as u64, 0)), false, false);
+            let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
+            self.disk.spool.insert(segment, std::mem::take(&mut open));
+            duty.recorded(&segment);
+            self.disk.memory.clone_from(&duty.memory);
+        }
+        if !self.is_still(to) {
+            return duty.stop(false);
+        }
+        for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
+            let Some(state) =
+                self.member().unwrap().at(revision).filter(|it| !self.stage.etcd.huge.contains(it))
+            else {
+                // What has arrived before it is kept first.
+                if open.is_empty() {
+                    return duty.stop(true);
+                }
+                break;
+            };
+            let (after_ms, at_ms) = duty.times_of(revision);
+            open.push(Entry { state, after_ms, at_ms });
+            last = revision;
+        }
+        process.watch = Some((to, last, open));
+    }
+
+    fn upload(&mut self, process: &mut Process) {
+        self.disk.spool.retain(|segment, _| process.duty.fate(segment) != Fate::Delete);
+        while let Some(origin) = process.duty.unsent_origin().filter(|_| self.reaches_store()) {
+            self.save(process);
+            self.shelf.folder(origin.timeline).origin = Some(origin);
+            process.duty.sent(origin);
+        }
+        // A backlog takes a while.
+        for segment in self.spool().into_iter().filter(|it| process.duty.fate(it) == Fate::Upload).take(10) {
+            if self.reaches_store() {
+                self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
+            }
+        }
+    }
+
+    /// Looks at everything now, as each chore does first.
+    fn look_thoroughly(&mut self, process: &mut Process) {
+        let (ticket, source) = (process.duty.begin_look(&self.spool()), self.shelf.list());
+        process.duty.listed_thoroughly(&source);
+        process.look = None;
+        self.end_look(process, ticket, source);
+    }
+
+    fn chores(&mut self, process: &mut Process) -> Option<Shelf> {
+        let is_due = process.duty.full().is_some() || process.duty.drill(true).is_some();
+        if process.snapshot.is_none() && is_due && self.reaches_store() {
+            self.look_thoroughly(process);
+            if process.duty.full().is_some() {
+                process.snapshot = snapshot(self.stage, self.unit, process.duty.time().latest_ms, false);
+            } else if process.duty.drill(true).is_some() {
+                self.drill(process);
+            }
+        }
+        self.place(&mut process.snapshot).then_some(())?;
+        process.duty.took_full();
+        self.look_thoroughly(process);
+        let source = self.shelf.list();
+        let expired: Vec<_> = retention::expired(&source, process.duty.policy(&source)?).collect();
+        let before = (!expired.is_empty()).then(|| self.shelf.clone())?;
+        expired.into_iter().for_each(|object| self.shelf.delete(object));
+        self.look_thoroughly(process);
+        Some(before)
+    }
+
+    /// Rebuilds the last revision that the store has, in place of waiting for the present one.
+    fn drill(&mut self, process: &mut Process) {
+        let (source, member) = (self.shelf.list(), self.member().unwrap());
+        let newest = history::newest(&source).unwrap();
+        let plan = plan::to_revision(&newest, newest.restorable(), None).unwrap();
+        if plan.revision < member.first {
+            return;
+        }
+        let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
+        let has_passed = is_same || self.stage.window_ms == 0;
+        let (at_ms, scope) = (process.duty.time().latest_ms, manifest().scope());
+        self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
+        self.look_thoroughly(process);
+    }
+
+    /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is in the store now.
+    fn place(&mut self, waiting: &mut Option<Snapshot>) -> bool {
+        let is_on =
+            |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
+        let Some(snapshot) = waiting.take().filter(is_on) else { return false };
+        let (source, member, settings, memory) =
+            (self.shelf.list(), self.member().unwrap(), self.settings(), &self.disk.memory);
+        let (is_missing, has_log) = (memory.misses_backups(&settings, &source), settings.log_window_s > 0);
+        let home = kinship::home(&source, memory, &settings, snapshot.id.revision).filter(|_| has_log);
+        let timeline = match home
+            .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
+        {
+            _ if is_missing && !snapshot.accepts_loss => return false,
+            Some((timeline, _)) => timeline,
+            None if has_log && !is_missing && self.stage.now_ms < snapshot.until_ms => {
+                *waiting = Some(snapshot);
+                return false;
+            }
+            None => {
+                let of = |newest: &Timeline| {
+                    kinship::of(newest, &settings, memory.era(&settings), shelf::answer(member, newest.tip()))
+                };
+                if source.timelines.last().map(of) == Some(Kinship::Superseded) && !snapshot.accepts_loss {
+                    return false;
+                }
+                let origin = kinship::home_without_log(&source, memory, &settings, snapshot.id);
+                self.shelf.folder(origin.timeline).origin = Some(origin);
+                origin.timeline
+            }
+        };
+        self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now_ms);
+        if snapshot.accepts_loss {
+            self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
+            self.shelf.names.is_lost = false;
+        }
+        true
+    }
+}

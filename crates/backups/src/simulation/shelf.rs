@@ -1,0 +1,215 @@
+//! The model of a store, and what the actions make of it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::cluster::{Cluster, State};
+use crate::by_time::{self, Stretch};
+use crate::catalog::{Source, Timeline};
+use crate::choice::{self, Living, Until};
+use crate::kinship::{self, Answer, Kinship};
+use crate::names::{Full, Point, Segment, TimelineId, Tip};
+use crate::plan::{self, Plan};
+use crate::retention::Expired;
+use crate::{duty, history};
+
+#[derive(Debug, Clone, Copy)]
+pub enum Wish {
+    Revision(i64),
+    Time(u64),
+    Latest,
+}
+
+pub struct Restored {
+    /// The full backup's state, and that after each replayed revision.
+    pub path: Vec<State>,
+    pub has_warning: bool,
+}
+
+/// One revision in a segment.
+#[derive(Debug, Clone, Copy)]
+pub struct Entry {
+    pub state: State,
+    pub after_ms: u64,
+    pub at_ms: u64,
+}
+
+#[derive(Clone, Default)]
+pub struct Shelf {
+    /// The names, as they are in the folders.
+    pub names: Source,
+    /// With the true time at which each was stored.
+    snapshots: BTreeMap<(TimelineId, Point), (State, u64)>,
+    logs: BTreeMap<Segment, Vec<Entry>>,
+    /// In how many segments each state is.
+    logged: BTreeMap<State, usize>,
+}
+
+/// What a member says about a tip. A state's fingerprint is its index.
+pub fn answer(member: &Cluster, tip: Option<Tip>) -> Answer {
+    let fingerprint = tip.and_then(|tip| member.at(tip.revision)).map(|state| state as u64);
+    Answer { revision: member.revision(), fingerprint }
+}
+
+impl fmt::Display for Shelf {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for mut timeline in self.list().timelines {
+            timeline.fold();
+            let fulls: Vec<i64> = timeline.fulls.iter().map(|full| full.id.revision).collect();
+            let log: Vec<_> =
+                timeline.segments.iter().map(|it| it.first.revision..=it.last.revision).collect();
+            let origin = timeline.origin.map_or(timeline.id.to_string(), |origin| origin.to_string());
+            writeln!(f, "  {origin} {fulls:?} {log:?}")?;
+        }
+        writeln!(f)
+    }
+}
+
+impl Shelf {
+    pub fn folder(&mut self, id: TimelineId) -> &mut Timeline {
+        let timelines = &mut self.names.timelines;
+        let place = timelines.binary_search_by_key(&id, |it| it.id).unwrap_or_else(|place| {
+            timelines.insert(place, Timeline::empty(id));
+            place
+        });
+        &mut timelines[place]
+    }
+
+    pub fn put_full(&mut self, timeline: TimelineId, id: Point, state: State, now_ms: u64) {
+        self.snapshots.insert((timeline, id), (state, now_ms));
+        let fulls = &mut self.folder(timeline).fulls;
+        fulls.push(Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false });
+        fulls.sort();
+        fulls.dedup();
+    }
+
+    pub fn put_segment(&mut self, segment: Segment, entries: Vec<Entry>) {
+        if !self.logs.contains_key(&segment) {
+            entries.iter().for_each(|entry| *self.logged.entry(entry.state).or_default() += 1);
+            self.logs.insert(segment, entries);
+            self.folder(segment.timeline).segments.push(segment);
+        }
+    }
+
+    pub fn delete(&mut self, object: Expired) {
+        match object {
+            Expired::Full(full) => {
+                self.snapshots.remove(&(full.timeline, full.id));
+                self.folder(full.timeline).fulls.retain(|other| *other != full);
+            }
+            Expired::Segment(segment) => {
+                let segment = Segment { is_damaged: false, ..segment };
+                for entry in self.logs.remove(&segment).unwrap_or_default() {
+                    *self.logged.entry(entry.state).or_default() -= 1;
+                }
+                self.folder(segment.timeline).segments.retain(|other| *other != segment);
+            }
+            Expired::Origin(origin) => self.folder(origin.timeline).origin = None,
+            Expired::Drill(drill) => self.names.drills.retain(|other| *other != drill),
+        }
+        self.names.sort();
+    }
+
+    pub fn lose(&mut self, random: &mut fastrand::Rng) {
+        let segments = self.logs.keys().copied().map(Expired::Segment);
+        let origins = self.names.timelines.iter().filter_map(|it| it.origin).map(Expired::Origin);
+        let all: Vec<Expired> =
+            segments.chain(origins).chain(self.names.fulls().copied().map(Expired::Full)).collect();
+        // Recent objects matter most.
+        let recent =
+            self.logs.keys().next_back().copied().map(Expired::Segment).filter(|_| random.u8(..4) == 0);
+        recent.or(random.choice(all)).into_iter().for_each(|object| self.delete(object));
+    }
+
+    /// Like `listing::update`.
+    pub fn update(&self, source: &mut Source) {
+        let bare = |timeline: &Timeline| Timeline { origin: timeline.origin, ..Timeline::empty(timeline.id) };
+        let Source { timelines, drills, members, is_lost, accepted, .. } = &self.names;
+        let (drills, members, accepted) = (drills.clone(), members.clone(), accepted.clone());
+        let timelines = timelines.iter().map(bare).collect();
+        let outline = Source { name: String::new(), timelines, drills, members, is_lost: *is_lost, accepted };
+        let stale = history::update_outline(source, outline);
+        for timeline in source.timelines.iter_mut().filter(|timeline| stale.contains(&timeline.id)) {
+            let (stored, end) = (self.names.timeline(timeline.id).unwrap(), timeline.log_end());
+            timeline.fulls.clone_from(&stored.fulls);
+            timeline.segments.extend(stored.segments.iter().filter(|segment| segment.last.revision > end));
+            timeline.sort();
+        }
+        source.sort();
+    }
+
+    pub fn list(&self) -> Source {
+        let mut source = Source::default();
+        self.update(&mut source);
+        source
+    }
+
+    pub fn fulls(&self) -> impl Iterator<Item = State> {
+        self.snapshots.values().map(|(state, _)| *state)
+    }
+
+    /// When the first full backup of this state was stored.
+    pub fn stored_ms(&self, full: State) -> u64 {
+        self.snapshots.values().filter(|it| it.0 == full).map(|it| it.1).min().unwrap()
+    }
+
+    pub fn has_logged(&self, state: State) -> bool {
+        self.logged.get(&state).is_some_and(|count| *count > 0)
+    }
+
+    pub fn rebuild(&self, plan: &Plan) -> Vec<State> {
+        let mut path = vec![self.snapshots[&(plan.full.timeline, plan.full.id)].0];
+        for segment in &plan.segments {
+            let wanted = plan.full.id.revision + path.len() as i64..=plan.revision;
+            let all = (segment.first.revision..).zip(&self.logs[segment]);
+            path.extend(all.filter(|(number, _)| wanted.contains(number)).map(|(_, entry)| entry.state));
+        }
+        path
+    }
+
+    /// Paths that together have every revision that `list-backups` calls restorable.
+    pub fn listed(&self) -> Vec<Result<Vec<State>, String>> {
+        let (source, mut all) = (self.list(), Vec::new());
+        for history in history::all(&source) {
+            for span in history.spans() {
+                let mut revision = span.to.revision;
+                while revision >= span.from.revision {
+                    let path = plan::to_revision(&history, revision, None).map(|plan| self.rebuild(&plan));
+                    revision -= path.as_ref().map_or(1, |path| path.len() as i64);
+                    all.push(path);
+                }
+            }
+        }
+        all
+    }
+
+    pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
+        let (source, mut read) = (self.list(), by_time::Read::new());
+        let histories = history::all(&source);
+        let living = member.map(|member| {
+            let settings = duty::tests::settings(member.id, member.era);
+            let kinship = |newest: &Timeline| kinship::of(newest, &settings, 0, answer(member, newest.tip()));
+            let is_proved = source.timelines.last().map(kinship) == Some(Kinship::Proved);
+            Living { cluster: member.id, revision: member.revision(), is_proved }
+        });
+        let until = match wish {
+            Wish::Revision(revision) => Until::Revision(revision),
+            Wish::Latest => Until::End,
+            Wish::Time(at_ms) => {
+                let stretch = |(revision, entry): (i64, &Entry)| Stretch {
+                    first: Point { revision, at_ms: entry.after_ms },
+                    last: Point { revision, at_ms: entry.at_ms },
+                };
+                for segment in by_time::to_read(&histories, at_ms) {
+                    read.insert(
+                        segment,
+                        (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
+                    );
+                }
+                Until::Time(at_ms)
+            }
+        };
+        let (plan, warning) = choice::choose(&histories, until, None, living, &read)?;
+        Ok(Restored { path: self.rebuild(&plan), has_warning: warning.is_some() })
+    }
+}

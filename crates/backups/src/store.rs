@@ -1,0 +1,337 @@
+//! The store: a bucket or a directory. Every call has a time limit, and every error names its object.
+
+#[cfg(test)]
+mod against_a_relay;
+mod lists;
+mod s3;
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use futures_util::TryStreamExt as _;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _};
+use tokio::time::Instant;
+
+use super::room;
+use crate::host::files;
+use crate::world::backups::{Location, Settings};
+
+/// For one call, one part of an object, or one page of a list.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Bytes that are uploaded at a time: the least that S3 accepts.
+const PART: u64 = 5 << 20;
+/// The objects in one answer of S3.
+const PAGE: usize = 1000;
+/// The most objects in a folder; a week of log has at most 152,000.
+const OBJECTS_MAX: usize = 2_000_000;
+/// The most entries at the top of a directory that are looked at.
+const CHILDREN_MAX: usize = 1_000_000;
+
+/// The error for an object that is not there.
+#[derive(Debug, thiserror::Error)]
+#[error("there is no such object")]
+pub(super) struct Missing;
+
+pub struct Store {
+    objects: Box<dyn ObjectStore>,
+    root: Path,
+    /// The directory and this application's folder in it, if it is one.
+    directory: Option<(PathBuf, String)>,
+    quota_bytes: u64,
+    /// The way to the bucket, if it is one.
+    way: Option<s3::Way>,
+}
+
+impl Store {
+    /// Does not connect yet.
+    pub fn open(settings: &Settings) -> Result<Store> {
+        Ok(match &settings.location {
+            Location::Directory(path) => Store {
+                objects: Box::new(LocalFileSystem::new().with_fsync(true)),
+                root: Path::from_absolute_path(path)?,
+                directory: Some((path.into(), settings.source.clone())),
+                quota_bytes: settings.quota_bytes,
+                way: None,
+            },
+            Location::Bucket(bucket) => {
+                let (client, way) = s3::client(bucket, &settings.proxies)?;
+                let (objects, root) = (Box::new(client), Path::parse(&bucket.path)?);
+                Store { objects, root, directory: None, quota_bytes: settings.quota_bytes, way: Some(way) }
+            }
+        })
+    }
+
+    fn path(&self, name: &str) -> Path {
+        name.split('/').filter(|part| !part.is_empty()).fold(self.root.clone(), Path::join)
+    }
+
+    /// Does this with the directory and this application's folder in it; `None` for a bucket.
+    async fn in_directory<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(PathBuf, PathBuf) -> Result<T> + Send + 'static,
+    ) -> Result<Option<T>> {
+        let Some((directory, own)) = self.directory.clone() else { return Ok(None) };
+        // A share that has gone away blocks the thread.
+        let done = tokio::task::spawn_blocking(move || {
+            ensure!(directory.is_dir(), "there is no directory {}: create or mount it", directory.display());
+            work(directory.clone(), directory.join(own))
+        });
+        tokio::time::timeout(PATIENCE, done).await.context("the directory does not answer")??.map(Some)
+    }
+
+    /// Nothing else creates this application's folder, so nothing is written where a share has been unmounted. Only
+    /// root may open it.
+    pub async fn create_folder(&self) -> Result<()> {
+        let create = |directory: PathBuf, own| {
+            files::make_missing_dir(own, 0o700)
+                .with_context(|| format!("cannot write to {}", directory.display()))
+        };
+        self.in_directory(create).await.map(drop)
+    }
+
+    /// Whether it is a directory on which nothing is mounted, so that a share may be missing there.
+    pub async fn may_be_unmounted(&self) -> Result<bool> {
+        Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
+    }
+
+    /// A directory must have this application's folder, and room for this many bytes.
+    async fn prepare(&self, bytes: u64) -> Result<()> {
+        let quota_bytes = self.quota_bytes;
+        let check = move |directory: PathBuf, own: PathBuf| {
+            ensure!(own.is_dir(), "{} has gone: mount its directory", own.display());
+            room::check_for_good(&directory, bytes, quota_bytes)
+        };
+        self.in_directory(check).await.map(drop)
+    }
+
+    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+        self.prepare(bytes.len() as u64).await?;
+        let put = self.ask(self.objects.put(&self.path(name), bytes.into())).await;
+        put.map(drop).with_context(|| format!("cannot write {name}"))
+    }
+
+    /// Uploads a file with constant memory, and returns its CRC-32C. `progress` gets the bytes so far.
+    pub async fn upload(&self, name: &str, mut file: File, progress: impl Fn(u64)) -> Result<u32> {
+        let bytes = file.metadata()?.len();
+        if bytes <= PART {
+            let whole = part(&mut file)?;
+            let sum = crc32c::crc32c(&whole);
+            return self.put(name, whole).await.map(|()| sum);
+        }
+        self.prepare(bytes).await?;
+        let sent = async {
+            let mut upload = self.ask(self.objects.put_multipart(&self.path(name))).await?;
+            let sent = self.send(upload.as_mut(), file, progress).await;
+            if sent.is_err() {
+                // The first error says more than one about the leftover.
+                let _ = self.ask(upload.abort()).await;
+            }
+            sent
+        };
+        sent.await.with_context(|| format!("cannot write {name}"))
+    }
+
+    /// Passes an object's parts to `take` until that returns false.
+    async fn read(&self, name: &str, mut take: impl FnMut(&[u8]) -> Result<bool>) -> Result<()> {
+        let read = async {
+            let mut parts = self.ask(self.objects.get(&self.path(name))).await?.into_stream();
+            let (mut begun, mut bytes) = (Instant::now(), 0);
+            while let Some(part) = self.ask_since(begun, parts.try_next()).await?
+                && take(&part)?
+            {
+                bytes += part.len() as u64;
+                if bytes >= PART {
+                    (begun, bytes) = (Instant::now(), 0);
+                }
+            }
+            anyhow::Ok(())
+        };
+        read.await.with_context(|| format!("cannot read {name}"))
+    }
+
+    /// An object, or about `limit` bytes of a longer one.
+    pub async fn beginning(&self, name: &str, limit: u64) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let take = |part: &[u8]| {
+            bytes.extend(part);
+            Ok((bytes.len() as u64) < limit)
+        };
+        self.read(name, take).await?;
+        Ok(bytes)
+    }
+
+    /// Copies an object of at most `limit` bytes, and returns its CRC-32C. `progress` gets the bytes so far.
+    pub async fn download(
+        &self,
+        name: &str,
+        (to, limit): (&mut dyn std::io::Write, u64),
+        progress: impl Fn(u64),
+    ) -> Result<u32> {
+        let (mut bytes, mut sum) = (0, 0);
+        let take = |part: &[u8]| {
+            bytes += part.len() as u64;
+            ensure!(bytes <= limit, "it is longer than {limit} bytes");
+            sum = crc32c::crc32c_append(sum, part);
+            progress(bytes);
+            Ok(to.write_all(part).map(|()| true)?)
+        };
+        self.read(name, take).await?;
+        Ok(sum)
+    }
+
+    /// Tells `found` the name and size of each object in a folder whose name sorts after `after`, in any order.
+    pub async fn list(&self, folder: &str, after: &str, mut found: impl FnMut(&str, u64)) -> Result<()> {
+        let path = self.path(folder);
+        let listed = async {
+            // SeaweedFS lists nothing after the name of the folder itself.
+            let mut objects = match after {
+                "" => self.objects.list(Some(&path)),
+                _ => self.objects.list_with_offset(Some(&path), &path.clone().join(after)),
+            };
+            let mut begun = Instant::now();
+            for count in 1..=OBJECTS_MAX {
+                let Some(object) = self.ask_since(begun, objects.try_next()).await? else { return Ok(()) };
+                if count % PAGE == 0 {
+                    begun = Instant::now();
+                }
+                if object.location.parent().as_ref() == Some(&path) {
+                    found(object.location.filename().unwrap_or_default(), object.size);
+                }
+            }
+            Err(anyhow!("it has more than {OBJECTS_MAX} objects"))
+        };
+        listed.await.with_context(|| format!("cannot list {folder}"))
+    }
+
+    /// The names of the folders and of the objects directly in a folder, sorted.
+    pub async fn children(&self, folder: &str) -> Result<(Vec<String>, Vec<String>)> {
+        let path = folder.to_owned();
+        let (mut folders, mut objects) =
+            match self.in_directory(move |root, _| entries(&root.join(path))).await? {
+                Some(entries) => entries,
+                None => {
+                    let listed = self.ask(self.objects.list_with_delimiter(Some(&self.path(folder)))).await;
+                    let listed = listed.context("cannot list the store")?;
+                    let name = |path: &Path| path.filename().map(str::to_owned);
+                    let objects = listed.objects.iter().filter_map(|object| name(&object.location));
+                    (listed.common_prefixes.iter().filter_map(name).collect(), objects.collect())
+                }
+            };
+        folders.sort();
+        objects.sort();
+        Ok((folders, objects))
+    }
+
+    /// An object that is gone already is no error.
+    pub async fn delete(&self, name: &str) -> Result<()> {
+        let deleted = async {
+            match self.objects.delete(&self.path(name)).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(()),
+                outcome => outcome,
+            }
+        };
+        self.ask(deleted).await.with_context(|| format!("cannot delete {name}"))
+    }
+
+    /// Tidies this application's folder in a directory. Empty folders go, and so does what writers that were killed
+    /// over a day ago have left: the library writes to `NAME#1` first, and never lists such files.
+    pub async fn sweep(&self) -> Result<()> {
+        let sweep = |_, own: PathBuf| {
+            for timeline in entries(&own)?.0.iter().map(|name| own.join(name)) {
+                for folder in ["full", "log"].map(|name| timeline.join(name)) {
+                    let names = files::list(&folder)?;
+                    for file in names.iter().filter(|name| name.contains('#')).map(|name| folder.join(name)) {
+                        if is_left_over(&file) {
+                            files::remove_if_exists(file)?;
+                        }
+                    }
+                    // A writer that has just made it is about to use it.
+                    if names.is_empty() && is_left_over(&folder) {
+                        let _ = std::fs::remove_dir(folder);
+                    }
+                }
+                if files::list(&timeline)?.is_empty() {
+                    let _ = std::fs::remove_dir(timeline);
+                }
+            }
+            Ok(())
+        };
+        self.in_directory(sweep).await.map(drop)
+    }
+
+    async fn send(
+        &self,
+        upload: &mut dyn MultipartUpload,
+        mut file: File,
+        progress: impl Fn(u64),
+    ) -> Result<u32> {
+        let (mut bytes, mut sum) = (0, 0);
+        loop {
+            let part = part(&mut file)?;
+            if part.is_empty() {
+                return self.ask(upload.complete()).await.map(|_| sum);
+            }
+            bytes += part.len() as u64;
+            sum = crc32c::crc32c_append(sum, &part);
+            self.ask(upload.put_part(part.into())).await?;
+            progress(bytes);
+        }
+    }
+
+    /// One call, with a time limit and an error that fits into a status.
+    async fn ask<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        self.ask_since(Instant::now(), call).await
+    }
+
+    /// The same for one of several calls that share a time limit: a store may answer drop by drop.
+    async fn ask_since<T>(
+        &self,
+        begun: Instant,
+        call: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T> {
+        let cause = match tokio::time::timeout_at(begun + PATIENCE, call).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(object_store::Error::NotFound { source, .. }))
+                if !source.to_string().contains("NoSuchBucket") =>
+            {
+                return Err(Missing.into());
+            }
+            Ok(Err(error)) => anyhow::Error::new(error).root_cause().to_string(),
+            Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
+        };
+        let words = self.way.as_ref().map_or_else(|| cause.clone(), |way| way.explain(&cause));
+        Err(anyhow::Error::msg(words.chars().filter(|c| !c.is_control()).take(300).collect::<String>()))
+    }
+}
+
+/// The folders and the files in a directory. Other programs' entries may be anything, such as a loop of links.
+fn entries(directory: &std::path::Path) -> Result<(Vec<String>, Vec<String>)> {
+    let (mut folders, mut objects) = (Vec::new(), Vec::new());
+    let listed = match std::fs::read_dir(directory) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok((folders, objects)),
+        listed => listed.with_context(|| format!("cannot list {}", directory.display()))?,
+    };
+    for entry in listed.take(CHILDREN_MAX) {
+        let entry = entry.with_context(|| format!("cannot list {}", directory.display()))?;
+        let kind = entry.file_type()?;
+        let is_folder = kind.is_dir() || kind.is_symlink() && entry.path().is_dir();
+        if is_folder { &mut folders } else { &mut objects }.extend(entry.file_name().into_string().ok());
+    }
+    Ok((folders, objects))
+}
+
+fn is_left_over(path: &std::path::Path) -> bool {
+    let changed = path.metadata().and_then(|found| found.modified());
+    changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > Duration::from_secs(86_400)))
+}
+
+fn part(file: &mut File) -> Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(file.metadata()?.len().min(PART) as usize);
+    file.take(PART).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}

@@ -1,0 +1,94 @@
+//! What only some stores do, played by a server on the loopback interface.
+
+use std::sync::{Arc, Mutex};
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+
+use super::*;
+use crate::duty::tests::settings;
+use crate::etcd::ClusterId;
+use crate::juju::Proxies;
+use crate::relations::s3::Bucket;
+
+/// The heads of the requests so far, in lower case.
+type Asked = Arc<Mutex<Vec<String>>>;
+
+/// Answers each request with what `answer` makes of its head: the rest of the status line, and the body.
+async fn serve(answer: impl Fn(&str) -> (String, &'static str) + Send + 'static) -> (String, Asked) {
+    let (listener, asked) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Asked::default());
+    let (address, seen) = (listener.local_addr().unwrap().to_string(), asked.clone());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut bytes = Vec::new();
+            // A greeting of TLS has no end of this kind.
+            while !bytes.ends_with(b"\r\n\r\n") && bytes.first() != Some(&22) {
+                bytes.push(stream.read_u8().await.unwrap());
+            }
+            let head = String::from_utf8_lossy(&bytes).to_lowercase();
+            let (status, body) = answer(&head);
+            seen.lock().unwrap().push(head);
+            let length = body.len();
+            let text = format!(
+                "HTTP/1.1 {status}\r\netag: 1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+            );
+            stream.write_all(text.as_bytes()).await.unwrap();
+            let _ = stream.read_to_end(&mut bytes).await;
+        }
+    });
+    (address, asked)
+}
+
+fn store(endpoint: &str, bucket: &str, proxies: Proxies) -> Store {
+    let bag = [("endpoint", endpoint), ("access-key", "a"), ("secret-key", "s")];
+    let bag = bag.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let location = Location::Bucket(Box::new(Bucket::read(&bag, &bag, bucket).unwrap()));
+    Store::open(&Settings { location, proxies, ..settings(ClusterId(1), 0) }).unwrap()
+}
+
+async fn why_no_put(endpoint: &str, proxies: Proxies) -> String {
+    format!("{:#}", store(endpoint, "b", proxies).put("a", vec![]).await.unwrap_err())
+}
+
+#[tokio::test]
+async fn a_bucket_with_object_lock_gets_a_checksum_and_one_of_a_tenant_its_name_as_ceph_signs_it() {
+    let status =
+        |head: &str| if head.contains("\nx-amz-checksum-sha256:") { "200 OK" } else { "400 Bad Request" };
+    let (address, asked) = serve(move |head| (status(head).to_owned(), "")).await;
+    store(&format!("http://{address}"), "tenant:b", Proxies::default()).put("a", vec![]).await.unwrap();
+    assert!(asked.lock().unwrap()[0].starts_with("put /tenant%3ab/a "));
+}
+
+#[tokio::test]
+async fn no_redirect_is_followed() {
+    let (elsewhere, asked) = serve(|_| ("200 OK".to_owned(), "")).await;
+    let moved = move |_: &str| (format!("307 Temporary Redirect\r\nlocation: http://{elsewhere}/b/a"), "");
+    let told = why_no_put(&format!("http://{}", serve(moved).await.0), Proxies::default()).await;
+    assert!(told.contains("correct the integrator's region or endpoint"), "{told}");
+    assert!(asked.lock().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn names_that_the_library_refuses_do_not_fail_a_list() {
+    let list = "<ListBucketResult><Prefix></Prefix>\
+        <Contents><Key>Icon&#xD;</Key><Size>0</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+        <Contents><Key>it&#39;s</Key><Size>0</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+        <CommonPrefixes><Prefix>//</Prefix></CommonPrefixes><CommonPrefixes><Prefix>../</Prefix></CommonPrefixes>\
+        <CommonPrefixes><Prefix>etcd-1/</Prefix></CommonPrefixes></ListBucketResult>";
+    let (address, _) = serve(move |_| ("200 OK".to_owned(), list)).await;
+    let found = store(&format!("http://{address}"), "b", Proxies::default()).children("").await.unwrap();
+    assert_eq!(found, (vec!["etcd-1".to_owned()], vec!["it's".to_owned()]));
+}
+
+#[tokio::test]
+async fn errors_name_the_address_the_proxy_and_what_to_correct() {
+    let (address, asked) = serve(|_| ("502 Bad Gateway".to_owned(), "")).await;
+    let told = why_no_put(&address, Proxies::default()).await;
+    assert!(told.contains(&format!("https://{address} (it speaks no TLS, so put http:// before")), "{told}");
+    // The name goes to the proxy, and is never resolved here.
+    let proxies = Proxies { http: Some(format!("http://user:hidden@{address}")), ..Proxies::default() };
+    let told = why_no_put("http://s3.invalid", proxies).await;
+    assert!(told.contains(&format!("http://s3.invalid through the proxy {address} (")), "{told}");
+    assert!(told.contains("juju-no-proxy") && !told.contains("hidden"), "{told}");
+    assert!(asked.lock().unwrap().last().unwrap().contains("\nproxy-authorization: basic "));
+}

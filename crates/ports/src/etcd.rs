@@ -1,0 +1,76 @@
+//! Everything that speaks to etcd or reads its files: the gRPC API, the configuration, the data, and the
+//! versions.
+//!
+//! It knows nothing about Juju or the charm. Every call has a time limit: a server without quorum accepts
+//! connections and may never answer.
+
+#[cfg(test)]
+mod against_etcd;
+mod alone;
+mod batch;
+mod capabilities;
+mod channel;
+pub mod cipher_suites;
+mod client;
+mod config;
+mod damage;
+mod database;
+mod error;
+mod fence;
+mod hash;
+mod history;
+mod lock;
+mod log;
+mod maintenance;
+mod member;
+mod raw;
+mod reach;
+mod records;
+mod snapshot;
+mod support;
+#[cfg(any(test, feature = "testing"))]
+pub mod test_server;
+mod url;
+mod users;
+mod version;
+mod wal;
+
+pub use alone::{Purpose, loopback, replaced_by_start_alone, start_alone, start_private};
+pub use batch::{Receipt, Stored, Swap};
+pub use capabilities::{KEEPS_MEMBERS, WITHOUT_V2};
+pub use channel::{Channel, ChannelError, Risk, Track};
+pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
+pub use client::{Client, Credentials, Permission};
+pub use config::{
+    ClientTls, ClusterState, Compaction, ConfigError, OnDisk, Settings, quota_bytes, read_config,
+    same_at_run_time,
+};
+pub use damage::{damage, was_removed};
+#[cfg(any(test, feature = "testing"))]
+pub use database::fixtures;
+pub use database::{
+    Contents, Rebuilt, Roster, Survey, consistent_index, count_keys, describe, each_batch, has_users,
+    has_v3_store, raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
+};
+pub use error::Error;
+pub use hash::Hash;
+pub use history::{Arrival, Change, History, Recorded, Revision};
+pub use lock::{Holder, Lock, Taken};
+pub use log::telling;
+pub use maintenance::{Downgrade, patience};
+pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberStatus};
+pub use reach::reach;
+pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
+pub use support::{concern, leaks_prefixes};
+pub use url::{host_of, port_of, tls_listener, url};
+pub use users::{ROOT, UserChange, Users, is_root};
+pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};
+#[cfg(any(test, feature = "testing"))]
+pub use wal::log_that_sets;
+pub use wal::{
+    Identity, LogEnd, OldRecords, agreed_version, commit_all, cut_torn_end, has_v2_keys, identity, log_end,
+    old_records, raft_snapshot,
+};
+
+/// The result of a call to etcd.
+pub type Result<T> = std::result::Result<T, Error>;

@@ -1,0 +1,87 @@
+//! The disks that directories are on. A directory that does not exist yet is on the disk of its nearest
+//! parent.
+
+use std::fs;
+use std::io::Result;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use rustix::fs::{CWD, RenameFlags};
+use rustix::io::Errno;
+
+use super::files;
+
+/// A name that no file has.
+const ABSENT: &str = ".etcd-charm.absent";
+
+fn nearest(directory: &Path) -> &Path {
+    directory.ancestors().find(|path| path.exists()).unwrap_or(directory)
+}
+
+/// Bytes that can still be written there.
+pub fn free_bytes(directory: impl AsRef<Path>) -> Result<u64> {
+    files::free_bytes(nearest(directory.as_ref()))
+}
+
+/// Whether both are on one file system.
+pub fn is_same(one: impl AsRef<Path>, other: impl AsRef<Path>) -> Result<bool> {
+    let device = |directory: &Path| fs::metadata(nearest(directory)).map(|meta| meta.dev());
+    Ok(device(one.as_ref())? == device(other.as_ref())?)
+}
+
+/// Whether a rename can move files from one to the other. It cannot between two mounts, even of one file
+/// system. Linux checks that before it looks for the file, so asking changes nothing.
+pub fn is_one_mount(one: impl AsRef<Path>, other: impl AsRef<Path>) -> Result<bool> {
+    let [from, to] = [one.as_ref(), other.as_ref()].map(|directory| nearest(directory).join(ABSENT));
+    let answer = rustix::fs::renameat_with(CWD, &from, CWD, &to, RenameFlags::NOREPLACE);
+    Ok(answer != Err(Errno::XDEV) && is_same(one, other)?)
+}
+
+/// In the format of `du -h`, as the earlier charm showed it: `68K`, `1.3G`, rounded up.
+pub fn human(bytes: u64) -> String {
+    let mut unit = 1024;
+    for suffix in ["K", "M", "G"] {
+        let tenths = (bytes * 10).div_ceil(unit);
+        if tenths < 100 {
+            return format!("{}.{}{suffix}", tenths / 10, tenths % 10);
+        }
+        if bytes.div_ceil(unit) < 1024 {
+            return format!("{}{suffix}", bytes.div_ceil(unit));
+        }
+        unit *= 1024;
+    }
+    format!("{}T", bytes.div_ceil(unit))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_rounded_up_as_du_does() {
+        let cases = [
+            (1, "0.1K"),
+            (20_481, "21K"),
+            (68 << 10, "68K"),
+            (1023 << 10, "1023K"),
+            ((1023 << 10) + 1, "1.0M"),
+            (1 << 20, "1.0M"),
+            (1_395_864_371, "1.3G"),
+            (10 << 30, "10G"),
+            (3 << 40, "3T"),
+        ];
+        for (bytes, text) in cases {
+            assert_eq!(human(bytes), text, "{bytes}");
+        }
+    }
+
+    #[test]
+    fn a_missing_directory_is_on_the_disk_of_its_parent() {
+        let home = tempfile::tempdir().unwrap();
+        let missing = home.path().join("not/yet");
+        assert!(free_bytes(&missing).unwrap() > 0);
+        assert!(is_one_mount(home.path(), &missing).unwrap());
+        assert!(!is_same("/proc", &missing).unwrap() && !is_one_mount("/proc", &missing).unwrap());
+        assert!(files::list(home.path()).unwrap().is_empty());
+    }
+}

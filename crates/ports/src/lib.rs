@@ -1,0 +1,31 @@
+//! The ports: how the charm reaches the outside world. They know nothing about the charm's rules or each other.
+//!
+//! [`juju`] has the hook tools, [`host`] has snaps, systemd and files, [`mod@etcd`] has etcd's API, configuration and
+//! files, and [`tls`] has certificates. Only [`process`] starts programs, only [`clock`] reads the clock, and [`paths`]
+//! says where things are on a unit.
+#![cfg_attr(
+    any(test, feature = "testing"),
+    allow(
+        dead_code,
+        missing_docs,
+        missing_debug_implementations,
+        unused_imports,
+        clippy::disallowed_methods,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::unwrap_used,
+        reason = "make lint also checks the crate without its tests and their helpers"
+    )
+)]
+
+pub mod clock;
+pub mod etcd;
+pub mod host;
+pub mod json;
+pub mod juju;
+pub mod paths;
+pub mod process;
+pub mod retry;
+pub mod times;
+pub mod tls;
+pub mod yaml;

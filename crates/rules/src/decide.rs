@@ -1,0 +1,182 @@
+//! The heart of the charm: decides what to do next in a given [`World`]. Pure: no I/O, no clock, no
+//! randomness.
+//!
+//! Read it as a runbook. The rules are tried in order, and the first one with an answer decides. After every
+//! step the world is observed again, so no rule needs to know what another has done.
+
+pub mod access;
+pub(crate) mod backups;
+pub mod certificates;
+pub mod data;
+mod delay;
+pub mod disasters;
+pub mod members;
+mod outcome;
+pub mod reports;
+#[cfg(any(test, feature = "testing"))]
+pub mod rig;
+mod rotation;
+pub mod server;
+pub mod steady;
+#[cfg(test)]
+mod tests;
+pub mod versions;
+mod wording;
+
+pub use outcome::{Next, Waiting};
+
+use self::access::{gates, ledger, users};
+use self::certificates::{ca_rotation, client_certificates};
+use self::data::{inherited, kept, ownership, storage};
+use self::disasters::{recovering, restoring};
+use self::members::{etcd_users, healing, leaving, membership, set_back};
+use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
+use self::server::{defragmentation, service};
+use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
+use crate::event::{Event, LeavingHook};
+use crate::paths::STORAGE;
+use crate::reason::Reason;
+use crate::world::World;
+
+/// Why the hook must fail, given the status of its run: Juju would otherwise take away something that is
+/// still needed.
+pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
+    // Juju discards what a failed hook has published, and `stop` is still to come.
+    let must_publish =
+        w.event == Event::Leaving(LeavingHook::PeerDeparted) && publication::owes_its_member(w);
+    let (what, anyway) = if storage::is_in_use(w) {
+        (format!("detach the storage at {STORAGE}"), "detach it")
+    } else if leaving::must_stay(w) && !must_publish {
+        ("leave".to_owned(), "remove the unit")
+    } else {
+        return None;
+    };
+    let unit = &w.unit;
+    Some(format!(
+        "cannot {what} yet: {why}; Juju will retry; to {anyway} anyway: juju resolved --no-retry {unit}"
+    ))
+}
+
+/// Work that becomes due by the clock alone, which no hook announces: each says when (Unix time, in seconds).
+const TIMED: &[fn(&World) -> Option<u64>] = &[
+    backups::drop_s,
+    ca_rotation::continues_s,
+    client_certificates::renewal_s,
+    certificates::created_pairs::due_s,
+    defragmentation::opens_s,
+    gates::due_s,
+    healing::note_ends_s,
+    upgrade_window::opens_s,
+    upgrade_window::daily_check_s,
+];
+
+/// When this unit has to decide again although nothing has changed.
+pub fn look_again_s(w: &World) -> Option<u64> {
+    TIMED.iter().filter_map(|due_s| due_s(w)).min()
+}
+
+/// Whether the rules need to know what the old store has left in this member's files.
+pub fn needs_old_records(w: &World) -> bool {
+    v2_cleanup::goal(w).is_some()
+}
+
+/// The runbook: the first phase with an answer decides.
+pub fn next(w: &World) -> Next {
+    let next = guard(w)
+        .or_else(|| leave(w))
+        .or_else(|| prepare(w))
+        .or_else(|| serve(w))
+        .or_else(|| change(w))
+        .or_else(|| tidy_up(w))
+        .unwrap_or_else(|| status::next(w));
+    #[cfg(any(test, feature = "testing"))]
+    rig::check::enforce(w, &next);
+    next
+}
+
+/// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
+/// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups their store.
+fn guard(w: &World) -> Option<Next> {
+    ownership::next(w)
+        .or_else(|| inherited::kicker(w))
+        .or_else(|| set_back::stop(w))
+        .or_else(|| gates::mend(w))
+        .or_else(|| nagios_checks::next(w))
+        .or_else(|| monitor::next(w))
+        .or_else(|| backups::next(w))
+}
+
+/// A departing unit gets no further: any later phase would set up what it is giving up.
+fn leave(w: &World) -> Option<Next> {
+    w.event.is_leaving().then(|| {
+        upgrade::before_leaving(w)
+            .or_else(|| restoring::before_leaving(w))
+            .unwrap_or_else(|| leaving::next(w))
+    })
+}
+
+/// What a server needs before it may start: programs, a place for its data, certificates. Members without a
+/// unit are removed before any of that can hold the leader up.
+fn prepare(w: &World) -> Option<Next> {
+    // An interrupted recovery or restore is finished before storage is detached, so that the storage leaves
+    // with the right data.
+    let is_detaching = matches!(w.event, Event::Detaching(_));
+    membership::retire_members_without_unit(w)
+        .or_else(|| upgrade::unfinished(w))
+        .or_else(|| snapd::next(w))
+        .or_else(|| install::next(w))
+        .or_else(|| storage::why_place_is_unknown(w))
+        .or_else(|| if is_detaching { half_done(w) } else { None })
+        .or_else(|| storage::next(w))
+        .or_else(|| half_done(w))
+        .or_else(|| gates::make_authorities(w))
+        .or_else(|| certificates::next(w))
+        .or_else(|| gates::next(w))
+        .or_else(|| release::replace_failed_release(w))
+        .or_else(|| storage::data(w))
+        .or_else(|| housekeeping::trust(w))
+        .or_else(|| ownership::claim(w))
+        .or_else(|| storage::why_not_start(w))
+}
+
+/// An interrupted recovery or restore.
+fn half_done(w: &World) -> Option<Next> {
+    if w.had_another_owner() {
+        return None;
+    }
+    recovering::next(w).or_else(|| restoring::next(w))
+}
+
+/// Clients get their users through any voter. Then the unit becomes a voting member, or one again: every planned change
+/// needs that.
+fn serve(w: &World) -> Option<Next> {
+    // A unit that has never been a member may not see all the others yet.
+    let keeps_users =
+        (w.own_voter().is_some() || w.own_record().was_member()) && restoring::under_way(w).is_none();
+    set_back::next(w)
+        .or_else(|| users::next(w, &ledger::current(w)).filter(|_| keeps_users))
+        .or_else(|| service::mend(w))
+        .or_else(|| etcd_users::next(w))
+        .or_else(|| membership::next(w))
+        .or_else(|| restoring::under_way(w).map(Next::Done))
+}
+
+/// Planned changes, each of which may restart the member: other settings, another etcd, another place.
+fn change(w: &World) -> Option<Next> {
+    release::next(w)
+        .or_else(|| service::next(w))
+        .or_else(|| v2_cleanup::next(w))
+        .or_else(|| upgrade::next(w))
+        .or_else(|| attached_snap::next(w))
+        .or_else(|| storage::move_to_storage(w))
+        .or_else(|| storage::move_home(w))
+}
+
+/// Last, since no client waits for it.
+fn tidy_up(w: &World) -> Option<Next> {
+    housekeeping::next(w)
+        .or_else(|| inherited::rest(w))
+        .or_else(|| ownership::record(w))
+        .or_else(|| kept::next(w))
+        .or_else(|| defragmentation::next(w))
+}

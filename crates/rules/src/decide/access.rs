@@ -1,0 +1,33 @@
+//! Who gets in, and what each may do. The peer port trusts only the member CA, and with `client_authority=own` the
+//! client port only that and the client CA. [`certificates`](super::certificates) covers the server CA, by which
+//! clients know the servers.
+
+pub(crate) mod gates;
+pub(crate) mod handed;
+pub mod last_steps;
+pub mod ledger;
+pub mod people;
+pub(crate) mod requests;
+#[cfg(test)]
+mod tests;
+pub(crate) mod trust;
+pub mod users;
+
+use crate::decide::certificates::internal_authority::why_unsigned;
+use crate::reason::Warning;
+use crate::step::StepKind;
+use crate::world::World;
+
+/// What the operator has to know.
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let steps =
+        [StepKind::MakeGeneration, StepKind::WriteGates, StepKind::WriteRevoked, StepKind::ChangeUsers];
+    let failed = steps.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
+    let ledger = ledger::current(w);
+    let why = failed
+        .or_else(|| handed::note(w, &ledger))
+        .or_else(|| users::note(w, &ledger))
+        .or_else(|| requests::note(w, &ledger))
+        .or_else(|| why_unsigned(w))?;
+    Some(Warning::Access { why })
+}

@@ -1,0 +1,283 @@
+//! Whether this unit runs the backup service, and with which settings. What the service does is decided in
+//! [`crate::backups`].
+//!
+//! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
+
+use crate::decide::Next;
+use crate::etcd::quota_bytes;
+use crate::event::{Event, LeavingHook};
+use crate::juju::Databag;
+use crate::options::{KeyPlace, Options};
+use crate::paths::backups::WAITING;
+use crate::reason::Warning;
+use crate::relations::s3::{self, Bucket, Secret};
+use crate::relations::{Changes, Endpoint};
+use crate::step::{Step, StepKind};
+use crate::times;
+use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
+use crate::world::{Reading, Related, World, recoveries};
+
+enum Wanted {
+    Nothing,
+    /// Whatever is there; with the reason, if the operator has to know.
+    Unchanged(Option<String>),
+    Service(Box<Settings>),
+}
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let (have, settings) = match (w.host.backups.as_ref(), wanted(w)) {
+        (Some(_), Wanted::Nothing) => return Next::unless_failed(w, Step::RemoveBackupService),
+        (None, Wanted::Nothing) if drop_s(w).is_some_and(|drop_s| drop_s <= w.now_s) => {
+            return Next::unless_failed(w, Step::DropWaitingLog);
+        }
+        (None, Wanted::Nothing) => return None,
+        (have, Wanted::Unchanged(_)) => (have, Box::new(have?.settings.clone()?)),
+        (have, Wanted::Service(settings)) => (have, settings),
+    };
+    let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && have.state.is_set_up;
+    // Once in a run: a service that does not stay up is reported.
+    if have.is_some_and(is_so) || w.attempts.done(StepKind::StartBackupService) {
+        return None;
+    }
+    Next::unless_failed(w, Step::StartBackupService(settings))
+}
+
+/// When log that waits for the next store is deleted.
+pub(crate) fn drop_s(w: &World) -> Option<u64> {
+    w.host.waiting_log_s.map(|since_s| since_s + WAITING_S)
+}
+
+/// Whether the service gives no rule anything to do or to report.
+pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
+    service.state.is_set_up && service.trouble(now_s).is_none()
+}
+
+/// Whether the operator has asked for backups.
+pub(crate) fn are_expected(w: &World) -> bool {
+    w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(None))
+}
+
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let failed = [StepKind::StartBackupService, StepKind::RemoveBackupService];
+    let failed = failed.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
+    let waits = match wanted(w) {
+        Wanted::Unchanged(why) => why,
+        Wanted::Nothing | Wanted::Service(_) => None,
+    };
+    // A status stays until the next hook, so only the regular check repeats what a start may explain.
+    let lasts = |service: &&BackupService| {
+        w.event == Event::UpdateStatus
+            || service.standing.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
+    };
+    let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
+    let waiting = || {
+        let until = times::text(drop_s(w)? * 1000);
+        Some(format!(
+            "log that the last store has not taken waits in {WAITING} for the next one, until {}",
+            &until[..10]
+        ))
+    };
+    failed
+        .or(waits)
+        .or_else(reported)
+        .or_else(|| why_no_key(w))
+        .or_else(waiting)
+        .map(|why| Warning::Backups { why })
+}
+
+/// What the application asks of the provider of a bucket.
+pub(crate) fn request(w: &World) -> Changes {
+    s3::request(wished_bucket(w), w.juju.version.has_secrets())
+}
+
+/// A name that S3 accepts, and that nobody else has.
+fn wished_bucket(w: &World) -> String {
+    format!("etcd-{}", w.model).trim_end_matches('-').to_owned()
+}
+
+fn wanted(w: &World) -> Wanted {
+    match &w.event {
+        // The keys go with the unit. Until then its member may be the raft leader.
+        Event::Leaving(LeavingHook::Stop) => Wanted::Nothing,
+        Event::Leaving(_) => Wanted::Unchanged(None),
+        _ => settings(w).unwrap_or_else(Wanted::Unchanged),
+    }
+}
+
+fn settings(w: &World) -> Result<Wanted, Option<String>> {
+    let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
+    let Options { backups: options, quota_backend_bytes, .. } = w.options.as_ref().map_err(|_| None)?;
+    let (relation, cluster) = w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(None)?;
+    // The service of a member that a recovery has replaced must not pass for one of the recovered cluster.
+    if recoveries::may_predate_recovery(&w.peers, &w.host) {
+        return Err(None);
+    }
+    let agreed = &w.peers.cluster;
+    let recovered = recoveries::newest(&w.peers, &w.host).first().map_or(0, |mark| mark.number);
+    let inherits = options.recipients.is_empty() && !options.wants_plain;
+    let model: String = w.model.chars().take(8).collect();
+    let keys = match &options.identity {
+        // A key that cannot be read must neither keep the service from taking backups, nor cost it the one it has.
+        Some(KeyPlace::Secret(id)) => {
+            secret(w, id).ok().map(PrivateKeys::of_secret).or_else(|| given_keys(w))
+        }
+        Some(KeyPlace::File(path)) => Some(PrivateKeys::File(path.clone())),
+        None => None,
+    };
+    Ok(Wanted::Service(Box::new(Settings {
+        source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
+        cluster,
+        era: u32::try_from(recovered.saturating_add(agreed.replaced.len() as u64)).unwrap_or(u32::MAX),
+        salt: Secret(agreed.token.clone().unwrap_or_default()),
+        location,
+        quota_bytes: quota_bytes(*quota_backend_bytes),
+        proxies: w.proxies.clone(),
+        schedule: options.schedule.clone(),
+        keep: options.keep,
+        log_window_s: options.log_window_s,
+        recipients: if inherits { &agreed.recipients } else { &options.recipients }.clone(),
+        keys,
+    })))
+}
+
+fn given_keys(w: &World) -> Option<PrivateKeys> {
+    let keys = w.host.backups.as_ref()?.settings.as_ref()?.keys.clone();
+    keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
+}
+
+/// Why the secret that `backup_identity` names cannot be read.
+fn why_no_key(w: &World) -> Option<String> {
+    let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
+    let why =
+        format!("backup_identity: {}: juju grant-secret {id} {}", secret(w, id).err()?, w.unit.application());
+    w.host.backups.as_ref().map(|_| why)
+}
+
+/// The store, if there is one. An error without a reason: the status names it anyway.
+fn location(w: &World) -> Result<Option<Location>, Option<String>> {
+    let directory = w.options.as_ref().map_err(|_| None)?.backups.directory.clone();
+    if w.why_unread(Endpoint::S3.name()).is_some() {
+        return Err(None);
+    }
+    match (w.related.iter().find(|one| one.endpoint == Endpoint::S3), directory) {
+        (Some(one), Some(_)) => Err(Some(format!(
+            "there are two stores: reset backup_directory, or remove the relation to {}",
+            one.application
+        ))),
+        (Some(one), None) => match bucket(w, one) {
+            Ok(bucket) => Ok(Some(Location::Bucket(Box::new(bucket)))),
+            Err(why) => Err(Some(format!("{}: {why}", one.application))),
+        },
+        (None, directory) => Ok(directory.map(Location::Directory)),
+    }
+}
+
+fn bucket(w: &World, provider: &Related) -> Result<Bucket, String> {
+    let bag = match &provider.said_by_application {
+        Reading::Known(bag) => bag,
+        Reading::Unknown(why) => return Err(format!("its databag cannot be read: {why}")),
+    };
+    let keys = s3::secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
+    Bucket::read(bag, keys, &wished_bucket(w))
+}
+
+fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {
+    let read = w.secrets.get(id);
+    let why = read.and_then(|secret| secret.0.why_unknown()).unwrap_or("Juju was not asked");
+    read.and_then(|secret| secret.0.known()).ok_or_else(|| format!("the secret cannot be read ({why})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::world::SecretContent;
+
+    type Change = fn(&mut World);
+
+    fn bag(pairs: &[(&str, &str)]) -> Databag {
+        pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+    }
+
+    /// Its provider has the keys in a secret.
+    fn related() -> World {
+        let mut w = settled(0, &three());
+        let said_by_application = Reading::Known(bag(&[("bucket", "b"), ("secret-extra", "secret:a")]));
+        let provider =
+            Related { endpoint: Endpoint::S3, said_by_application, ..consumer("s3-credentials:9") };
+        w.related.push(Related { application: "s3".into(), ..provider });
+        let keys = Reading::Known(bag(&[("access-key", "name"), ("secret-key", "hidden")]));
+        w.juju.secrets.insert("secret:a".into(), SecretContent(keys));
+        w
+    }
+
+    fn running() -> World {
+        let mut w = related();
+        let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
+        let settings = Some(*settings);
+        w.host.backups = Some(BackupService {
+            settings,
+            state: crate::host::DaemonState { is_set_up: true, up_s: Some(1) },
+            standing: None,
+        });
+        w
+    }
+
+    #[test]
+    fn without_a_store_nothing_runs_and_with_one_no_key_is_shown() {
+        let none = settled(0, &three());
+        assert_eq!((next(&none), note(&none), are_expected(&none)), (None, None, false));
+        let w = running();
+        assert_eq!((next(&w), note(&w)), (None, None));
+        assert!(!format!("{:?} {:?}", w.host.backups, w.secrets).contains("hidden"));
+    }
+
+    #[test]
+    fn the_service_keeps_its_settings_while_others_cannot_be_known() {
+        let changes: [(Change, &str); 3] = [
+            (|w| w.juju.secrets.clear(), "s3: the secret cannot be read"),
+            (|w| w.related.last_mut().unwrap().said_by_application = Reading::Known(bag(&[])), "no keys yet"),
+            (|w| w.juju.options.as_mut().unwrap().backups.directory = Some("/srv".into()), "two stores"),
+        ];
+        for (change, why) in changes {
+            let mut w = running();
+            change(&mut w);
+            assert_eq!(next(&w), None);
+            assert!(note(&w).unwrap().to_string().contains(why), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_key_stays_while_its_secret_cannot_be_read() {
+        let mut w = running();
+        w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::Secret("secret:k".into()));
+        let settings = w.host.backups.as_mut().unwrap().settings.as_mut().unwrap();
+        settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
+        assert_eq!(next(&w), None);
+        assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
+    }
+
+    #[test]
+    fn it_is_started_again_after_a_refresh_and_reported_if_it_is_silent() {
+        let mut w = running();
+        w.host.backups.as_mut().unwrap().state.is_set_up = false;
+        assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
+        let mut w = running();
+        let service = w.host.backups.as_mut().unwrap();
+        service.state.up_s = Some(500);
+        assert!(!is_steady(service, 0));
+        assert!(note(&w).unwrap().to_string().contains("does not work"));
+    }
+
+    #[test]
+    fn it_goes_with_its_store_and_with_the_last_hook() {
+        let mut w = running();
+        w.juju.event = Event::Leaving(LeavingHook::PeerDeparted);
+        assert_eq!(next(&w), None);
+        w.juju.event = Event::Leaving(LeavingHook::Stop);
+        assert_eq!(next(&w), Some(Next::Do(Step::RemoveBackupService)));
+        let mut w = running();
+        w.related.clear();
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::RemoveBackupService));
+    }
+}

@@ -1,0 +1,211 @@
+//! etcd never runs without TLS, so credentials come before membership.
+//!
+//! This module covers the first start; [`ca_rotation`] covers changes under a running server.
+
+pub(crate) mod ca_rotation;
+pub mod client_certificates;
+mod client_time;
+pub(crate) mod created_pairs;
+pub mod internal_authority;
+pub(crate) mod own_request;
+pub(crate) mod related_authority;
+
+use crate::decide::{Next, wording};
+use crate::reason::{CertificateReason, Reason};
+use crate::relations::changes;
+use crate::relations::csr::CsrReplies;
+use crate::step::{Step, StepKind};
+use crate::tls::{self, Certificate};
+use crate::world::{AuthorityReply, Credentials, Unread, World};
+
+/// A unit is blocked this many days before its certificates expire.
+const LAST_DAYS: i64 = 7;
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
+    let is_due = |step: &Step| w.host.credentials.is_none() || w.attempts.failed(step.kind()).is_none();
+    let own = internal_authority::next(w).filter(is_due).map(Next::Do);
+    own.or_else(|| related_authority::next(w)).or_else(|| take(w))
+}
+
+fn take(w: &World) -> Option<Next> {
+    match (&w.host.credentials, &w.authority.answer) {
+        // Files that contain no certificates are useless.
+        (files, AuthorityReply::Usable(new)) if files.is_none() || w.host.certificates.is_none() => {
+            // The others may be changing their authority right now.
+            let ca = ca_rotation::needed(w).to_pem();
+            Some(Next::Do(Step::WriteCredentials(Credentials { ca, ..new.clone() })))
+        }
+        (Some(_), _) => ca_rotation::next(w),
+        (None, _) => Some(Next::Done(trouble(w).unwrap_or_else(|| asking(w)))),
+    }
+}
+
+/// Problems with the authority, whether or not etcd is running already.
+pub(crate) fn trouble(w: &World) -> Option<Reason> {
+    let authority = match &w.authority.relation {
+        _ if w.authority.is_internal() => "the internal CA",
+        Some((_, authority)) => authority,
+        None => return Some(CertificateReason::NoAuthority.into()),
+    };
+    match &w.authority.answer {
+        // Reported in addition to the healthy status: etcd keeps running with what it has.
+        AuthorityReply::Refused(_) if unread(w).is_some() => None,
+        // This very hook requests it.
+        AuthorityReply::Refused(_) if is_news(w) => None,
+        AuthorityReply::Refused(why) => {
+            Some(CertificateReason::Unusable { authority: authority.to_owned(), why: why.to_string() }.into())
+        }
+        AuthorityReply::Usable(_) => ca_rotation::rotation_blocker(w).or_else(|| rejected(w, authority)),
+        AuthorityReply::Nothing | AuthorityReply::Incomplete(_) => rejected(w, authority),
+    }
+}
+
+/// What a related authority has withdrawn, or does not sign. Certificates in use stay: etcd does not ask the
+/// authority whether they have been revoked.
+fn rejected(w: &World, authority: &str) -> Option<Reason> {
+    if w.authority.is_internal() {
+        return None;
+    }
+    if let Some(whose) = related_authority::withdrawn(w) {
+        return Some(CertificateReason::Withdrawn { authority: authority.to_owned(), whose }.into());
+    }
+    let what = related_authority::refused(w)?;
+    Some(CertificateReason::Rejected { authority: authority.to_owned(), what }.into())
+}
+
+/// With expired certificates members reach neither each other nor this charm, which looks like a lost quorum:
+/// only new certificates help.
+pub(crate) fn expired(w: &World) -> Option<Reason> {
+    let certificates = w.host.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
+    let what = if certificates.days_left(w.now_s) < 0 { "have expired" } else { "are not valid yet" };
+    let awaited = || format!("waiting for new ones from {}", w.authority.signer());
+    let why = trouble(w).map_or_else(awaited, |trouble| trouble.to_string());
+    Some(CertificateReason::Expired { what, why }.into())
+}
+
+/// The last days of a certificate or CA in use whose renewal has not happened.
+pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
+    let own = w.host.certificates.as_ref()?;
+    let is_overdue = |ca: &&Certificate| tls::seconds(w.now_s) >= ca.overdue_s();
+    let authorities = own.issuers.certificates().iter().filter(is_overdue);
+    let leaves_s = own.is_overdue(w.now_s).then(|| tls::seconds(own.not_after_s));
+    let ends_s = authorities.map(|ca| ca.not_after_s).chain(leaves_s).min()?;
+    let days = ends_s.saturating_sub(tls::seconds(w.now_s)).div_euclid(86_400);
+    let within = if days < 1 { "a day".to_owned() } else { format!("{} days", days + 1) };
+    let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
+    let remedy = if w.authority.is_internal() {
+        "see the leader's status".to_owned()
+    } else {
+        format!("have it issue new ones, or run juju config {application} certificate_authority=internal")
+    };
+    (days < LAST_DAYS).then(|| CertificateReason::NotRenewed { within, authority, remedy }.into())
+}
+
+/// The related authority, if it is in use and cannot be read.
+fn unread(w: &World) -> Option<&Unread> {
+    w.why_unread("certificates").filter(|_| !w.authority.is_internal())
+}
+
+/// An authority of the older protocol has not seen this unit's current request yet.
+fn is_news(w: &World) -> bool {
+    let asked = created_pairs::requests(w).filter(|_| w.authority.signed == CsrReplies::Silent);
+    asked.is_some_and(|requests| !changes(&w.authority.published, &requests).is_empty())
+}
+
+fn asking(w: &World) -> Reason {
+    if let Err(errors) = &w.options {
+        // Nothing is requested with invalid options.
+        return wording::wrong_options(errors);
+    }
+    if let Some(unread) = unread(w) {
+        return CertificateReason::RelationUnread { unread: unread.clone() }.into();
+    }
+    let authority = w.authority.signer().to_owned();
+    Reason::Certificate(match (w.attempts.failed(StepKind::MakeRequest), &w.authority.answer) {
+        (Some(error), _) => CertificateReason::RequestFailed { authority, error: error.to_owned() },
+        (None, AuthorityReply::Incomplete(what)) => {
+            CertificateReason::Incomplete { authority, what: what.to_string() }
+        }
+        (None, _) => CertificateReason::Requested { authority },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{done, ready, settled, three};
+    use crate::options::Options;
+    use crate::world::{Membership, OwnServer};
+
+    #[test]
+    fn an_unreadable_authority_is_reported_and_removes_nothing() {
+        let why = "permission denied".to_owned();
+        let unread = |mut w: World| {
+            w.authority.answer = AuthorityReply::Refused("cannot use relation-get: permission denied".into());
+            w.authority.signed = CsrReplies::Unreadable("permission denied".into());
+            w.unread = vec![Unread { relation: "certificates:1".parse().unwrap(), why: why.clone() }];
+            w
+        };
+        let told = "relation certificates:1 cannot be read: permission denied; if its other side is gone: juju remove-relation 1 --force";
+        let mut w = unread(ready(0));
+        w.host.credentials = None;
+        assert_eq!(done(crate::decide::next(&w)).to_string(), format!("blocked No TLS certificates: {told}"));
+        let w = unread(settled(0, &three()));
+        assert_eq!(
+            done(crate::decide::next(&w)).to_string(),
+            format!("active Healthy with 3 known peers ({told})")
+        );
+    }
+
+    /// The authority's application is down, or was removed.
+    #[test]
+    fn expired_certificates_are_not_reported_as_a_lost_quorum() {
+        let mut w = settled(0, &three());
+        w.etcd.own_server = OwnServer::Silent("certificate expired".into());
+        w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
+        assert!(told(&w).contains("recover-quorum"), "{}", told(&w));
+        w.host.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
+        w.authority.answer = AuthorityReply::Nothing;
+        let expired =
+            "blocked This unit's certificates have expired, so nobody accepts them (check its clock too): ";
+        assert_eq!(told(&w), format!("{expired}waiting for new ones from easyrsa"));
+        w.authority.relation = None;
+        assert_eq!(told(&w), format!("{expired}Missing relation to certificate authority."));
+        (w.etcd.membership, w.peers.units) = (Membership::NobodyToAsk, Default::default());
+        assert!(told(&w).starts_with(expired), "a single member: {}", told(&w));
+    }
+
+    #[test]
+    fn certificates_that_nobody_has_renewed_block_the_unit_in_their_last_week() {
+        let mut w = settled(0, &three());
+        let told = |w: &World| done(crate::decide::next(w)).to_string();
+        let own = w.host.certificates.as_mut().unwrap();
+        (own.due_s, own.not_after_s) = (w.now_s - 100 * 86_400, w.now_s + 7 * 86_400);
+        assert_eq!(told(&w), "active Healthy with 3 known peers (certificates expire in 7 days)");
+        w.now_s += 1;
+        let blocked = "blocked Certificates expire within 7 days and easyrsa has not renewed them: have it issue \
+            new ones, or run juju config etcd certificate_authority=internal";
+        assert_eq!(told(&w), blocked);
+        let mut w = settled(0, &three());
+        let now_s = tls::seconds(w.now_s);
+        for (age_s, is_late) in [(1000, false), (100_000, true)] {
+            let life = tls::Validity { not_before_s: now_s - age_s, not_after_s: now_s + 1000 };
+            let ca = tls::Authority::create("ca", life).unwrap().certificate_pem;
+            w.host.certificates.as_mut().unwrap().issuers = tls::Bundle::parse(&ca).unwrap();
+            assert_eq!(not_renewed(&w).is_some_and(|why| why.to_string().contains("within a day")), is_late);
+        }
+    }
+
+    #[test]
+    fn with_invalid_options_no_unit_waits_for_an_authority() {
+        let mut w = ready(0);
+        w.host.credentials = None;
+        w.authority.answer = AuthorityReply::Nothing;
+        let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
+        w.options = Options::parse(&values);
+        let told = "blocked port: 0 is not a port; accepted: 1 to 65535";
+        assert_eq!(done(crate::decide::next(&w)).to_string(), told);
+    }
+}

@@ -1,0 +1,10 @@
+//! Restores and recoveries of the quorum: what the actions decide, and what hooks do afterwards.
+
+pub(crate) mod loss;
+pub(crate) mod recovering;
+pub(crate) mod recovery_marks;
+pub mod recovery_plan;
+pub mod restore_plan;
+pub(crate) mod restoring;
+pub(crate) mod revision;
+pub mod survey;

@@ -1,0 +1,261 @@
+//! What the action `recover-quorum` decides: never without the operator's consent, never while a quorum could
+//! still answer, and only on the survivor with the most recent data. [`super::recovering`] has what hooks do
+//! about a recovery.
+//!
+//! - The best survivor is the one whose log ends last, by term and index. Every unit that sees no quorum
+//!   publishes where its log ends, and does so again when it is asked (`log-inquiry`). A unit whose databag
+//!   is unreadable, or whose log cannot be compared, is left out only if the operator says so.
+//! - Units that do not answer at all may have a quorum on the other side of a broken network: if there are
+//!   enough of them for that, the operator must name those that are lost.
+//! - A recovery looks twice. It is refused while another unit reports a quorum, or while the units that are
+//!   up and have a log are a majority, unless the operator gives them up. Once the member serves alone, still
+//!   on loopback, the others are asked again; if one has come back, the previous data is put back.
+
+use std::collections::BTreeSet;
+
+use super::survey::Survey;
+use super::{recovery_marks, restoring, revision};
+use crate::decide::members::{etcd_users, leaving};
+use crate::decide::wording;
+use crate::juju::UnitName;
+use crate::relations::recovery_mark::RecoveryMark;
+use crate::state::recovery::Premises;
+use crate::world::{Data, Heard, World, history};
+
+/// What the operator has agreed to.
+#[derive(Debug, Clone, Default)]
+pub struct Consent {
+    /// To go ahead.
+    pub is_confirmed: bool,
+    /// To give up what only these units have.
+    pub without: BTreeSet<UnitName>,
+}
+
+/// The recovery that may begin.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plan {
+    /// Its mark.
+    pub mark: RecoveryMark,
+    /// What is recorded with it.
+    pub premises: Premises,
+}
+
+/// Why there is nothing to recover here, whatever the other units answer.
+pub fn why_not(world: &World) -> Option<String> {
+    let refused = || etcd_users::why_refused(world).map(|refused| format!("nothing was changed: {refused}"));
+    why_not_here(world).or_else(refused).or_else(|| {
+        let members = counted(world.members()?.len());
+        Some(format!(
+            "a quorum of the {members} answers, so there is nothing to recover; run the health action"
+        ))
+    })
+}
+
+/// The first look: the recovery that may begin, or why none does.
+pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, String> {
+    let survey = Survey::of(world, heard);
+    let not_agreed = || Some(format!("nothing was changed: {}", why_not_agreed(world, &survey, consent)?));
+    let not_lost = || why_not_lost(world, heard, &survey, &consent.without);
+    if let Some(why) = why_not(world).or_else(not_lost).or_else(not_agreed) {
+        return Err(why);
+    }
+    let revision = revision::above(world, revision::highest(world, heard));
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::actions::enforce_recovery(
+        world,
+        heard,
+        (consent.is_confirmed, &consent.without),
+        revision,
+    );
+    let gone = survey.gone.iter().map(UnitName::number).collect();
+    Ok(Plan { mark: recovery_marks::next_mark(world), premises: Premises { revision, gone } })
+}
+
+/// The second look, while the member serves alone and out of everybody's reach: why its previous data has to
+/// be put back. The operator agreed to a recovery beside what was heard `before`, and copying takes minutes.
+pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String> {
+    let has_moved = |unit: &UnitName| {
+        let index = |heard: &Heard| heard.answer_of(unit).map(|status| status.raft_index);
+        index(now) > index(before)
+    };
+    let is_back = |unit: &UnitName| now.there.contains(unit) && !before.there.contains(unit);
+    let members = world.peers.visible().filter(|(_, peer)| peer.record.was_member() || peer.unread.is_some());
+    let why = if world.members().is_some() {
+        "the other members have a quorum again: run the health action".to_owned()
+    } else if let Some(unit) = members.map(|(unit, _)| unit).find(|unit| is_back(unit) || has_moved(unit)) {
+        format!("{unit} has come back meanwhile: if that gives the cluster no quorum, run this action again")
+    } else {
+        #[cfg(any(test, feature = "testing"))]
+        crate::decide::rig::check::actions::enforce_opening(world, now);
+        return None;
+    };
+    Some(why)
+}
+
+/// Why this unit cannot be the survivor, at least for now.
+fn why_not_here(world: &World) -> Option<String> {
+    let is_recovered = world.host.recovery.as_ref().is_some_and(|recovery| !recovery.is_half_done());
+    if is_recovered && world.members().is_some() {
+        return Some(
+            "the interrupted recovery is finished, and this unit serves again: remove the lost units (juju remove-unit --force) and add new ones"
+                .to_owned(),
+        );
+    }
+    if let Some(why) = world.host.why_half_done() {
+        return Some(why);
+    }
+    match &world.host.data {
+        Data::Empty => Some("this unit has no data to recover from; run the action on a unit that has data".to_owned()),
+        Data::Partial(missing) => Some(format!(
+            "this unit's data directory is damaged, {missing} is missing; run the action on another unit, or restore a snapshot"
+        )),
+        Data::Unreadable(why) => {
+            Some(format!("this unit's data directory cannot be read: {why}; run the action on another unit"))
+        }
+        Data::Present if world.host.place.log.is_some() => Some(format!(
+            "etcd's data on this unit is in {}: stop etcd, move the log to {}/member/wal, remove wal-dir from etcd.conf.yml, and run the action again",
+            world.host.place, world.host.place.data
+        )),
+        Data::Present if restoring::is_replaced(world) => Some(
+            "this unit's data belongs to the cluster from before a restore; run the action on a unit of the restored cluster, or run restore on the leader again"
+                .to_owned(),
+        ),
+        Data::Present if history::why_set_back(world, &world.host).is_some() => Some(
+            "this unit's data was set back to an earlier state; run the action on another unit, or if all others are lost for good, remove them (juju remove-unit --force)"
+                .to_owned(),
+        ),
+        // In its last hooks a departing unit no longer sees the others, which go on without it.
+        Data::Present if leaving::is_dispensable(world) => {
+            Some("this unit's member has left the cluster; run the action on a unit that stays".to_owned())
+        }
+        Data::Present if has_never_voted(world) => Some(
+            "this unit was still joining and may have little of the data; run the action on a unit that had joined"
+                .to_owned(),
+        ),
+        Data::Present => None,
+    }
+}
+
+fn has_never_voted(world: &World) -> bool {
+    let own = world.own_record();
+    let is_silent = world.own_status().is_none() && own.member.is_none() && own.address.is_none();
+    is_silent || world.own_status().is_some_and(|status| status.learner)
+}
+
+/// Why the cluster may still work, or work again by itself.
+fn why_not_lost(
+    world: &World,
+    heard: &Heard,
+    survey: &Survey,
+    without: &BTreeSet<UnitName>,
+) -> Option<String> {
+    let answering = heard.answers.values().flatten().filter(|status| !status.learner);
+    // This unit's own member always counts: it is here.
+    let (present, voters) = (answering.count() + 1, wording::voters(world.last_known()).count());
+    if let Some(rivals) = recovery_marks::rivals(world) {
+        return Some(format!("nothing was changed: {rivals}"));
+    }
+    if let Some((unit, mark)) = recovery_marks::later_unit(world) {
+        return Some(format!(
+            "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; if it is lost for good, remove it (juju remove-unit {unit} --force), then run this action again",
+            mark.unit
+        ));
+    }
+    if present > voters / 2 && voters > 0 {
+        return Some(format!(
+            "{present} of {} answer, which is a quorum: wait until they have elected a raft leader, then run the health action",
+            counted(voters)
+        ));
+    }
+    // A second cluster would cost the first one its members, and with them everything written there since.
+    if let Some(unit) = survey.with_quorum() {
+        return Some(format!(
+            "nothing was changed: {unit} reports a quorum, from which this unit is only cut off: check the network between them; if {unit} is lost for good, remove it (juju remove-unit {unit} --force), then run this action again"
+        ));
+    }
+    let is_busy =
+        |unit: &UnitName| *unit != world.unit && world.peers.may_exist(unit) && !without.contains(unit);
+    let unit = restoring::fences(world).into_iter().find(is_busy)?;
+    Some(format!(
+        "nothing was changed: a restore is under way on {unit}: wait until it has ended; if {unit} is lost for good, run this action again with without={}",
+        given_up(without, [&unit])
+    ))
+}
+
+/// Why the recovery would, or could, lose data that the operator has not given up.
+fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<String> {
+    let Consent { is_confirmed, without } = consent;
+    let voters = voters(world, survey);
+    if let Some((unit, why)) = survey.unknown(without).next() {
+        let told = format!("the log of {unit} cannot be compared: {why}");
+        return Some(match *unit == world.unit {
+            true => format!("{told}; run the action on another unit, or restore a snapshot"),
+            false => format!(
+                "{told}; run recover-quorum on {unit} without confirm, so that it reports its log, then here again; to give up data that only {unit} has: confirm=true without={}",
+                given_up(without, [unit])
+            ),
+        });
+    }
+    if let Some(best) = survey.best(without).filter(|best| **best != world.unit) {
+        return Some(format!(
+            "{best} has as much data or more; run recover-quorum on {best} instead, or if its data is lost for good, here with confirm=true without={}",
+            given_up(without, [best])
+        ));
+    }
+    let mut up = survey.up(without);
+    // Members from before a recovery are kept down, so they never form a quorum.
+    if up.len() > voters / 2 && up.len() > 1 && !recovery_marks::predates_recovery(world) {
+        let all = named(&up);
+        up.remove(&world.unit);
+        return Some(format!(
+            "{all} are up and have their data, which makes a quorum once their servers have started: wait for that, or see their statuses; only if theirs cannot start, run the action on {} again with confirm=true without={}",
+            world.unit,
+            given_up(without, up)
+        ));
+    }
+    let (own, silent) = (&world.unit, survey.possible_quorum(voters, without));
+    if !silent.is_empty() {
+        let named = named(&silent);
+        return Some(format!(
+            "{named} do not answer, but may have a quorum without this unit: check their machines and the network; if they are lost for good, with the data that only they have, run the action on {own} again with confirm=true without={}",
+            given_up(without, silent)
+        ));
+    }
+    if !is_confirmed {
+        return Some(format!(
+            "data that only the lost members have will be gone for good; to rebuild the cluster from {}, run the action on {own} again with confirm=true",
+            world.member_name()
+        ));
+    }
+    survey.outdated(without).map(|unit| {
+        format!(
+            "the server of {unit} does not answer, and its log may have grown since the unit reported it: it has been asked again; run this action again in a minute, or with without={} to give up data that only {unit} has",
+            given_up(without, [unit])
+        )
+    })
+}
+
+fn given_up<'a>(without: &'a BTreeSet<UnitName>, more: impl IntoIterator<Item = &'a UnitName>) -> String {
+    let all: BTreeSet<&UnitName> = without.iter().chain(more).collect();
+    all.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+fn named(units: &BTreeSet<&UnitName>) -> String {
+    units.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+}
+
+/// How many members vote. If this unit's server does not answer, its database may lack promotions, and Juju the
+/// units that were removed.
+fn voters(world: &World, survey: &Survey) -> usize {
+    match wording::voters(world.last_known()).count() {
+        0 => world.host.roster.known().map_or(0, |roster| roster.voters.len()).max(survey.logs.len()),
+        remembered => remembered,
+    }
+}
+
+fn counted(members: usize) -> String {
+    if members == 1 { "1 member".to_owned() } else { format!("{members} members") }
+}
+
+#[cfg(test)]
+mod tests;

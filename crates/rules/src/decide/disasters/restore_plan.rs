@@ -1,0 +1,242 @@
+//! What the action `restore` decides: whether it may run, what it builds, and after that slow work whether it
+//! may still swap the data. [`super::restoring`] has what hooks do about a restore.
+//!
+//! The snapshot is checked and its data directory built beside the running server; then two renames swap
+//! them, under a journal. Before its own member stops, a restore fences the old cluster. Without a quorum or
+//! without permission there is no fence, and the action says so.
+
+use std::path::{Path, PathBuf};
+
+use super::{loss, restoring, revision};
+use crate::decide::server::service;
+use crate::etcd::{OnDisk, Permission, quota_bytes};
+use crate::state::restore::{Journal, Phase};
+use crate::world::{ConfigFile, Data, Heard, Peer, World};
+
+/// Bytes that must be left under the quota: etcd adds a few pages of its own, and clients must be able to write.
+const HEADROOM: u64 = 1 << 20;
+/// No etcd has ever got this far, and a revision above it could overflow.
+const REVISION_MAX: i64 = i64::MAX / 2;
+
+/// What the rules need to know about the attached file.
+#[derive(Debug, Clone, Copy)]
+pub struct Snapshot {
+    /// The size of its database.
+    pub bytes: u64,
+    /// Its key-value revision.
+    pub revision: i64,
+}
+
+/// What is built beside the running server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plan {
+    /// The member's name.
+    pub name: String,
+    /// Its peer URL.
+    pub peer_url: String,
+    /// The configuration that it starts with.
+    pub config: String,
+    /// The quota in that configuration, in bytes.
+    pub quota: u64,
+    /// Whether that configuration serves the v2 store.
+    pub serves_v2: bool,
+    /// The revision at which it starts.
+    pub revision: i64,
+    /// How the old cluster is kept from accepting writes.
+    pub fence: Fence,
+}
+
+/// How the old cluster is kept from accepting writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fence {
+    /// It has no member but this unit's, which is stopped anyway, and no unit can join it.
+    Needless,
+    /// By an alarm, raised before this unit's member is stopped.
+    Alarm,
+    /// Not at all until the other units' hooks stop their members; with the reason.
+    Impossible(&'static str),
+}
+
+/// What is done once the data is built.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Swap {
+    /// Written first, so that any later run lifts the fence and finishes or undoes the swap.
+    pub journal: Journal,
+    /// Set next.
+    pub fence: Fence,
+}
+
+/// Why this unit could not tell the others of a restore.
+pub fn why_not_here(w: &World) -> Option<String> {
+    let on_the_leader = "run restore on the leader, which juju status marks with *";
+    if !w.leads() {
+        return Some(format!("this unit is not the leader: {on_the_leader}"));
+    }
+    let is_leaving = w.event.is_leaving() || w.peers.leaving.contains(&w.unit);
+    is_leaving.then(|| format!("this unit is being removed: once it is gone, {on_the_leader}"))
+}
+
+/// Why no file can be restored on this unit now.
+pub fn why_not(w: &World) -> Option<String> {
+    why_not_here(w)
+        .or_else(|| w.host.why_half_done())
+        .or_else(|| why_not_on_this_data(w))
+        .or_else(|| why_others_are_busy(w))
+}
+
+fn why_not_on_this_data(w: &World) -> Option<String> {
+    let why = match &w.host.data {
+        Data::Partial(_) | Data::Unreadable(_) => {
+            "the data on this unit is damaged or cannot be read: see its status".to_owned()
+        }
+        Data::Empty if !loss::is_total(w) => match loss::who_may_have_data(w) {
+            Some((unit, why)) if w.peers.cluster.cluster.is_some() => format!(
+                "this unit has no data, and {unit} may have some: {why}; bring it back, or remove it if it is lost for good (juju remove-unit {unit} --force)"
+            ),
+            _ => "this unit has no member: wait until it is active".to_owned(),
+        },
+        _ if w.host.place.log.is_some() || !Journal::can_be_in(Path::new(&w.host.place.data)) => {
+            format!(
+                "etcd's data is in {}: wait until the charm has moved it to its usual place",
+                w.host.place
+            )
+        }
+        Data::Empty | Data::Present => return None,
+    };
+    Some(format!("{why}, then run restore again"))
+}
+
+fn why_others_are_busy(w: &World) -> Option<String> {
+    // Its restored member may serve, out of this unit's sight.
+    if let Some(unit) =
+        restoring::fences(w).into_iter().find(|unit| *unit != w.unit && w.peers.may_exist(unit))
+    {
+        return Some(format!(
+            "a restore is under way on {unit}: wait until it has ended, or if {unit} is lost for good, remove it (juju remove-unit {unit} --force); then run restore again"
+        ));
+    }
+    // A learner that is down, or has no quorum, never votes: waiting for it would not end.
+    let learner = w.members()?.iter().find(|member| member.learner && w.is_healthy(member.id))?;
+    Some(format!("{} is joining: wait until it votes, then run restore again", learner.name))
+}
+
+/// What a restore of this file builds, or why it is refused. Nothing has been changed so far.
+pub fn plan(w: &World, heard: &Heard, snapshot: Snapshot) -> Result<Plan, String> {
+    if let Some(why) = why_not(w) {
+        return Err(why);
+    }
+    let file = file(w, snapshot.bytes)?;
+    let OnDisk { name, initial_advertise_peer_urls, enable_v2, quota_backend_bytes, .. } =
+        file.parsed().map_err(|error| error.to_string())?.clone();
+    if !fits(&file, snapshot.bytes) {
+        return Err(too_large(w, snapshot.bytes, quota_bytes(quota_backend_bytes)));
+    }
+    if !(0..REVISION_MAX).contains(&snapshot.revision) {
+        let revision = snapshot.revision;
+        return Err(format!(
+            "the snapshot is damaged: no etcd reaches revision {revision}; attach another one"
+        ));
+    }
+    let peer_url = initial_advertise_peer_urls.into_iter().next();
+    let plan = Plan {
+        name: name.ok_or("cannot find this member's name in etcd's configuration")?,
+        peer_url: peer_url.ok_or("cannot find this member's peer URL in etcd's configuration")?,
+        config: file.text().to_owned(),
+        quota: quota_bytes(quota_backend_bytes),
+        serves_v2: enable_v2,
+        revision: revision::above(w, revision::highest(w, heard).max(snapshot.revision)),
+        fence: fence(w),
+    };
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::actions::enforce_restore(
+        w,
+        heard,
+        snapshot.bytes,
+        (&plan.config, plan.revision),
+    );
+    Ok(plan)
+}
+
+/// etcd's configuration stays as it is, unless there is no member, or the snapshot needs a larger quota from
+/// the options: no hook rewrites the file of a server that waits for its quorum.
+fn file(w: &World, bytes: u64) -> Result<ConfigFile, String> {
+    let wanted = service::own_file(w).map(ConfigFile::new);
+    match (&w.host.data, &w.host.config) {
+        (Data::Empty, _) => wanted
+            .ok_or_else(|| "this unit has no address, or an option is invalid: see its status".to_owned()),
+        (_, None) => {
+            Err("this unit has never run etcd: wait until it is active, then run restore again".to_owned())
+        }
+        (_, Some(file)) if fits(file, bytes) => Ok(file.clone()),
+        (_, Some(file)) => Ok(wanted.filter(|wanted| fits(wanted, bytes)).unwrap_or_else(|| file.clone())),
+    }
+}
+
+fn fits(file: &ConfigFile, bytes: u64) -> bool {
+    bytes.saturating_add(HEADROOM) <= quota_bytes(file.legible().quota_backend_bytes)
+}
+
+/// The advised quota leaves the database two thirds full at most, so that the status does not warn at once.
+fn too_large(w: &World, bytes: u64, quota: u64) -> String {
+    let advised = (bytes + bytes / 2 + HEADROOM).next_multiple_of(64 << 20);
+    format!(
+        "the snapshot's database has {bytes} bytes, too many for the quota of {quota}, so etcd would accept no write; nothing was changed: juju config {} quota_backend_bytes={advised}, then run restore again",
+        w.unit.application()
+    )
+}
+
+/// A cluster of one is fenced too: other units may join it until its member has stopped.
+fn fence(w: &World) -> Fence {
+    let own = w.own_status().map(|own| own.member);
+    match w.members() {
+        Some(_) if w.etcd.permission == Permission::Granted => Fence::Alarm,
+        Some(members) if members.iter().all(|member| Some(member.id) == own) => Fence::Needless,
+        Some(_) => Fence::Impossible("etcd's users and roles lock the charm out"),
+        None if w.host.data == Data::Empty || !w.peers.all().any(Peer::may_be_member) => Fence::Needless,
+        None => Fence::Impossible("no quorum of it answers"),
+    }
+}
+
+/// What the operator is told if no fence is set, for this reason.
+pub fn unfenced(why: &str) -> String {
+    format!(
+        "the old cluster cannot be fenced ({why}): writes that its other members acknowledge before their units learn of the restore are lost"
+    )
+}
+
+/// The second look, in the world as it is once the data is built. `kept` is a free name for the previous data,
+/// and `token` the one that the data was built with.
+pub fn swap(
+    w: &World,
+    heard: &Heard,
+    built: &Plan,
+    (kept, token): (PathBuf, String),
+) -> Result<Swap, String> {
+    if let Some(why) = why_not(w) {
+        return Err(why);
+    }
+    let highest = revision::highest(w, heard);
+    if highest >= built.revision {
+        return Err(format!("the cluster has meanwhile reached revision {highest}: run restore again"));
+    }
+    // The operator was not warned, and building the data may have stalled the cluster for a moment.
+    if let (Fence::Alarm, Fence::Impossible(why)) = (built.fence, fence(w)) {
+        return Err(format!("the old cluster can no longer be fenced ({why}): run restore again"));
+    }
+    let journal = Journal {
+        recipients: Vec::new(),
+        phase: Phase::Swapping,
+        kept,
+        old_cluster: w.own_cluster().map(|cluster| cluster.to_string()),
+        token,
+        restored: None,
+        from_nothing: w.host.data == Data::Empty,
+    };
+    let swap = Swap { journal, fence: fence(w) };
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::actions::enforce_swap(w, heard, built.revision, swap.fence != Fence::Needless);
+    Ok(swap)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,10 @@
+//! What the unit tells operators, related applications and monitoring.
+
+pub mod checkup;
+mod collector;
+pub(crate) mod housekeeping;
+pub(crate) mod monitor;
+pub mod monitoring;
+pub(crate) mod nagios_checks;
+pub mod publication;
+pub mod status;

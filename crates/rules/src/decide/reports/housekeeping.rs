@@ -1,0 +1,61 @@
+//! Everything that can wait until the unit serves: the host's trust store, the environment of root's shells,
+//! and the hold on the snap's automatic refreshes.
+
+use std::collections::BTreeSet;
+
+use crate::decide::Next;
+use crate::decide::versions::snapd;
+use crate::etcd::{MemberId, url};
+use crate::paths;
+use crate::step::{Step, StepKind};
+use crate::tls::Bundle;
+use crate::world::World;
+
+/// Only a related authority goes into the host's trust store: every unit has the key of the application's own, and
+/// could pose as any server to this machine. Updating the store takes seconds, so it waits until nobody is waiting for
+/// this unit.
+pub(crate) fn trust(w: &World) -> Option<Next> {
+    let ca = &w.host.credentials.as_ref()?.ca;
+    if w.authority.is_internal() {
+        return w.host.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
+    }
+    let own = w.peers.authority.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
+    let related = own.and_then(|own| Some(Bundle::parse(ca).ok()?.without(&own).to_pem()));
+    let ca = Some(related.unwrap_or_else(|| ca.clone()))
+        .filter(|ca| !ca.is_empty() && w.host.trusted.as_ref() != Some(ca))?;
+    let has_time = match w.own_voter() {
+        Some(own) => !others_wait_for(w, own.member),
+        // The cluster accepts the next learner only some seconds after the previous one.
+        None => w.attempts.refused(StepKind::AddLearner),
+    };
+    if has_time { Next::unless_failed(w, Step::TrustAuthority(ca)) } else { None }
+}
+
+/// This member is new to the other units, and some of them have not joined yet. Their joining triggers more
+/// hooks.
+fn others_wait_for(w: &World, own: MemberId) -> bool {
+    let voters = w.members().unwrap_or_default().iter().filter(|member| !member.learner).count();
+    let expected = w.peers.expected.as_ref().map_or(0, BTreeSet::len);
+    w.own_record().member != Some(own) && expected > voters
+}
+
+/// Root's shells get their etcdctl environment as soon as there is a server to talk to.
+pub(crate) fn next(w: &World) -> Option<Next> {
+    w.own_status()?;
+    let profile = shell_profile(w).filter(|text| w.host.shell_profile.as_ref() != Some(text));
+    let write = profile.and_then(|text| Next::unless_failed(w, Step::WriteShellProfile(text)));
+    write.or_else(|| snapd::hold(w))
+}
+
+/// Login shells read it. Only root can read the key, so only root gets the variables.
+fn shell_profile(w: &World) -> Option<String> {
+    let endpoint = url("127.0.0.1", w.options.as_ref().ok()?.port);
+    let template = include_str!("../../../../../templates/etcdctl-environment.sh");
+    // A release's programs are not on the usual search path.
+    let etcdctl = match w.host.releases.current {
+        Some(_) => format!("{}/etcdctl", paths::RELEASE),
+        None => "etcd.etcdctl".to_owned(),
+    };
+    let template = template.replace("{etcdctl}", &etcdctl);
+    Some(template.replace("{endpoint}", &endpoint).replace("{common}", paths::COMMON))
+}

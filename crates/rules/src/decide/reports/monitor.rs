@@ -1,0 +1,124 @@
+//! Whether this unit runs the service for the charm's own metrics and etcd's log: only while somebody is related
+//! who collects them, and then whatever state etcd is in.
+
+use std::net::{Ipv6Addr, SocketAddr};
+
+use crate::decide::server::{addresses, service};
+use crate::decide::{Next, backups};
+use crate::etcd::port_of;
+use crate::reason::Warning;
+use crate::relations::Endpoint;
+use crate::step::{Step, StepKind};
+use crate::world::World;
+
+/// Where the charm's metrics are served.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ports {
+    /// To this machine, without credentials.
+    pub local: u16,
+    /// To a related Prometheus, with TLS.
+    pub remote: u16,
+}
+
+/// Those after etcd's own port for metrics. While the options are invalid the service stays where it is, but a new
+/// voter or certificate must still be published.
+pub(super) fn ports(w: &World) -> Option<Ports> {
+    let Ok(options) = &w.options else {
+        let port = port_of(&configured_url(w)?)?;
+        return Some(Ports { local: port.checked_add(1)?, remote: port.checked_add(2)? });
+    };
+    let mut free = service::free_ports(w, options)?.skip(1);
+    Some(Ports { local: free.next()?, remote: free.next()? })
+}
+
+/// Where etcd serves its metrics. An option that the server has not followed yet changes nothing.
+pub(super) fn configured_url(w: &World) -> Option<String> {
+    let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
+    urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
+}
+
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let is_unread =
+        [Endpoint::CosAgent, Endpoint::Prometheus].iter().any(|it| w.why_unread(it.name()).is_some());
+    let is_wanted = is_unread || is_related(w, Endpoint::CosAgent) || is_related(w, Endpoint::Prometheus);
+    let have = w.host.monitor.as_ref();
+    if w.event.is_leaving() || !is_wanted {
+        return have.and_then(|_| Next::unless_failed(w, Step::RemoveMonitor));
+    }
+    let unit = unit(w).filter(|_| !is_unread).or_else(|| have?.unit.clone())?;
+    let is_so = have.is_some_and(|have| have.state.is_set_up && have.unit.as_ref() == Some(&unit));
+    if is_so || w.attempts.done(StepKind::StartMonitor) {
+        return None;
+    }
+    Next::unless_failed(w, Step::StartMonitor(unit))
+}
+
+fn is_related(w: &World, endpoint: Endpoint) -> bool {
+    w.related.iter().any(|one| one.endpoint == endpoint)
+}
+
+fn unit(w: &World) -> Option<String> {
+    let Ports { local, remote } = ports(w)?;
+    let mut arguments =
+        format!("local=127.0.0.1:{local} etcd={}", service::metrics_url(w, w.options.as_ref().ok()?)?);
+    if backups::are_expected(w) {
+        arguments += " backups";
+    }
+    if is_related(w, Endpoint::Prometheus) {
+        arguments += &format!(" remote={}", listener(w, remote)?);
+    }
+    if is_related(w, Endpoint::CosAgent) {
+        arguments += " log";
+    }
+    Some(include_str!("../../../../../templates/etcd-monitor.service").replace("{arguments}", &arguments))
+}
+
+/// On the same addresses as etcd's client port.
+fn listener(w: &World, port: u16) -> Option<SocketAddr> {
+    let is_everywhere = w.options.as_ref().ok()?.bind_to_all_interfaces;
+    let address = match addresses::client_bind(w).filter(|_| !is_everywhere) {
+        Some(address) => address.parse().ok()?,
+        None if w.addresses.client.as_ref()?.contains(':') => Ipv6Addr::UNSPECIFIED.into(),
+        None => [0, 0, 0, 0].into(),
+    };
+    Some(SocketAddr::new(address, port))
+}
+
+pub(super) fn note(w: &World) -> Option<Warning> {
+    let failed =
+        [StepKind::StartMonitor, StepKind::RemoveMonitor].into_iter().find_map(|it| w.attempts.failed(it));
+    failed.map(|why| Warning::Monitor { why: why.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::host::DaemonState;
+    use crate::world::MonitorService;
+
+    /// Starts it, and returns its arguments.
+    fn start(w: &mut World) -> String {
+        let Next::Do(Step::StartMonitor(unit)) = crate::decide::next(w) else { panic!() };
+        let state = DaemonState { is_set_up: true, up_s: Some(1) };
+        w.host.monitor = Some(MonitorService { unit: Some(unit.clone()), state });
+        assert_eq!(next(w), None);
+        unit.lines().find_map(|line| line.split_once("dispatch monitor ")).unwrap().1.to_owned()
+    }
+
+    #[test]
+    fn it_serves_whoever_is_related_and_gives_way_to_etcd() {
+        let mut w = settled(0, &three());
+        assert_eq!(next(&w), None);
+        w.related.push(consumer("cos-agent:4"));
+        assert_eq!(start(&mut w), "local=127.0.0.1:2382 etcd=http://127.0.0.1:2381 log");
+        w.related = vec![consumer("prometheus:5")];
+        assert_eq!(start(&mut w), "local=127.0.0.1:2382 etcd=http://127.0.0.1:2381 remote=0.0.0.0:2383");
+        w.juju.options.as_mut().unwrap().port = 2382;
+        assert_eq!(start(&mut w), "local=127.0.0.1:2383 etcd=http://127.0.0.1:2381 remote=0.0.0.0:2384");
+        w.juju.options = Err(vec![]);
+        assert_eq!(next(&w), None);
+        w.related.clear();
+        assert_eq!(next(&w), Some(Next::Do(Step::RemoveMonitor)));
+    }
+}

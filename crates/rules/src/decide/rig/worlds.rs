@@ -1,0 +1,365 @@
+//! Worlds for tests of the runbook: a unit in its first hook, one that is ready, one in a settled cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::*;
+use crate::etcd::{ClusterId, Member, MemberId, MemberStatus};
+use crate::event::Event;
+use crate::host::Installed;
+use crate::juju::{Databag, Status};
+use crate::options::{CertificateAuthority, Options};
+use crate::paths::DATA;
+use crate::relations::Endpoint;
+use crate::relations::ca_trust::UnitTrust;
+use crate::relations::cluster::{ClusterRecord, UnitRecord};
+use crate::relations::csr::{CsrReplies, Refusals};
+use crate::state::snapd_options::{Hold, SnapdRecord};
+use crate::step::Step;
+use crate::tls::Bundle;
+use crate::world::*;
+use crate::world::{Owner, Source, Volume};
+
+pub const CLUSTER: ClusterId = ClusterId(0xc1);
+/// The default of the option.
+pub const HEARTBEAT_MS: u64 = 100;
+
+/// Only tests change what Juju has said.
+impl std::ops::DerefMut for World {
+    fn deref_mut(&mut self) -> &mut JujuFacts {
+        &mut self.juju
+    }
+}
+
+/// A related authority that has not answered yet.
+fn easyrsa() -> Authority {
+    Authority {
+        kind: CertificateAuthority::Relation,
+        relation: Some(("certificates:1".parse().unwrap(), "easyrsa".into())),
+        has_units: true,
+        created: Default::default(),
+        published: Databag::new(),
+        request: None,
+        signed: CsrReplies::Silent,
+        refusals: Refusals::default(),
+        clients: BTreeMap::new(),
+        answer: AuthorityReply::Nothing,
+    }
+}
+
+/// A unit `etcd/N` at `10.0.0.N+1` in its first hook: Juju has answered, nothing is installed.
+pub fn first_hook(number: u32) -> World {
+    let unit: crate::juju::UnitName = format!("etcd/{number}").parse().unwrap();
+    let address = format!("10.0.0.{}", number + 1);
+    let juju = JujuFacts {
+        secrets: Default::default(),
+        unit: unit.clone(),
+        event: Event::Look("install".into()),
+        version: "3.6.0".parse().unwrap(),
+        leadership: Leadership::Follower,
+        // These worlds leave snapd alone; the tests of its rules change that.
+        options: Options::parse(&serde_json::Map::from_iter([("snapd_refresh".to_owned(), "".into())])),
+        proxies: crate::juju::Proxies::default(),
+        addresses: Addresses {
+            peer: Some(address.clone()),
+            client: Some(address.clone()),
+            all: BTreeSet::from([address]),
+            ..Addresses::default()
+        },
+        peers: Peers {
+            relation: "cluster:0".parse().ok(),
+            expected: Some(BTreeSet::from([unit.clone()])),
+            ..Peers::default()
+        },
+        related: vec![],
+        unread: vec![],
+        model: "m".into(),
+        model_name: "prod".into(),
+        zone: None,
+    };
+    World {
+        juju,
+        authority: easyrsa(),
+        storage: None,
+        host: bare_machine(&unit),
+        etcd: Etcd {
+            own_server: OwnServer::Down,
+            membership: Membership::NobodyToAsk,
+            permission: crate::etcd::Permission::Granted,
+            health: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            largest_database_bytes: None,
+            fragmented: BTreeSet::new(),
+            rivals: BTreeSet::new(),
+            alarms: Reading::Known(vec![]),
+            users: Reading::Unknown("it was not asked".into()),
+            v2_store: V2Store::Off,
+        },
+        attempts: Attempts::default(),
+        now_s: 2_000_000_000,
+        machine_up_s: 86_400,
+    }
+}
+
+/// Nothing is installed on it; it is marked as this unit's.
+fn bare_machine(unit: &crate::juju::UnitName) -> Host {
+    Host {
+        backups: None,
+        waiting_log_s: None,
+        monitor: None,
+        gates: Gates::default(),
+        snap: Reading::Known(None),
+        unready: None,
+        source: Some(Source::Channel("3.4/stable".parse().unwrap())),
+        package: false,
+        releases: Releases::default(),
+        service: Service::Missing,
+        lifetime: Lifetime::default(),
+        drop_in: None,
+        config: None,
+        credentials: None,
+        certificates: None,
+        request: None,
+        draft: None,
+        trusted: None,
+        shell_profile: None,
+        place: Place::whole(DATA),
+        runs_in: None,
+        usual_is_newer: false,
+        kept: Kept::default(),
+        room: Room {
+            free: Reading::Known(50 << 30),
+            usual_free: Reading::Known(50 << 30),
+            is_apart: false,
+            log_bytes: 0,
+        },
+        owner: Some(Owner {
+            unit: unit.to_string(),
+            model: "m".into(),
+            relation: "cluster:0".parse().ok(),
+            ..Owner::default()
+        }),
+        identity: None,
+        roster: Reading::Unknown("it was not read".into()),
+        log_end: Reading::Unknown("it was not read".into()),
+        old_records: Reading::Unknown("it was not read".into()),
+        damage: None,
+        healed: None,
+        inherited: Inherited::default(),
+        is_removed: false,
+        dispensable: None,
+        checks: Checks::default(),
+        data: Data::Empty,
+        restore: None,
+        recovery: None,
+        root_data: Data::Empty,
+        volume: Volume::default(),
+        restart_due: None,
+        tracked_channel: TrackedChannel::NotAsked,
+        pending_upgrade: None,
+        store_check: None,
+        upgrade_refused: None,
+        snapd: SnapdRecord::default(),
+        snapd_says: SnapdSays::nothing("it was not asked"),
+    }
+}
+
+pub fn credentials() -> Credentials {
+    let pem = |name: &str| format!("{name}\n");
+    Credentials {
+        ca: include_str!("../../../../ports/src/tls/fixtures/rsa.crt").to_owned(),
+        server_certificate: pem("server"),
+        server_key: pem("key"),
+        client_certificate: pem("client"),
+        client_key: pem("key"),
+    }
+}
+
+/// What everybody trusts and needs.
+pub fn authority() -> Bundle {
+    Bundle::parse(&credentials().ca).unwrap()
+}
+
+/// Installed, with certificates, service stopped.
+pub fn ready(number: u32) -> World {
+    let mut w = first_hook(number);
+    w.host.snap = Reading::Known(Some(Installed { revision: "x1".into(), version: "3.4.23".into() }));
+    w.host.snapd.hold = Some(Hold::Held);
+    w.host.drop_in = Some(include_str!("../../../../../templates/restart.conf").into());
+    w.host.service = Service::Stopped;
+    w.host.credentials = Some(credentials());
+    w.host.certificates = Some(InstalledCertificates {
+        trusted: authority(),
+        issuers: authority(),
+        addresses: w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect(),
+        not_after_s: 2_000_000_000 + 300 * 86_400,
+        due_s: 2_000_000_000 + 200 * 86_400,
+    });
+    w.host.trusted = Some(credentials().ca);
+    w.authority.answer = AuthorityReply::Usable(credentials());
+    w
+}
+
+pub fn member(number: u32, learner: bool) -> Member {
+    Member {
+        id: MemberId(u64::from(number) + 100),
+        name: format!("etcd{number}"),
+        peer_urls: vec![format!("https://10.0.0.{}:2380", number + 1)],
+        client_urls: vec![format!("https://10.0.0.{}:2379", number + 1)],
+        learner,
+    }
+}
+
+pub fn unstarted(number: u32) -> Member {
+    Member { name: String::new(), client_urls: vec![], ..member(number, true) }
+}
+
+pub fn status(own: &Member) -> MemberStatus {
+    MemberStatus {
+        member: own.id,
+        cluster: CLUSTER,
+        version: "3.4.23".parse().unwrap(),
+        db_size_bytes: 20_480,
+        db_in_use_bytes: 16_384,
+        raft_leader: Some(MemberId(100)),
+        raft_index: 10,
+        raft_applied_index: 10,
+        raft_term: 2,
+        learner: own.learner,
+        errors: vec![],
+        revision: 1,
+        downgrade_to: None,
+    }
+}
+
+/// Unit `own` of a settled cluster of `members`, all healthy, all with their units.
+pub fn settled(own: u32, members: &[Member]) -> World {
+    let mut w = ready(own);
+    w.peers.cluster = ClusterRecord {
+        token: Some("token".into()),
+        bootstrap_unit: "etcd/0".parse().ok(),
+        cluster: Some(CLUSTER),
+        ..ClusterRecord::default()
+    };
+    let units: BTreeSet<crate::juju::UnitName> =
+        members.iter().map(|m| m.name.replace("etcd", "etcd/").parse().unwrap()).collect();
+    w.peers.units =
+        units.iter().filter(|unit| **unit != w.unit).map(|unit| (unit.clone(), peer_of(unit))).collect();
+    w.peers.expected = Some(units);
+    w.host.owner = w.host.owner.map(|owner| Owner { cluster: Some(CLUSTER), ..owner });
+    w.host.service = Service::Running;
+    w.host.data = Data::Present;
+    w.etcd.membership = Membership::Confirmed(members.to_vec());
+    w.etcd.health = members.iter().map(|member| (member.id, Health::Healthy)).collect();
+    w.etcd.largest_database_bytes = Some(20_480);
+    let me = members.iter().find(|member| member.name == w.member_name()).unwrap();
+    w.etcd.own_server = OwnServer::Answering(Box::new(status(me)));
+    converge_files(&mut w);
+    w
+}
+
+pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
+    let address = format!("10.0.0.{}", unit.number() + 1);
+    Peer {
+        record: UnitRecord {
+            client_url: Some(format!("https://{address}:2379")),
+            peer_url: Some(format!("https://{address}:2380")),
+            member: Some(MemberId(u64::from(unit.number()) + 100)),
+            cluster: Some(CLUSTER),
+            version: "3.4.23".parse().ok(),
+            quota: Some(0),
+            address: Some(address.clone()),
+            serves_v2: false,
+            prepared_for: None,
+            mark: None,
+            log: None,
+            inquiry: None,
+            sees_quorum: false,
+            is_data_lost: false,
+            removed: BTreeSet::new(),
+            reached_at: BTreeMap::new(),
+            inherited: BTreeSet::new(),
+            zone: None,
+        },
+        ingress: Some(address),
+        request: None,
+        unread: None,
+        gates: Default::default(),
+        trust: UnitTrust { trusted: Some(authority()), needed: Some(authority()) },
+    }
+}
+
+/// Updates the world with what the steps that write files would have written.
+pub fn converge_files(w: &mut World) {
+    for _ in 0..10 {
+        match next(w) {
+            Next::Do(Step::WriteConfig { settings, version, .. }) => {
+                w.host.config = Some(ConfigFile::new(settings.render(&version)))
+            }
+            Next::Do(Step::WriteShellProfile(text)) => w.host.shell_profile = Some(text),
+            _ => return,
+        }
+    }
+}
+
+/// What a step that only writes files or settings leaves on the machine; false for any other step.
+pub fn written(host: &mut Host, step: &Step) -> bool {
+    match step {
+        Step::WriteShellProfile(text) => host.shell_profile = Some(text.clone()),
+        Step::WriteReleaseUnit(text) => host.releases.unit = Some(text.clone()),
+        Step::WriteDropIn(text) => host.drop_in = Some((*text).to_owned()),
+        Step::TrustAuthority(ca) => host.trusted = Some(ca.clone()),
+        Step::DistrustAuthority => host.trusted = None,
+        Step::RemoveLeftovers(all) => host.inherited.leftovers.retain(|one| !all.contains(one)),
+        Step::PutAway(paths) => host.kept.copies.retain(|copy| !paths.contains(&copy.path)),
+        Step::WriteChecks { write, .. } => {
+            (host.checks.files, host.checks.restart_due) = (write.clone(), false);
+        }
+        Step::SetSnapd(options) => {
+            (host.snapd, host.snapd_says) = (options.clone(), SnapdSays::nothing("it was changed since"));
+        }
+        Step::HoldSnap => {
+            host.snapd.hold = Some(Hold::Held);
+            host.snapd_says = SnapdSays::nothing("it was changed since");
+        }
+        Step::WriteRevoked(serials) => host.gates.revoked = Some(serials.clone()),
+        Step::ForgetDraft => host.draft = None,
+        Step::ForgetRefusedUpgrade => host.upgrade_refused = None,
+        _ => return false,
+    }
+    true
+}
+
+pub fn three() -> Vec<Member> {
+    (0..3).map(|number| member(number, false)).collect()
+}
+
+pub fn healthy(voters: usize) -> Reason {
+    Reason::Healthy { voters, warnings: vec![] }
+}
+
+pub fn done(next: Next) -> Status {
+    reason_of(next).status()
+}
+
+pub fn reason_of(next: Next) -> Reason {
+    match next {
+        Next::Done(reason) => reason,
+        Next::Wait(waiting) => waiting.reason(),
+        Next::Do(step) => panic!("a step was decided: {step}"),
+    }
+}
+
+/// The application `client`, related by `relation` (`db:7`), which has received nothing yet.
+pub fn consumer(relation: &str) -> Related {
+    let relation: crate::juju::RelationId = relation.parse().unwrap();
+    Related {
+        endpoint: Endpoint::named(relation.endpoint()).unwrap(),
+        relation,
+        application: "client".to_owned(),
+        ingress: Reading::Known(None),
+        published: Databag::new(),
+        shared: None,
+        said: vec![],
+        said_by_application: Reading::Known(Databag::new()),
+    }
+}

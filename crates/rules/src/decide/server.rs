@@ -1,0 +1,7 @@
+//! This unit's server: its configuration, its starts, and where it listens.
+
+pub(crate) mod addresses;
+pub(crate) mod defragmentation;
+pub mod ports;
+pub(crate) mod service;
+pub(crate) mod starting;

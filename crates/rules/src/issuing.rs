@@ -1,0 +1,102 @@
+//! Creates the application's own CAs, and signs with them.
+//!
+//! What the internal server CA signs lasts a year. What the member CA and the client CA sign can be revoked, so all
+//! but a person's certificates last as long as their CA: no renewal can be missed, and none restarts a client.
+
+use anyhow::{Context as _, Result};
+
+use crate::etcd::ROOT;
+use crate::relations::access::Authorities;
+use crate::relations::authority::{Draft, SHARED_NAME};
+use crate::relations::certificates::Pair;
+use crate::relations::gates::{OF_CLIENTS, OF_MEMBERS};
+use crate::tls::{self, Authority, Certificate, Request, Validity};
+use crate::world::{Identity, World};
+
+const DAY_S: i64 = 86_400;
+/// A CA is replaced after two thirds of this.
+const CA_DAYS: i64 = 3650;
+/// A certificate of the server CA is renewed after two thirds of this.
+const LEAF_DAYS: i64 = 365;
+/// The server CA and its certificates are valid from this long before they are signed, since machines' clocks differ.
+const BEFORE_S: i64 = 3600;
+/// The member CA and the client CA are valid from this long before, so that no clock is too far behind for them.
+const LONG_BEFORE_S: i64 = 30 * DAY_S;
+
+fn validity(now_s: u64, before_s: i64, days: i64) -> Validity {
+    let now_s = tls::seconds(now_s);
+    Validity { not_before_s: now_s - before_s, not_after_s: now_s.saturating_add(days * DAY_S) }
+}
+
+/// Each CA has a random part in its name, so that two of them in one trust store are never confused.
+fn random() -> String {
+    uuid::Uuid::new_v4().simple().to_string()
+}
+
+fn create(name: &str, validity: Validity) -> Result<Pair> {
+    let made = Authority::create(name, validity).context("cannot create a certificate authority")?;
+    Ok(Pair { certificate: made.certificate_pem, key: made.key_pem })
+}
+
+fn sign(ca: &Pair, name: &str, sans: &[String], validity: Validity, serial: Option<&str>) -> Result<Pair> {
+    let (request, authority) = (Request::new(name, sans)?, Authority::from_pem(&ca.certificate, &ca.key)?);
+    let signed = authority.sign(&request.csr_pem, (name, sans), validity, serial);
+    Ok(Pair { certificate: signed.with_context(|| format!("cannot sign for {name}"))?, key: request.key_pem })
+}
+
+/// A new internal server CA, with its shared client pair.
+pub fn server_ca(application: &str, now_s: u64) -> Result<Draft> {
+    let name = format!("{application:.40} CA {:.8}", random());
+    let ca = create(&name, validity(now_s, BEFORE_S, CA_DAYS))?;
+    Ok(Draft { client: yearly_client(&ca, SHARED_NAME, now_s)?, certificate: ca.certificate, key: ca.key })
+}
+
+/// A client's pair from the internal server CA.
+pub fn yearly_client(ca: &Pair, name: &str, now_s: u64) -> Result<Pair> {
+    sign(ca, name, &[], validity(now_s, BEFORE_S, LEAF_DAYS), None)
+}
+
+/// A server certificate with the names that its unit requests: only the unit itself can write its request.
+pub fn server(ca: &Pair, request: &str, now_s: u64) -> Result<String> {
+    let asked = tls::asked(request).context("cannot read a unit's signing request")?;
+    Authority::from_pem(&ca.certificate, &ca.key)?
+        .sign_member(request, &asked.common_name, &asked.sans, validity(now_s, BEFORE_S, LEAF_DAYS))
+        .context("cannot sign a unit's certificate")
+}
+
+/// A new generation of the member CA and the client CA.
+pub fn generation(now_s: u64) -> Result<Authorities> {
+    let (id, validity) = (random(), validity(now_s, LONG_BEFORE_S, CA_DAYS));
+    let create = |name: &str| create(&format!("{name}{id:.16}"), validity);
+    Ok(Authorities { members: create(OF_MEMBERS)?, clients: create(OF_CLIENTS)? })
+}
+
+/// The lifetime of this CA, cut at `until_s` (Unix time, in seconds).
+fn lifetime(ca: &Pair, until_s: Option<u64>) -> Result<Validity> {
+    let ca = Certificate::leaf(&ca.certificate).context("cannot read the CA's certificate")?;
+    let not_after_s = until_s.map_or(i64::MAX, tls::seconds).min(ca.not_after_s);
+    Ok(Validity { not_before_s: ca.not_before_s, not_after_s })
+}
+
+/// A client's pair, which ends with its CA unless `until_s` is earlier (Unix time, in seconds).
+pub fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
+    sign(ca, name, &[], lifetime(ca, until_s)?, None)
+}
+
+/// This unit's pairs as a member and as a client. The first has the names of its server certificate. The second is
+/// etcd's user `root`, which exists whenever users and roles are on, so nothing in the data can lock the charm out.
+pub fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
+    let signed = w.host.credentials.as_ref().context("this unit has no server certificate")?;
+    let Identity::Own(Authorities { members, clients }) = identity else {
+        let server = Pair { certificate: signed.server_certificate.clone(), key: signed.server_key.clone() };
+        return Ok([server, signed.shared()]);
+    };
+    let server =
+        Certificate::leaf(&signed.server_certificate).context("cannot read the server certificate")?;
+    let sans = Vec::from_iter(server.names());
+    let (name, serial) = (format!("member {}", w.unit.number()), w.unit_serial(w.unit.number()));
+    Ok([
+        sign(members, &name, &sans, lifetime(members, None)?, Some(&serial))?,
+        sign(clients, ROOT, &[], lifetime(clients, None)?, Some(&serial))?,
+    ])
+}

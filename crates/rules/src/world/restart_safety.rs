@@ -1,0 +1,263 @@
+//! Which members depend on this unit's server during a restart. Invariant: "unknown" never counts as "none".
+
+use std::collections::BTreeSet;
+
+use super::naming::{called, name_and_address, unit_of};
+use super::{Membership, OwnServer, World};
+use crate::etcd::{AlarmKind, Member, MemberId, host_of, port_of, url};
+use crate::juju::UnitName;
+use crate::relations::ca_trust::UnitTrust;
+
+/// After this many seconds without a raft leader, no election is going on any more.
+const ELECTED_S: u64 = 20;
+
+/// What ends the wait for a member that is down. The name of its unit follows.
+pub const CHECK_MACHINE: &str = "check that machine; if it is lost for good, run juju remove-unit --force";
+
+/// Why the server is stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestartKind {
+    /// The same server comes back on the same data.
+    Plain,
+    /// Its program or the location of its data changes.
+    Change,
+}
+
+/// Who is affected by a restart.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Dependents {
+    /// There is no other voter, or none that this server could still help.
+    Alone,
+    /// Other members depend on this one.
+    Others,
+    /// Unknown, with the reason.
+    Unknown(String),
+}
+
+/// Without a quorum only a plain restart is allowed: of the only member ever known, of one that does not
+/// answer, or of one that has long been without a raft leader because the others cannot reach or trust it.
+/// Restarting any other member that answers would silence it, and a recovery of the quorum needs to know
+/// where its log ends.
+pub fn dependents(w: &World, kind: RestartKind) -> Dependents {
+    let cause = match &w.etcd.membership {
+        Membership::Confirmed(members) if members.iter().filter(|member| !member.learner).count() <= 1 => {
+            return Dependents::Alone;
+        }
+        Membership::Confirmed(_) => return Dependents::Others,
+        Membership::NobodyToAsk => "no member can be reached",
+        Membership::Unconfirmed { cause, .. } => cause,
+    };
+    let serves_nobody = match &w.etcd.own_server {
+        OwnServer::Answering(status) => {
+            status.raft_leader.is_none() && w.attempts.run_age_s >= ELECTED_S && is_cut_off(w, status.member)
+        }
+        OwnServer::Down | OwnServer::Silent(_) => true,
+    };
+    let knows_others = w.last_known().len() > 1 || w.peers.all().any(|peer| peer.record.member.is_some());
+    if kind == RestartKind::Plain && (serves_nobody || !knows_others) {
+        return Dependents::Alone;
+    }
+    Dependents::Unknown(format!("no quorum answers: {cause}"))
+}
+
+/// Whether a hook waits no longer for a quorum to restart in: it would only hold up `recover-quorum`. Two members
+/// lose theirs with every restart.
+pub fn has_waited_for_quorum(w: &World) -> bool {
+    w.attempts.run_age_s >= ELECTED_S && w.last_known().len() > 2
+}
+
+/// The member that keeps this one from restarting now, and why: `etcd/2 (10.0.0.3) has not started`.
+pub fn why_not_restart(w: &World) -> Option<String> {
+    let own = w.own_status()?.member;
+    let mut others = w.members()?.iter().filter(|member| member.id != own);
+    others.find_map(|member| {
+        let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
+        // The status names unhealthy voters with their remedy, but not learners.
+        let is_learning = member.learner && member.is_started();
+        let remedy =
+            if is_learning { format!("; {CHECK_MACHINE} {}", unit_of(w, member)) } else { String::new() };
+        Some(format!("{name} {}{remedy}", w.why_unhealthy(member.id)?))
+    })
+}
+
+/// Where a member that has moved may answer before it has published that: at the address in its peer URL, or
+/// at the one that its unit gives.
+pub fn new_client_urls(w: &World, member: &Member) -> BTreeSet<String> {
+    let Some(old) = member.client_urls.first() else { return BTreeSet::new() };
+    let units = w.peers.all().filter(|peer| peer.record.member == Some(member.id));
+    let given = units.filter_map(|peer| peer.record.address.as_deref());
+    let all = member.peer_urls.iter().map(|url| host_of(url)).chain(given);
+    all.filter(|host| *host != host_of(old)).filter_map(|host| Some(url(host, port_of(old)?))).collect()
+}
+
+/// Whether this member is removed under the restart lock: its holder counts on every voter that serves. That
+/// does not matter if no voter stays. Under a CORRUPT alarm etcd revokes no lease, so a lock would never end.
+pub fn removal_needs_lock(w: &World, member: MemberId) -> bool {
+    let voters = || w.members().unwrap_or_default().iter().filter(|one| !one.learner);
+    let mut alarms = w.etcd.alarms.known().into_iter().flatten();
+    w.is_healthy(member)
+        && voters().any(|one| one.id == member)
+        && voters().any(|one| one.id != member && !w.is_leaving(one))
+        && !alarms.any(|alarm| alarm.kind == AlarmKind::Corrupt)
+}
+
+/// The other members look for it at an old address, or its server does not trust what its configuration says:
+/// a restart fixes both.
+fn is_cut_off(w: &World, own: MemberId) -> bool {
+    let registered = w.last_known().iter().filter(|one| one.id == own).flat_map(|one| &one.peer_urls);
+    let has_moved = registered.map(|url| host_of(url)).any(|host| !w.addresses.all.contains(host));
+    let trusted = UnitTrust::read(&w.peers.own).trusted;
+    let has_stale_trust = trusted.is_some()
+        && trusted != w.host.certificates.as_ref().map(|certificates| certificates.trusted.clone());
+    has_moved || has_stale_trust
+}
+
+/// How long, in seconds, Juju's answer is recent enough to be compared with the lock: a unit added since
+/// needs longer than this to become a member and restart.
+const FRESH_S: u64 = 10;
+
+/// Whether this name in a lock's key belongs to a unit that could hold it. A run that has lasted a while does
+/// not know the newest units.
+pub fn may_hold_lock(w: &World, name: &str) -> bool {
+    let Some(unit) = name.parse::<UnitName>().ok().filter(|_| w.unit.has_sibling(name)) else {
+        return false;
+    };
+    let is_known = |all: &BTreeSet<UnitName>| all.contains(&unit) || w.peers.units.contains_key(&unit);
+    w.attempts.run_age_s >= FRESH_S || w.peers.expected.as_ref().is_none_or(is_known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{member, settled, status, three, unstarted};
+    use crate::world::Health;
+
+    #[test]
+    fn a_restart_does_not_wait_long_for_a_lost_quorum() {
+        let has_waited = |members: &[Member], run_age_s| {
+            let mut w = unconfirmed(members);
+            w.attempts.run_age_s = run_age_s;
+            has_waited_for_quorum(&w)
+        };
+        assert!(has_waited(&three(), 20) && !has_waited(&three(), 19) && !has_waited(&three()[..2], 60));
+    }
+
+    fn unconfirmed(members: &[crate::etcd::Member]) -> World {
+        let mut w = settled(0, members);
+        w.etcd.membership =
+            Membership::Unconfirmed { cause: "timed out".into(), last_known: members.to_vec() };
+        w
+    }
+
+    fn unknown() -> Dependents {
+        Dependents::Unknown("no quorum answers: timed out".into())
+    }
+
+    #[test]
+    fn only_an_existing_unit_can_hold_the_lock() {
+        let mut w = settled(0, &three());
+        for (name, may) in
+            [("etcd/2", true), ("etcd/0", true), ("etcd/9", false), ("web/1", false), ("x", false)]
+        {
+            assert_eq!(may_hold_lock(&w, name), may, "{name}");
+        }
+        w.attempts.run_age_s = FRESH_S;
+        assert!(may_hold_lock(&w, "etcd/9"), "it may have been added since");
+        assert!(!may_hold_lock(&w, "web/1"));
+        w.attempts.run_age_s = 0;
+        w.peers.expected = None;
+        assert!(may_hold_lock(&w, "etcd/9"), "the units are unknown");
+    }
+
+    /// Everybody looks healthy while such a member joins.
+    #[test]
+    fn a_member_that_holds_up_restarts_is_named_with_its_address() {
+        let mut w = settled(0, &three());
+        assert_eq!(why_not_restart(&w), None);
+        let sick = member(2, false).id;
+        w.etcd.health.insert(sick, Health::Unhealthy("unreachable".into()));
+        assert_eq!(why_not_restart(&w).as_deref(), Some("etcd2 (10.0.0.3) unreachable"));
+        w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), unstarted(2)]);
+        w.etcd.health.insert(sick, Health::Unhealthy("has not started".into()));
+        assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) has not started"));
+        w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), member(2, true)]);
+        assert!(why_not_restart(&w).unwrap().ends_with("run juju remove-unit --force etcd/2"));
+    }
+
+    #[test]
+    fn a_member_that_has_moved_is_looked_for_at_its_new_addresses() {
+        let (mut w, mut moved) = (settled(0, &three()), member(1, false));
+        assert!(new_client_urls(&w, &moved).is_empty());
+        moved.peer_urls = vec!["https://10.1.0.9:2380".into()];
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.address = Some("10.2.0.9".into());
+        let urls = Vec::from_iter(new_client_urls(&w, &moved));
+        assert_eq!(urls, ["https://10.1.0.9:2379", "https://10.2.0.9:2379"]);
+    }
+
+    #[test]
+    fn only_a_voter_that_others_count_on_is_removed_under_the_lock() {
+        let third = member(2, false).id;
+        let needs = |change: &dyn Fn(&mut World)| {
+            let mut w = settled(0, &three());
+            change(&mut w);
+            removal_needs_lock(&w, third)
+        };
+        let alarm = |kind| crate::world::Reading::Known(vec![crate::etcd::Alarm { member: None, kind }]);
+        assert!(needs(&|_| {}));
+        assert!(needs(&|w| w.etcd.alarms = alarm(AlarmKind::NoSpace)), "it may have been taken before");
+        assert!(!needs(&|w| w.etcd.alarms = alarm(AlarmKind::Corrupt)));
+        assert!(!needs(&|w| drop(w.etcd.health.insert(third, Health::Unhealthy("unreachable".into())))));
+        assert!(!needs(&|w| w.peers.leaving = w.peers.expected.clone().unwrap()));
+        let with_learner = Membership::Confirmed(vec![member(0, false), member(2, true)]);
+        assert!(!needs(&|w| w.etcd.membership = with_learner.clone()));
+    }
+
+    #[test]
+    fn with_a_quorum_the_voters_decide() {
+        let with_learner = [member(0, false), member(1, true)];
+        for (members, wanted) in [(three(), Dependents::Others), (with_learner.to_vec(), Dependents::Alone)] {
+            let w = settled(0, &members);
+            assert_eq!(dependents(&w, RestartKind::Plain), wanted);
+            assert_eq!(dependents(&w, RestartKind::Change), wanted);
+        }
+    }
+
+    #[test]
+    fn without_a_quorum_nothing_changes_and_no_member_of_several_restarts() {
+        let mut w = unconfirmed(&three());
+        assert_eq!(dependents(&w, RestartKind::Plain), unknown(), "a raft leader that hangs");
+        assert_eq!(dependents(&w, RestartKind::Change), unknown());
+        w.peers.units.clear();
+        assert_eq!(dependents(&w, RestartKind::Plain), unknown(), "its server remembers them");
+        assert_eq!(dependents(&unconfirmed(&[member(0, false)]), RestartKind::Change), unknown());
+        assert_eq!(dependents(&unconfirmed(&[member(0, false)]), RestartKind::Plain), Dependents::Alone);
+    }
+
+    #[test]
+    fn a_server_without_a_raft_leader_restarts_only_if_that_helps() {
+        let mut w = unconfirmed(&three());
+        w.etcd.own_server = OwnServer::Answering(Box::new(crate::etcd::MemberStatus {
+            raft_leader: None,
+            ..status(&member(0, false))
+        }));
+        assert_eq!(dependents(&w, RestartKind::Plain), unknown(), "an election may be going on");
+        w.attempts.run_age_s = ELECTED_S;
+        assert_eq!(dependents(&w, RestartKind::Plain), unknown(), "a restart would not help");
+        let known = w.addresses.all.clone();
+        w.addresses.all = ["10.0.0.9".to_owned()].into();
+        assert_eq!(
+            dependents(&w, RestartKind::Plain),
+            Dependents::Alone,
+            "the others cannot reach its old address"
+        );
+        w.addresses.all = known;
+        let other = include_str!("../../../ports/src/tls/fixtures/ecdsa.crt");
+        w.peers.own.insert("trusted-ca".into(), other.into());
+        assert_eq!(
+            dependents(&w, RestartKind::Plain),
+            Dependents::Alone,
+            "the others do not trust its certificate"
+        );
+        assert_eq!(dependents(&w, RestartKind::Change), unknown());
+    }
+}

@@ -1,0 +1,90 @@
+//! Where the key of the internal server CA is kept.
+//!
+//! It is in a secret owned by the application, which is read only to sign something. Juju 2.9 has no secrets: there
+//! it is in the application's peer databag. Until Juju has stored it, it is in the leader's draft.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::juju::Tools;
+use crate::relations::authority::KEY;
+use crate::relations::certificates::Pair;
+use crate::tls;
+use crate::world::World;
+
+/// The secret's label. Its content: the certificate and the key.
+const LABEL: &str = "certificate-authority";
+const SECRET_CERTIFICATE: &str = "certificate";
+const SECRET_KEY: &str = "key";
+/// What an operator can do if the authority's key is lost.
+const REPLACE: &str = "to replace the authority, relate another one and set certificate_authority=relation; setting it to internal again creates a new one";
+
+/// The authority with its key, for a unit that has something to sign.
+pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
+    let record = &world.peers.authority;
+    if let Some(draft) = &world.host.draft
+        && record.is_replaced_by(draft, world.now_s)
+    {
+        return Ok(Pair { certificate: draft.certificate.clone(), key: draft.key.clone() });
+    }
+    let certificate = record.certificate.as_ref().context("cannot sign without an authority")?;
+    let key = match world.peers.application.get(KEY) {
+        Some(key) => key.clone(),
+        None if world.juju.version.has_secrets() => {
+            let secret = tools.secret_get(LABEL).await.context("cannot read the authority's secret")?;
+            let key = secret.and_then(|mut content| content.remove(SECRET_KEY));
+            key.with_context(|| {
+                format!("cannot find the secret {LABEL:?} with the authority's key ({REPLACE})")
+            })?
+        }
+        None => bail!("cannot find the authority's key in the application's databag ({REPLACE})"),
+    };
+    tls::key_matches(certificate, &key)
+        .with_context(|| format!("cannot sign with the stored key ({REPLACE})"))?;
+    Ok(Pair { certificate: certificate.clone(), key })
+}
+
+/// Stores the key in Juju. If Juju has secrets, the databag gets no key; returns what to write there.
+pub(crate) async fn keep(ca: &Pair, world: &World, tools: &Tools) -> Result<Option<String>> {
+    if !world.juju.version.has_secrets() {
+        return Ok(Some(ca.key.clone()));
+    }
+    let content = BTreeMap::from([
+        (SECRET_CERTIFICATE.to_owned(), ca.certificate.clone()),
+        (SECRET_KEY.to_owned(), ca.key.clone()),
+    ]);
+    tools.secret_put(LABEL, &content).await.context("cannot write the authority's secret")?;
+    Ok(None)
+}
+
+/// Deletes the key from Juju, when nobody trusts its authority any more.
+pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
+    if world.juju.version.has_secrets()
+        && let Some(id) = tools.secret_id(LABEL).await.context("cannot look up the authority's secret")?
+    {
+        tools.secret_remove(&id, None).await.context("cannot remove the authority's secret")?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::juju::FakeTools;
+
+    #[tokio::test]
+    async fn a_lost_key_comes_with_its_remedy() {
+        let mut w = settled(0, &three());
+        w.peers.authority.certificate =
+            Some(crate::issuing::server_ca("etcd", 2_000_000_000).unwrap().certificate);
+        let juju = FakeTools::new().tool("secret-get", "echo 'ERROR secret not found' >&2; exit 1");
+        let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());
+        assert!(why.contains("relate another one and set certificate_authority=relation"), "{why}");
+        // Juju 2.9 has no secrets.
+        w.juju.version = "2.9.0".parse().unwrap();
+        let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());
+        assert!(why.contains("relate another one and set certificate_authority=relation"), "{why}");
+    }
+}
