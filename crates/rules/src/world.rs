@@ -19,6 +19,7 @@ pub mod history;
 mod host;
 mod inherited;
 mod kept;
+pub mod limits;
 mod members;
 pub mod naming;
 pub mod orphans;

@@ -8,18 +8,16 @@ use super::chores::WEEK_S;
 use crate::kinship::{MISSING, SUPERSEDED};
 use crate::times::lasting;
 use crate::world::backups::{Figures, Standing};
+use crate::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 
 /// No write that the store has lacked for this many seconds is reported as well.
 const WELL_S: u64 = 60;
 /// From this many seconds without a confirmation on, the service reports trouble by itself.
 const UNCONFIRMED_S: u64 = 45;
-/// From this many seconds on, the log counts as behind…
+/// From this many seconds on, the log counts as behind.
 const BEHIND_S: u64 = 25;
-/// …and from this many as far behind.
-const FAR_BEHIND_S: u64 = 300;
 /// A failure is reported once it has lasted this long: a restart of etcd is none.
 const FAILING_S: u64 = 20;
-const OVERDUE_S: u64 = 3600;
 
 impl Duty {
     /// `failures`: for how many seconds what has been failing, the likeliest cause of the others first. `no_key`: why
@@ -93,11 +91,11 @@ impl Duty {
     fn grave(&self, due_s: Option<u64>, cause: Option<&str>) -> Option<String> {
         let because = |what: &str| format!("{what}: {}", cause.unwrap_or("see journalctl -u etcd-backup"));
         let held = if self.is_missing { "; until then none are taken" } else { "" };
-        let is_overdue = due_s.is_some_and(|due_s| self.time().earliest_ms / 1000 > due_s + OVERDUE_S);
+        let is_overdue = due_s.is_some_and(|due_s| self.time().earliest_ms / 1000 > due_s + BACKUP_OVERDUE_S);
         let all = [
             self.is_lost().then(|| format!("{MISSING}{held}")),
             self.is_superseded().then(|| SUPERSEDED.to_owned()),
-            (self.memory.lag.at_least_s() >= FAR_BEHIND_S)
+            (self.memory.lag.at_least_s() >= LOG_FAR_BEHIND_S)
                 .then(|| because(self.what_lacks("the log is far behind"))),
             (self.member.is_some() && self.last_drill().is_some_and(|drill| !drill.has_passed))
                 .then(|| "the last drill has failed: run verify-backup".to_owned()),

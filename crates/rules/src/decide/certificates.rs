@@ -16,10 +16,8 @@ use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Certificate};
+use crate::world::limits::CERTIFICATE_LAST_DAYS;
 use crate::world::{AuthorityReply, Credentials, Unread, World};
-
-/// A unit is blocked this many days before its certificates expire.
-const LAST_DAYS: i64 = 7;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
@@ -99,7 +97,7 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
     } else {
         format!("have it issue new ones, or run juju config {application} certificate_authority=internal")
     };
-    (days < LAST_DAYS).then(|| CertificateReason::NotRenewed { within, authority, remedy }.into())
+    (days < CERTIFICATE_LAST_DAYS).then(|| CertificateReason::NotRenewed { within, authority, remedy }.into())
 }
 
 /// The related authority, if it is in use and cannot be read.

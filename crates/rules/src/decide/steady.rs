@@ -10,11 +10,8 @@ use crate::world::{Etcd, Health, Host, Membership};
 /// The voters, if nothing here gives a rule anything to do or to report.
 pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member]> {
     let Membership::Confirmed(members) = &etcd.membership else { return None };
-    let serves = |member: &Member| !member.learner && etcd.health.get(&member.id) == Some(&Health::Healthy);
-    let is_well = etcd.own_server.status().is_some()
-        && etcd.permission == Permission::Granted
-        && etcd.has_no_alarms()
-        && members.iter().all(serves);
+    let is_well =
+        etcd.own_server.status().is_some() && etcd.permission == Permission::Granted && etcd.is_all_well();
     let has_work = host.restart_due.is_some()
         || !host.has_whole_gates()
         || host.half_done().is_some()

@@ -6,9 +6,8 @@ use crate::etcd::ClusterId;
 use crate::host::DaemonState;
 use crate::juju::Proxies;
 use crate::relations::s3::{Bucket, Secret};
+use crate::world::limits::BACKUP_SERVICE_SILENT_S;
 
-/// A service that has said nothing for this many seconds does not work.
-const SILENT_S: u64 = 120;
 /// One that has just been started reports within this many.
 const STARTING_S: u64 = 60;
 /// For how many seconds log that no store has taken waits for the next one.
@@ -137,7 +136,7 @@ pub struct Standing {
 impl Standing {
     /// Whether the service that has reported this still works.
     pub fn is_fresh(&self, now_s: u64) -> bool {
-        now_s.abs_diff(self.at_s) < SILENT_S
+        now_s.abs_diff(self.at_s) < BACKUP_SERVICE_SILENT_S
     }
 }
 

@@ -39,6 +39,14 @@ impl Etcd {
     pub fn has_no_alarms(&self) -> bool {
         self.alarms.known().is_some_and(Vec::is_empty)
     }
+
+    /// Whether a quorum has confirmed the members, each of them is a healthy voter, and no alarm is raised.
+    pub fn is_all_well(&self) -> bool {
+        let is_well =
+            |member: &Member| !member.learner && self.health.get(&member.id) == Some(&Health::Healthy);
+        self.has_no_alarms()
+            && matches!(&self.membership, Membership::Confirmed(members) if members.iter().all(is_well))
+    }
 }
 
 /// This unit's own server.

@@ -7,6 +7,7 @@ use crate::etcd::{self, quota_bytes};
 use crate::relations::Endpoint;
 use crate::relations::gates::Anchor;
 use crate::world::backups::Location;
+use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
 
 /// etcd's own advice for the 99th percentile.
@@ -154,8 +155,8 @@ fn room(w: &World) -> Advice {
         return unknown(w);
     };
     let quota = quota_bytes(w.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
-    if largest >= quota / 5 * 4 {
-        let used = largest.saturating_mul(100) / quota;
+    let used = largest.saturating_mul(100) / quota;
+    if used >= FILLING_PERCENT {
         return Some(format!("a database uses {used}% of its quota: juju run {} maintain", w.unit));
     }
     let (log, place) = (w.host.room.log_bytes, format!("{} on {}", w.host.place.data, w.unit));

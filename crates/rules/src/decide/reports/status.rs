@@ -14,14 +14,9 @@ use crate::decide::{Next, Waiting, access, backups, certificates};
 use crate::etcd::{AlarmKind, Member, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
+use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::naming::name_and_address;
 use crate::world::{Etcd, Host, Membership, OwnServer, Reading, TrackedChannel, World};
-
-/// Operators are warned this many days before the first certificate expires.
-const WARNING_DAYS: i64 = 30;
-
-/// From this percentage on the status says so.
-const REPORTED_ABOVE_PERCENT: u64 = 80;
 
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
 /// So do members of departing units: the hook that announces a departure is the last one, and may come before
@@ -198,14 +193,14 @@ pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
     let config = host.valid_config()?;
     let quota = quota_bytes(config.quota_backend_bytes);
     let percent = u64::try_from(status.db_size_bytes).ok()?.saturating_mul(100) / quota;
-    (percent >= REPORTED_ABOVE_PERCENT).then_some(percent)
+    (percent >= FILLING_PERCENT).then_some(percent)
 }
 
 /// An early warning: certificates that are being renewed never get this close.
 fn ending(host: &Host, now_s: u64) -> Option<Warning> {
     let own = host.certificates.as_ref()?;
     let days = if own.is_overdue(now_s) { own.days_left(now_s) } else { own.days_left_of_authorities(now_s) };
-    (days < WARNING_DAYS).then_some(Warning::Expiring { days })
+    (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })
 }
 
 /// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit

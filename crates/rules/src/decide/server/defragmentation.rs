@@ -18,14 +18,12 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 fn is_calm(w: &World) -> bool {
     let members = w.members().unwrap_or_default();
     let version = w.own_status().map(|own| &own.version);
-    let is_well =
-        |one: &Member| !one.learner && w.is_healthy(one.id) && w.etcd.versions.get(&one.id) == version;
     let is_complete = w.peers.expected.as_ref().is_some_and(|units| units.len() == members.len());
     members.len() > 1
-        && members.iter().all(is_well)
+        && w.etcd.is_all_well()
+        && members.iter().all(|one| w.etcd.versions.get(&one.id) == version)
         && is_complete
         && w.peers.leaving.is_empty()
-        && w.etcd.has_no_alarms()
         && w.host.half_done().is_none()
         && w.host.restart_due.is_none()
 }

@@ -28,13 +28,8 @@ pub(crate) fn rollout(w: &World) -> Option<Rollout> {
         rollout.version.minor_version() == own.minor_version() && checked.parse().as_ref() == Ok(channel);
     let is_new = w.peers.cluster.rollout.as_ref().is_none_or(|before| before.revision != rollout.revision);
     let offer = Offer { version: newer.version.clone(), revision: newer.revision.clone() };
-    let is_due = opens_s <= w.now_s && is_patch && is_new && is_healthy(w);
+    let is_due = opens_s <= w.now_s && is_patch && is_new && w.etcd.is_all_well();
     (is_due && upgrade::why_no_rollout(w, offer).is_none()).then_some(rollout)
-}
-
-fn is_healthy(w: &World) -> bool {
-    let is_well = |member: &Member| !member.learner && w.is_healthy(member.id);
-    w.etcd.has_no_alarms() && w.members().is_some_and(|members| members.iter().all(is_well))
 }
 
 /// When the leader has to decide about it again (Unix time, in seconds).
