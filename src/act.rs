@@ -25,7 +25,6 @@ mod upgrade;
 pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
 pub use error::StepError;
 pub use fence::set as set_fence;
-pub use files::check_room;
 pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
 pub(crate) use recovery::Rebuild;

@@ -9,7 +9,7 @@ use super::StepError;
 use super::membership::{another, own};
 use super::restart::under_restart_lock;
 use crate::etcd::{Client, Error, MemberStatus, Taken, patience};
-use crate::host::files;
+use crate::host::{disk, files};
 use crate::retry::insist;
 use crate::servers::ClusterLock;
 use crate::world::restart_safety::may_hold_lock;
@@ -17,8 +17,6 @@ use crate::world::{World, room};
 
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
-/// Bytes that must stay free on the disk beside a second database.
-const RESERVE: u64 = 32 << 20;
 pub(crate) const LOOK_FIRST: &str = "run the health action, and try again once all members are healthy";
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
@@ -60,14 +58,10 @@ async fn unless_joined(world: &World, status: &MemberStatus) -> Result<(), StepE
 
 /// etcd writes a second database with the data in use, and it stops if the disk is full.
 pub(crate) fn why_no_room_to_defragment(data: &Path, status: &MemberStatus) -> Option<String> {
-    let needed = u64::try_from(status.db_in_use_bytes).unwrap_or(0) + RESERVE;
-    match files::free_bytes(data) {
-        Ok(free) => room::shortage(data.display(), needed, free)
-            .map(|lack| format!("{lack}; free some space on this unit and try again")),
-        Err(error) => {
-            Some(format!("cannot read the free space in {}: {error}; check its disk", data.display()))
-        }
-    }
+    let needed = status.db_in_use_bytes.unsigned_abs() + room::DEFRAGMENTATION_SPARE_BYTES;
+    disk::check(data, needed, "free some space on this unit and try again")
+        .err()
+        .map(|why| format!("{why:#}"))
 }
 
 /// Returns the new size. Never retried automatically: after a timeout the server is still defragmenting, and a

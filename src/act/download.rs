@@ -12,11 +12,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
-use super::files::check_room;
 use crate::data::archive::hex;
 use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
 use crate::host::directory::Workshop;
-use crate::host::{Release, Releases, files};
+use crate::host::{Release, Releases, disk, files};
 use crate::juju::Proxies;
 use crate::options::{Checksum, ReleaseSource, WantedRelease};
 use crate::process::{ProcessError, Run};
@@ -46,7 +45,7 @@ pub async fn prepare(wanted: &WantedRelease, proxies: &Proxies, releases: &Relea
     let cannot_use = || format!("cannot use {}", home.display());
     files::make_missing_dir(home, 0o755).with_context(cannot_use)?;
     let incoming = Workshop::open(home.join(INCOMING)).with_context(cannot_use)?;
-    check_room(home, USUAL_BYTES + SPARE_BYTES, "free some space")?;
+    disk::check(home, USUAL_BYTES + SPARE_BYTES, "free some space")?;
     let (archive, programs) = (incoming.path().join("archive"), incoming.path().join("programs"));
     files::make_dir(&programs, 0o755).with_context(cannot_use)?;
     let source = &wanted.source;

@@ -115,17 +115,6 @@ fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     std::os::unix::fs::lchown(path, Some(meta.uid()), Some(meta.gid()))
 }
 
-/// Checks that so many bytes are free in a directory, which need not exist yet.
-///
-/// # Errors
-/// What is missing, followed by the `remedy`.
-pub fn check_room(directory: &Path, needed_bytes: u64, remedy: &str) -> Result<()> {
-    let place = directory.display();
-    let free =
-        disk::free_bytes(directory).with_context(|| format!("cannot read the free space of {place}"))?;
-    room::shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
-}
-
 /// A separate log is moved first: without its log the rest is never started.
 pub(super) fn move_data_aside(why: SetAside, place: &Place) -> Result<()> {
     let label = why.label();

@@ -17,7 +17,7 @@ use crate::data::restoring::swap::{start, stop};
 use crate::data::{backup, recovering};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::record::exists;
-use crate::host::{self, directory, files};
+use crate::host::{self, directory, disk, files};
 use crate::juju::Tools;
 use crate::observe;
 use crate::relations::recovery_mark::RecoveryMark;
@@ -142,16 +142,8 @@ impl<'a> Rebuild<'a> {
     fn check_space(&self) -> Result<()> {
         let member = self.data.join("member");
         let bytes = directory::size(&member).with_context(|| format!("cannot read {}", member.display()))?;
-        let free = files::free_bytes(&member).context("cannot read the free disk space")?;
-        let needed = bytes + SPARE_BYTES;
-        if free < needed {
-            let (needed, free) = (needed.div_ceil(1 << 20), free >> 20);
-            bail!(
-                "cannot copy the data beside {}: {needed} MiB are needed, {free} MiB are free; free some space and run the action again",
-                member.display()
-            );
-        }
-        Ok(())
+        disk::check(&member, bytes + SPARE_BYTES, "free some space and run the action again")
+            .context("cannot copy the data")
     }
 
     /// The configuration is written before the log is changed: an ordinary start on a log whose end was

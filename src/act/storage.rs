@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use super::{StepError, files, replace_etcd, restart};
 use crate::etcd::{Settings, Version};
 use crate::host::volume::{self, Content, MountUnit};
-use crate::host::{self, Snap, directory, files as host_files};
+use crate::host::{self, Snap, directory, disk, files as host_files};
 use crate::juju::{Status, Tools};
 use crate::paths::{self, STORAGE, STORAGE_DATA, STORAGE_LABEL, STORAGE_OWNER, STORAGE_RULES};
 use crate::state::StateFile;
@@ -96,7 +96,7 @@ pub(super) async fn move_data(
     let partial = Path::new(to).join(partial);
     directory::remove_if_exists(&partial).with_context(|| format!("cannot remove {}", partial.display()))?;
     let needed = room::for_member(database_bytes(from, to)?, world.host.room.log_bytes);
-    files::check_room(Path::new(to), needed, "the action remove-old-data lists old copies")?;
+    disk::check(to, needed, "the action remove-old-data lists old copies")?;
     restart::under_restart_lock(world, async || {
         let status = Status::maintenance(format!("Moving etcd's data to {to}"));
         tools.status_set(&status).await.context("cannot set the status")?;

@@ -12,7 +12,7 @@ use super::{StepError, membership, replace_etcd, restart, rollback, snap};
 use crate::clock;
 use crate::data::backup::{self, Progress};
 use crate::etcd::{Channel, Minor, OldRecords, Version};
-use crate::host::{Installed, Snap, directory, files};
+use crate::host::{Installed, Snap, directory, disk, files};
 use crate::juju::{Status, Tools};
 use crate::observe::{self, AttachedSnap};
 use crate::paths::DATA;
@@ -193,19 +193,10 @@ pub(super) fn check_room(world: &World, save_first: bool) -> Result<(), StepErro
     // The copy stays, and the log goes on growing beside it.
     let growth = if world.host.room.is_apart { 0 } else { room::log_growth(world.host.room.log_bytes) };
     let bytes = bytes.saturating_add(growth).saturating_add(snapshot_bytes(world, save_first));
-    let free = files::free_bytes(DATA).with_context(|| format!("cannot read the free space of {DATA}"))?;
-    why_no_room(bytes, free).map_or(Ok(()), |why| Err(StepError::Failed(why)))
-}
-
-/// `bytes`: the size of what is copied.
-fn why_no_room(bytes: u64, free: u64) -> Option<String> {
-    let needed = bytes.saturating_add(SPARE_BYTES);
-    (free < needed).then(|| {
-        let (needed, free) = (needed.div_ceil(1 << 20), free >> 20);
-        format!(
-            "snapd copies {DATA} during a refresh: {needed} MiB are needed, {free} MiB are free: free some space (the action remove-old-data lists old copies)"
-        )
-    })
+    let remedy =
+        "snapd copies it during a refresh, so free some space (the action remove-old-data lists old copies)";
+    disk::check(DATA, bytes.saturating_add(SPARE_BYTES), remedy)
+        .map_err(|why| StepError::Failed(format!("{why:#}")))
 }
 
 fn snapshot_bytes(world: &World, save_first: bool) -> u64 {
@@ -255,14 +246,6 @@ pub(super) async fn follow(channel: &Channel) -> Result<()> {
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
-
-    #[test]
-    fn a_refresh_needs_room_for_another_copy_of_everything() {
-        let data = 10 << 20;
-        assert_eq!(why_no_room(data, data + SPARE_BYTES), None);
-        let why = why_no_room(data, data + SPARE_BYTES - 1).unwrap();
-        assert!(why.contains("138 MiB are needed, 137 MiB are free: free some space"), "{why}");
-    }
 
     /// The unit of one that is down may have lost its data, and then no log names the cluster's version.
     #[test]

@@ -12,7 +12,7 @@ use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
 use crate::data::{archive, backup};
-use crate::host::{self, files};
+use crate::host::{self, disk, files};
 use crate::juju::Context;
 use crate::observe::{self, Local};
 use crate::paths::{COMMON, DATA};
@@ -195,7 +195,7 @@ fn listing(roots: &[&str]) -> String {
         if roots[..place].contains(root) {
             continue;
         }
-        text += &match files::free_bytes(root) {
+        text += &match disk::free_bytes(root) {
             Ok(free) => format!("{root} ({} MiB free)\n", free >> 20),
             Err(error) => format!("{root}: {error}\n"),
         };

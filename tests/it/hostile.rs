@@ -134,7 +134,7 @@ const DISK_FULL: Rows = &[
     (
         &["snapshot"],
         Failed(
-            "cannot save a snapshot in /home/ubuntu/etcd-snapshots: 129 MiB are needed, 0 MiB are free; free some space or ",
+            "cannot save a snapshot: 129 MiB are needed in /home/ubuntu/etcd-snapshots, 0 MiB are free; free some space or ",
         ),
     ),
     (&["snapshot", "keys-version=v2"], V2_OFF),

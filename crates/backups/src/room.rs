@@ -3,17 +3,16 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Error, Result};
+use anyhow::{Context as _, Result};
 
-use crate::host::files;
+use crate::host::disk;
 use crate::paths::{DATA, STORAGE_DATA};
-use crate::world::room::{for_member, shortage};
+use crate::world::room::for_member;
 
 /// Fails unless this many bytes can be written there, and a member's log could still grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
-    let place = directory.display();
-    let free = files::free_bytes(directory).with_context(|| format!("cannot use the directory {place}"))?;
-    shortage(place, for_member(bytes, 0), free).map_or(Ok(()), |why| Err(Error::msg(why)))
+    directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
+    disk::check(directory, for_member(bytes, 0), "free some space")
 }
 
 /// The same for what stays. On etcd's own disk its database must still be able to grow to its quota, and to be

@@ -12,7 +12,7 @@ use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, Contents};
 use crate::host::directory::Workshop;
-use crate::host::files;
+use crate::host::{disk, files};
 use crate::juju::Tools;
 use crate::observe;
 use crate::world::World;
@@ -66,7 +66,7 @@ impl Attached {
         let (content, rebuilt) = match origin {
             Origin::File { path, may_lack_digest } => {
                 // The disk must hold the database twice: as received and as restored.
-                let free = files::free_bytes(&home).context("cannot read the free disk space")?;
+                let free = disk::free_bytes(&home).context("cannot read the free disk space")?;
                 let limit = free.saturating_sub(SPARE_BYTES) / 2;
                 let extracting = move || archive::extract(&path, &home, limit, may_lack_digest);
                 (tokio::task::spawn_blocking(extracting).await??, None)

@@ -23,12 +23,10 @@ pub(super) fn check_room(data: &Path, is_copied: bool, target: Option<&Path>) ->
     match target {
         // Data may be incompressible.
         Some(target) if disk::is_same(target, DATA)? => needed += all,
-        Some(target) => {
-            act::check_room(target, all + SPARE_BYTES, &format!("{nothing}, or set another target"))?
-        }
+        Some(target) => disk::check(target, all + SPARE_BYTES, &format!("{nothing}, or set another target"))?,
         None => {}
     }
-    act::check_room(Path::new(DATA), needed, &format!("{nothing} and run the action again"))
+    disk::check(Path::new(DATA), needed, &format!("{nothing} and run the action again"))
 }
 
 /// The data of one of several members is moved by a single rename.

@@ -23,7 +23,8 @@ use time::OffsetDateTime;
 use crate::data::archive::hex;
 use crate::data::packer::Packer;
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
-use crate::host::{directory, files};
+use crate::host::{directory, disk, files};
+use crate::world::room::SPARE_BYTES;
 
 pub use v2::{V2Source, etcdctl_backup, save_v2};
 
@@ -33,9 +34,6 @@ const ENTRY: &str = "./db";
 /// Name of the unfinished file. It is always the same, so that the next run removes what a killed one left
 /// behind.
 const PARTIAL: &str = ".etcd-snapshot.tar.gz.partial";
-/// Bytes that stay free on the disk, whatever is saved there: etcd's data may be on it too, and etcd stops if
-/// it cannot prepare its next log file of 64 MB.
-const RESERVE: u64 = 128 << 20;
 /// Bytes per second that even a slow network and a slow disk manage together.
 const SLOWEST: u64 = 1 << 20;
 /// How many seconds to try for an unused name.
@@ -131,7 +129,7 @@ async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Prog
     partial.remove().with_context(|| cannot_write(directory))?;
     let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
     let total = stream.bytes();
-    check_space(total, files::free_bytes(directory).with_context(|| cannot_write(directory))?, directory)?;
+    check_space(total, directory)?;
     progress.0.total.store(total, Ordering::Relaxed);
     let limit = Duration::from_secs(120 + total / SLOWEST);
     let written = tokio::time::timeout(limit, write(stream, &partial.0, now_s, progress))
@@ -163,16 +161,9 @@ fn cannot_write(directory: &Path) -> String {
 }
 
 /// A snapshot may be incompressible, and the archive then slightly larger than it.
-fn check_space(bytes: u64, free: u64, directory: &Path) -> Result<()> {
-    let needed = bytes + bytes / 1000 + RESERVE;
-    ensure!(
-        free >= needed,
-        "{}: {} MiB are needed, {} MiB are free; free some space or choose another directory",
-        cannot_write(directory),
-        needed.div_ceil(1 << 20),
-        free >> 20
-    );
-    Ok(())
+fn check_space(bytes: u64, directory: &Path) -> Result<()> {
+    let remedy = "free some space or choose another directory";
+    disk::check(directory, bytes + bytes / 1000 + SPARE_BYTES, remedy).context("cannot save a snapshot")
 }
 
 /// `2024-02-29-12.34.56`, UTC, as the earlier charm named its archives.

@@ -1,15 +1,14 @@
 //! The disks that directories are on. A directory that does not exist yet is on the disk of its nearest
 //! parent.
 
-use std::fs;
 use std::io::Result;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::{fmt, fs};
 
+use anyhow::{Context as _, bail};
 use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
-
-use super::files;
 
 /// A name that no file has.
 const ABSENT: &str = ".etcd-charm.absent";
@@ -18,9 +17,23 @@ fn nearest(directory: &Path) -> &Path {
     directory.ancestors().find(|path| path.exists()).unwrap_or(directory)
 }
 
-/// Bytes that can still be written there.
+/// Bytes that can still be written in a directory.
 pub fn free_bytes(directory: impl AsRef<Path>) -> Result<u64> {
-    files::free_bytes(nearest(directory.as_ref()))
+    let system = rustix::fs::statvfs(nearest(directory.as_ref()))?;
+    Ok(system.f_bavail.saturating_mul(system.f_frsize))
+}
+
+/// What is missing in this place, if anything.
+pub fn shortage(place: impl fmt::Display, needed_bytes: u64, free_bytes: u64) -> Option<String> {
+    let (needed, free) = (needed_bytes.div_ceil(1 << 20), free_bytes >> 20);
+    (free_bytes < needed_bytes).then(|| format!("{needed} MiB are needed in {place}, {free} MiB are free"))
+}
+
+/// Fails unless this many bytes are free in a directory. The error says what is missing, and ends with the `remedy`.
+pub fn check(directory: impl AsRef<Path>, needed_bytes: u64, remedy: &str) -> anyhow::Result<()> {
+    let place = directory.as_ref().display();
+    let free = free_bytes(&directory).with_context(|| format!("cannot read the free space of {place}"))?;
+    shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
 }
 
 /// Whether both are on one file system.
@@ -56,6 +69,7 @@ pub fn human(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::files;
 
     #[test]
     fn sizes_are_rounded_up_as_du_does() {
@@ -80,6 +94,12 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let missing = home.path().join("not/yet");
         assert!(free_bytes(&missing).unwrap() > 0);
+        assert!(check(&missing, 1, "").is_ok());
+        let refusal = check(&missing, u64::MAX, "buy a disk").unwrap_err().to_string();
+        assert!(
+            refusal.contains("MiB are needed in /") && refusal.ends_with(" free; buy a disk"),
+            "{refusal}"
+        );
         assert!(is_one_mount(home.path(), &missing).unwrap());
         assert!(!is_same("/proc", &missing).unwrap() && !is_one_mount("/proc", &missing).unwrap());
         assert!(files::list(home.path()).unwrap().is_empty());

@@ -204,12 +204,6 @@ pub fn remove_for_good(path: impl AsRef<Path>) -> Result<()> {
     absent_is_none(fs::remove_file(&path))?.map_or(Ok(()), |()| sync_directory(directory))
 }
 
-/// Bytes that this program can still write to the file system of `path`, which must exist.
-pub fn free_bytes(path: impl AsRef<Path>) -> Result<u64> {
-    let system = rustix::fs::statvfs(path.as_ref())?;
-    Ok(system.f_bavail.saturating_mul(system.f_frsize))
-}
-
 /// Size of the file system of `path`, which must exist.
 pub fn total_bytes(path: impl AsRef<Path>) -> Result<u64> {
     let system = rustix::fs::statvfs(path.as_ref())?;
@@ -390,9 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn free_space_and_owners_are_found() {
-        assert!(free_bytes("/").unwrap() > 0);
-        assert!(free_bytes("/no/such/place").is_err());
+    fn owners_are_found() {
         let passwd = "root:x:0:0:root:/root:/bin/bash\nubuntu:x:1000:1001:Ubuntu:/home/ubuntu:/bin/bash\n";
         assert_eq!(owner("ubuntu", passwd), Some((1000, 1001)));
         assert_eq!(owner("nobody", passwd), None);

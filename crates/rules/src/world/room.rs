@@ -1,12 +1,13 @@
 //! Room on the disks, and how much of it etcd needs. Invariant: whatever copies, keeps or moves data first
 //! checks the room that it and etcd will need afterwards.
 
-use std::fmt;
-
 use super::Reading;
+pub use crate::host::disk::shortage;
 
 /// Bytes to leave free on a disk with etcd's data: etcd allocates its next log file, 64 MB, in advance.
 pub const SPARE_BYTES: u64 = 128 << 20;
+/// Bytes to leave free beside the second database of a defragmentation, which is run when room is short.
+pub const DEFRAGMENTATION_SPARE_BYTES: u64 = 32 << 20;
 /// Every log grows to this size: etcd keeps five files of it, and more until its next raft snapshot.
 const LOG_BYTES: u64 = 5 * 64_000_000;
 
@@ -37,12 +38,6 @@ pub fn for_good(quota_bytes: u64, log_bytes: u64) -> u64 {
 /// How much a log of this size is still certain to grow.
 pub fn log_growth(log_bytes: u64) -> u64 {
     LOG_BYTES.saturating_sub(log_bytes)
-}
-
-/// What is missing in this place, if anything.
-pub fn shortage(place: impl fmt::Display, needed_bytes: u64, free_bytes: u64) -> Option<String> {
-    let (needed, free) = (needed_bytes.div_ceil(1 << 20), free_bytes >> 20);
-    (free_bytes < needed_bytes).then(|| format!("{needed} MiB are needed in {place}, {free} MiB are free"))
 }
 
 #[cfg(test)]

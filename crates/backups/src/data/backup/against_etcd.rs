@@ -106,15 +106,3 @@ async fn damage_on_disk_is_found_before_success_is_reported() {
     assert!(read_again(&saved.path, &another, &Progress::default()).await.is_err());
     assert!(read_again(&saved.path, &saved.snapshot, &Progress::default()).await.is_ok());
 }
-
-#[test]
-fn free_space_is_checked_before_anything_is_written() {
-    let place = Path::new("/home/ubuntu/etcd-snapshots");
-    assert!(check_space(1 << 30, 2 << 30, place).is_ok());
-    assert!(check_space(1 << 20, 65 << 20, place).is_err(), "etcd could not start its next log file");
-    let error = check_space(1 << 30, 1 << 30, place).unwrap_err().to_string();
-    assert_eq!(
-        error,
-        "cannot save a snapshot in /home/ubuntu/etcd-snapshots: 1154 MiB are needed, 1024 MiB are free; free some space or choose another directory"
-    );
-}

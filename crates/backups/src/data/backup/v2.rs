@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use super::{
-    Content, PARTIAL, Partial, Progress, RESERVE, SLOWEST, Saved, cannot_write, check, check_space, create,
-    finish, hashed, name,
+    Content, PARTIAL, Partial, Progress, SLOWEST, SPARE_BYTES, Saved, cannot_write, check, check_space,
+    create, finish, hashed, name,
 };
 use crate::host::{directory, files};
 use crate::process::Run;
@@ -44,7 +44,7 @@ pub async fn save_v2(source: &V2Source, directory: &Path, now_s: u64) -> Result<
     copy_out(source).await?;
     let (from, to) = (source.scratch.clone(), partial.0.clone());
     let bytes = directory::size(&from).with_context(|| format!("cannot read {}", from.display()))?;
-    check_space(bytes, files::free_bytes(directory).with_context(|| cannot_write(directory))?, directory)?;
+    check_space(bytes, directory)?;
     let checked = tokio::task::spawn_blocking(move || {
         let packed = pack(&from, &to, now_s).context("cannot pack the copy of the v2 store")?;
         let (found, archive) = check(&to, &Progress::default()).context("cannot read the archive back")?;
@@ -63,14 +63,14 @@ async fn copy_out(source: &V2Source) -> Result<()> {
     let snapped = states(&snap).with_context(|| format!("cannot read {}", snap.display()))?;
     let bytes = logged + snapped + LOG_FILE;
     let beside = source.scratch.parent().context("cannot tell where the copy of the v2 store goes")?;
-    check_space(bytes, files::free_bytes(beside).with_context(|| cannot_write(beside))?, beside)?;
+    check_space(bytes, beside)?;
     // etcdctl leaves some of its files readable by everybody.
     files::make_dir(&source.scratch, 0o700).with_context(|| cannot_write(beside))?;
     let mut run = etcdctl_backup(&source.etcdctl, &source.data, &source.scratch);
     if let Some(log) = &source.log {
         run = run.arg("--wal-dir").arg(log);
     }
-    let done = run.timeout(Duration::from_secs(120 + (bytes + RESERVE) / SLOWEST)).output().await;
+    let done = run.timeout(Duration::from_secs(120 + (bytes + SPARE_BYTES) / SLOWEST)).output().await;
     done.map(drop).context("cannot copy the v2 store out of the member's log")
 }
 
