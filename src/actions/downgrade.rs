@@ -14,6 +14,7 @@ use crate::decide::versions::downgrade;
 use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
 use crate::juju::Tools;
 use crate::retry::insist;
+use crate::retry::poll;
 use crate::world::World;
 
 /// etcd checks every few seconds whether all members have agreed.
@@ -108,14 +109,8 @@ async fn client(world: &World) -> Result<Client> {
 
 /// Whether the member's downgrade reaches this state in time.
 async fn reaches(client: &Client, state: impl Fn(Option<Minor>) -> bool) -> Result<bool> {
-    let deadline = Instant::now() + PATIENCE;
-    while !state(client.status().await?.downgrade_to) {
-        if Instant::now() > deadline {
-            return Ok(false);
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-    Ok(true)
+    let ask = async || anyhow::Ok(state(client.status().await?.downgrade_to).then_some(()));
+    Ok(poll(PATIENCE, Duration::from_millis(500), ask).await?.is_some())
 }
 
 #[cfg(test)]

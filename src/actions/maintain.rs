@@ -13,6 +13,7 @@ use crate::act::LOOK_FIRST;
 use crate::etcd::{AlarmKind, Client, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
+use crate::retry::poll;
 
 /// etcd removes old revisions in batches, with shorter pauses than this between them.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -67,16 +68,13 @@ async fn under_lock(
 /// costs only space.
 pub(super) async fn space_is_freed_inside(client: &Client) -> Result<()> {
     let mut status = client.status().await.context("cannot read the size of the database")?;
-    let deadline = Instant::now() + patience(status.db_size_bytes);
-    while Instant::now() < deadline {
-        tokio::time::sleep(PAUSE).await;
+    let limit = patience(status.db_size_bytes);
+    let has_stopped = async || {
         let now = client.status().await.context("cannot read the size of the database")?;
-        if now.db_in_use_bytes >= status.db_in_use_bytes {
-            break;
-        }
-        status = now;
-    }
-    Ok(())
+        anyhow::Ok((now.db_in_use_bytes >= std::mem::replace(&mut status, now).db_in_use_bytes).then_some(()))
+    };
+    tokio::time::sleep(PAUSE).await;
+    poll(limit, PAUSE, has_stopped).await.map(drop)
 }
 
 async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Result<()> {

@@ -30,12 +30,11 @@ use crate::host;
 use crate::juju::Tools;
 use crate::observe;
 use crate::retry::insist;
+use crate::retry::time_to_copy;
 use crate::servers::ClusterLock;
 use crate::state::restore::{Journal, Phase};
 use crate::world::{Data, World};
 
-/// Bytes per second that even a slow disk manages.
-const SLOWEST: u64 = 1 << 20;
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);
 
@@ -188,11 +187,6 @@ fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
     Ok(())
 }
 
-/// Time for a step that reads or writes `bytes`.
-fn patience(bytes: u64) -> Duration {
-    Duration::from_secs(120 + bytes / SLOWEST)
-}
-
 /// Builds the new data directory beside the attached file, and returns where.
 async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
     let (user, mend) = (world.host.user(), users::for_restored(world));
@@ -204,7 +198,7 @@ async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> 
         user: user.as_deref(),
         users: mend.as_ref().map(|mend| mend as v3::Mend<'_>),
         revision: plan.revision,
-        patience: patience(attached.content.bytes()),
+        patience: time_to_copy(attached.content.bytes()),
     };
     let data = attached.workshop.path().join("data");
     let Some(backup) = attached.v2_store() else {
@@ -301,7 +295,7 @@ async fn put_into_service(
     swap::exchange(&journal.kept, &restored.join("member"))?;
     swap::start().await?;
     let host = world.host.started_with(config);
-    let served = act::first_answer(patience(bytes), async || {
+    let served = act::first_answer(time_to_copy(bytes), async || {
         swap::restored(&own_client(&host, None).await?, journal).await
     });
     served.await.context("etcd does not serve the restored data")

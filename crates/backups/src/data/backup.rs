@@ -24,6 +24,7 @@ use crate::data::archive::hex;
 use crate::data::packer::Packer;
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
 use crate::host::{directory, disk, files};
+use crate::retry::time_to_copy;
 use crate::world::room::SPARE_BYTES;
 
 pub use v2::{V2Source, etcdctl_backup, save_v2};
@@ -34,8 +35,6 @@ const ENTRY: &str = "./db";
 /// Name of the unfinished file. It is always the same, so that the next run removes what a killed one left
 /// behind.
 const PARTIAL: &str = ".etcd-snapshot.tar.gz.partial";
-/// Bytes per second that even a slow network and a slow disk manage together.
-const SLOWEST: u64 = 1 << 20;
 /// How many seconds to try for an unused name.
 const NAMES: u64 = 5;
 /// Size of tar's blocks.
@@ -131,7 +130,7 @@ async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Prog
     let total = stream.bytes();
     check_space(total, directory)?;
     progress.0.total.store(total, Ordering::Relaxed);
-    let limit = Duration::from_secs(120 + total / SLOWEST);
+    let limit = time_to_copy(total);
     let written = tokio::time::timeout(limit, write(stream, &partial.0, now_s, progress))
         .await
         .with_context(|| format!("cannot save the snapshot within {} s", limit.as_secs()))?;

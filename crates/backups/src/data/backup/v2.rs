@@ -10,11 +10,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use super::{
-    Content, PARTIAL, Partial, Progress, SLOWEST, SPARE_BYTES, Saved, cannot_write, check, check_space,
-    create, finish, hashed, name,
+    Content, PARTIAL, Partial, Progress, SPARE_BYTES, Saved, cannot_write, check, check_space, create,
+    finish, hashed, name,
 };
 use crate::host::{directory, files};
 use crate::process::Run;
+use crate::retry::time_to_copy;
 
 /// Bytes that etcdctl allocates for a log file, whatever its content.
 const LOG_FILE: u64 = 64_000_000;
@@ -70,7 +71,7 @@ async fn copy_out(source: &V2Source) -> Result<()> {
     if let Some(log) = &source.log {
         run = run.arg("--wal-dir").arg(log);
     }
-    let done = run.timeout(Duration::from_secs(120 + (bytes + SPARE_BYTES) / SLOWEST)).output().await;
+    let done = run.timeout(time_to_copy(bytes + SPARE_BYTES)).output().await;
     done.map(drop).context("cannot copy the v2 store out of the member's log")
 }
 
