@@ -12,13 +12,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
-use crate::data::archive::hex;
 use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
 use crate::host::directory::Workshop;
 use crate::host::{Release, Releases, disk, files};
 use crate::juju::Proxies;
 use crate::options::{Checksum, ReleaseSource, WantedRelease};
 use crate::process::{ProcessError, Run};
+use crate::tls::hex;
 use crate::world::room::SPARE_BYTES;
 
 /// What is taken from a tarball, and whether it is required: `etcdutl` was added in etcd 3.5.

@@ -16,6 +16,7 @@ use crate::host::{self, disk, files};
 use crate::juju::Context;
 use crate::observe::{self, Local};
 use crate::paths::{COMMON, DATA};
+use crate::times;
 use crate::tls::{Certificate, key_matches};
 use crate::world::{Credentials, Gates, Host, Membership};
 use crate::{clock, etcd, state};
@@ -27,7 +28,7 @@ const ENTRIES: usize = 2000;
 
 pub(super) async fn run(context: &Context, look: &Result<Local>) -> Result<Report> {
     let now_s = clock::now_s();
-    let path = format!("{HOME}/etcd-debug-{}.tar.gz", backup::stamp(now_s));
+    let path = format!("{HOME}/etcd-debug-{}.tar.gz", times::in_file_name(now_s));
     let packed = pack(&parts(context, look, now_s).await, &secrets(look))?;
     hand_out(&path, &packed)?;
     Ok(Report::of(Results::from([

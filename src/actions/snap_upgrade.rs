@@ -18,7 +18,6 @@ use super::cluster::{current_world, own_client};
 use super::report::{HOME, Report, Results, target};
 use crate::act;
 use crate::clock;
-use crate::data::backup::stamp;
 use crate::decide::data::ownership;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
@@ -28,6 +27,7 @@ use crate::observe::{self, Facts};
 use crate::paths::{COMMON, DATA, PARTIAL_COPY};
 use crate::process::Run;
 use crate::step::Step;
+use crate::times;
 use crate::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
 
 /// Copying a lot of data takes time.
@@ -225,7 +225,7 @@ impl Migration<'_> {
     /// Saves data and options of the stopped server.
     async fn back_up(&self, target: &Path) -> Result<PathBuf> {
         let partial = target.join(".etcd-data.partial");
-        let path = target.join(format!("etcd-data-{}.tar.gz", stamp(clock::now_s())));
+        let path = target.join(format!("etcd-data-{}.tar.gz", times::in_file_name(clock::now_s())));
         let cannot = || format!("cannot save the data in {}", target.display());
         start_private(&partial).with_context(cannot)?;
         let run =

@@ -1,13 +1,32 @@
-//! Times in milliseconds since 1970, as names in a store and as text for operators.
+//! Times and lengths of time, as text for operators and as parts of names. All are in UTC.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// `2026-12-26T05:00:00.123Z`
+/// The seconds of a day.
+pub const DAY_S: u64 = 86_400;
+
+/// The date, and the time of day with this sign between its parts.
+fn date_and_time(at_s: u64, sign: char) -> Option<(time::Date, String)> {
+    let at = OffsetDateTime::from_unix_timestamp(at_s.try_into().ok()?).ok()?;
+    Some((at.date(), format!("{:02}{sign}{:02}{sign}{:02}", at.hour(), at.minute(), at.second())))
+}
+
+/// A time in milliseconds since 1970 as `2026-12-26T05:00:00.123Z`.
 pub fn text(at_ms: u64) -> String {
-    let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000);
-    let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    format!("{}T{:02}:{:02}:{:02}.{:03}Z", at.date(), at.hour(), at.minute(), at.second(), at.millisecond())
+    let shown =
+        date_and_time(at_ms / 1000, ':').map(|(date, time)| format!("{date}T{time}.{:03}Z", at_ms % 1000));
+    shown.unwrap_or_else(|| text(0))
+}
+
+/// A time in seconds since 1970 until which somebody has to act, as `2026-12-26 05:00:00 UTC`.
+pub fn deadline(at_s: u64) -> String {
+    date_and_time(at_s, ':').map_or("further notice".to_owned(), |(date, time)| format!("{date} {time} UTC"))
+}
+
+/// A time in seconds since 1970 as `2026-12-26-05.00.00`, as the Python charm named its archives.
+pub fn in_file_name(at_s: u64) -> String {
+    date_and_time(at_s, '.').map_or_else(|| in_file_name(0), |(date, time)| format!("{date}-{time}"))
 }
 
 /// `20261226T050000.123Z`, which every file system accepts in a name.
@@ -30,7 +49,7 @@ pub fn lasting(seconds: u64) -> String {
         0..120 => format!("{seconds} s"),
         120..7200 => format!("{} min", seconds / 60),
         7200..172_800 => format!("{} h", seconds / 3600),
-        _ => format!("{} days", seconds / 86_400),
+        _ => format!("{} days", seconds / DAY_S),
     }
 }
 

@@ -15,6 +15,9 @@ mod single;
 mod unusual;
 mod usable;
 
+/// The seconds of a day, with a sign, as the times in certificates have one.
+pub const DAY_S: i64 = crate::times::DAY_S.cast_signed();
+
 /// Debug output with only this field of a type: its keys are never logged.
 #[macro_export]
 macro_rules! shows_only {
@@ -31,7 +34,7 @@ pub use shows_only;
 
 pub use authority::{Authority, Validity};
 pub use bundle::Bundle;
-pub use certificate::{Certificate, PemError, key_matches, seconds};
+pub use certificate::{Certificate, PemError, hex, key_matches, seconds};
 pub use chain::in_order;
 pub use request::{Asked, COMMON_NAME_CHARACTERS, KeyKind, Request, asked};
 pub use revocation::{revocation_list, revoked, serial_for};

@@ -10,10 +10,9 @@ use crate::relations::access::Authorities;
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;
 use crate::relations::gates::{OF_CLIENTS, OF_MEMBERS};
-use crate::tls::{self, Authority, Certificate, Request, Validity};
+use crate::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 use crate::world::{Identity, World};
 
-const DAY_S: i64 = 86_400;
 /// A CA is replaced after two thirds of this.
 const CA_DAYS: i64 = 3650;
 /// A certificate of the server CA is renewed after two thirds of this.

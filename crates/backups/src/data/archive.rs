@@ -20,12 +20,7 @@ pub fn pack<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result
 
 /// As `sha256sum` prints it.
 pub fn sha256(bytes: &[u8]) -> String {
-    hex(&Sha256::digest(bytes))
-}
-
-/// Lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    crate::tls::hex(&Sha256::digest(bytes))
 }
 
 #[cfg(test)]

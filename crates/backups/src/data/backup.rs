@@ -20,11 +20,12 @@ use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
-use crate::data::archive::hex;
 use crate::data::packer::Packer;
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
 use crate::host::{directory, disk, files};
 use crate::retry::time_to_copy;
+use crate::times;
+use crate::tls::hex;
 use crate::world::room::SPARE_BYTES;
 
 pub use v2::{V2Source, etcdctl_backup, save_v2};
@@ -142,7 +143,7 @@ async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Prog
 
 /// Gives an archive its final name. If another one has this second's name, waits for the next second's.
 async fn name(partial: &Path, directory: &Path, now_s: u64) -> Result<PathBuf> {
-    let named = |second| directory.join(format!("etcd-snapshot-{}.tar.gz", stamp(second)));
+    let named = |second| directory.join(format!("etcd-snapshot-{}.tar.gz", times::in_file_name(second)));
     for second in now_s..now_s + NAMES {
         match files::publish(partial, named(second)) {
             Ok(()) => return Ok(named(second)),
@@ -165,17 +166,10 @@ fn check_space(bytes: u64, directory: &Path) -> Result<()> {
     disk::check(directory, bytes + bytes / 1000 + SPARE_BYTES, remedy).context("cannot save a snapshot")
 }
 
-/// `2024-02-29-12.34.56`, UTC, as the earlier charm named its archives.
-pub fn stamp(now_s: u64) -> String {
-    let seconds = i64::try_from(now_s).unwrap_or(i64::MAX);
-    let now = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    format!("{}-{:02}.{:02}.{:02}", now.date(), now.hour(), now.minute(), now.second())
-}
-
 /// An unused name for a copy of a member's data, `member.before-restore-2024-02-29-12.34.56`. If the clock was
 /// set back, an older copy may have this second's name already, and would be taken for the latest one.
 pub fn name_before(what: &str, data_dir: &Path, now_s: u64) -> Result<PathBuf> {
-    let name = format!("member.before-{what}-{}", stamp(now_s));
+    let name = format!("member.before-{what}-{}", times::in_file_name(now_s));
     directory::free_name(data_dir.join(name)).context("cannot choose a name for the previous data")
 }
 

@@ -9,11 +9,11 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, RootCertStore};
 
+use super::DAY_S;
 use super::bundle::Bundle;
 use super::certificate::{Certificate, PemError, key_matches, provider, seconds};
 use super::unusual;
 
-const DAY_S: i64 = 86_400;
 const NOT_SIGNED: &str = "it was not signed by the CA that came with it";
 
 /// Why this certificate (chain, leaf first) and key cannot be used at `now_s` (Unix time) with others who

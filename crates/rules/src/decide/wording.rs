@@ -84,11 +84,3 @@ fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = 
 pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
     members.iter().filter(|member| !member.learner)
 }
-
-/// A Unix time, in seconds, until which somebody has to act.
-pub(crate) fn moment(at_s: u64) -> String {
-    time::OffsetDateTime::from_unix_timestamp(crate::tls::seconds(at_s)).map_or_else(
-        |_| "further notice".to_owned(),
-        |at| format!("{} {:02}:{:02}:{:02} UTC", at.date(), at.hour(), at.minute(), at.second()),
-    )
-}

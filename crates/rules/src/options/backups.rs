@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::calendar::{self, Calendar};
 use super::error::OptionError;
 use super::typed;
+use crate::times::DAY_S;
 
-const DAY_S: u64 = 86_400;
 /// Each adds up to 2 KiB to every object.
 const RECIPIENTS_MAX: usize = 20;
 /// Where etcd or the charm keep their own files.

@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::etcd::Version;
 use crate::host::Installed;
+use crate::times::DAY_S;
 
 /// Time between two checks, in seconds.
-const DAY_S: u64 = 86_400;
 
 /// One check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::tls::{self, Bundle, Certificate, seconds};
-
-const DAY_S: i64 = 86_400;
+use crate::tls::{self, Bundle, Certificate, DAY_S, seconds};
 
 /// Facts about the certificates on this machine, as far as they can be read.
 #[derive(Debug, Clone, PartialEq, Eq)]

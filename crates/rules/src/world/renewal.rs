@@ -2,9 +2,7 @@
 //! client's own and the application's authority, whoever signs them.
 
 use crate::relations::authority::{AuthorityRecord, Draft};
-use crate::tls::{self, Certificate};
-
-const DAY_S: i64 = 86_400;
+use crate::tls::{self, Certificate, DAY_S};
 
 /// How far a pair is through its lifetime. This does not say whether anybody trusts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,6 +11,7 @@ use crate::relations::Endpoint;
 use crate::relations::access::{Holder, Ledger, earlier};
 use crate::relations::certificates::Pair;
 use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
+use crate::times;
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
@@ -163,6 +164,6 @@ pub(super) fn until_s(w: &World, ledger: &Ledger) -> Option<u64> {
 }
 
 pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
-    let until = wording::moment(until_s(w, ledger)?);
+    let until = times::deadline(until_s(w, ledger)?);
     Some(format!("related applications have until {until} to load their new certificates"))
 }

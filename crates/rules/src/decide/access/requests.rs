@@ -13,6 +13,7 @@ use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
 use crate::relations::gates::Anchor;
 use crate::relations::{Endpoint, PLAIN, is_plain};
+use crate::times;
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
@@ -134,7 +135,7 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
         Some(_) => match held_until_s(w, one).filter(|_| is_news) {
             Some(until_s) => Verdict::Unknown(Some(format!(
                 "it has changed its requests {CHANGES_MAX} times in an hour; the next change is taken at {}",
-                wording::moment(until_s)
+                times::deadline(until_s)
             ))),
             None => Verdict::Granted(Box::new(leaf)),
         },

@@ -9,6 +9,7 @@ use crate::decide::{Next, Waiting, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
 use crate::relations::gates::{Anchor, generation};
+use crate::times;
 use crate::tls::{self, Bundle, Certificate};
 use crate::world::{InstalledCertificates, Related, World};
 
@@ -118,7 +119,7 @@ impl Round<'_> {
     }
 
     fn reason(&self, until_s: u64) -> Reason {
-        let until = wording::moment(until_s);
+        let until = times::deadline(until_s);
         CertificateReason::ClientsLoading { until, what: self.load.to_string() }.into()
     }
 }
