@@ -9,7 +9,7 @@ use super::StepError;
 use super::membership::{another, own};
 use super::restart::under_restart_lock;
 use crate::etcd::{Client, Error, MemberStatus, Taken, patience};
-use crate::host::{disk, files};
+use crate::host::disk;
 use crate::retry::insist;
 use crate::servers::ClusterLock;
 use crate::world::restart_safety::may_hold_lock;

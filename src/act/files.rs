@@ -11,12 +11,12 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::clock;
 use crate::etcd::{MemberId, Settings, Version};
-use crate::host::{self, TrustStore, disk, files};
+use crate::host::{self, TrustStore, files};
 use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
 use crate::state::healed::Healed;
 use crate::state::{self, StateFile};
-use crate::world::{Credentials, GateRecord, Leftover, LeftoverKind, Place, Service, SetAside, World, room};
+use crate::world::{Credentials, GateRecord, Leftover, LeftoverKind, Place, Service, SetAside, World};
 
 /// The service is recognized by its program and does nothing without it, so the program is removed last.
 const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";

@@ -14,7 +14,7 @@ use super::files::write_settings;
 use super::first_answer::first_answer;
 use crate::clock;
 use crate::data::restoring::swap::{start, stop};
-use crate::data::{backup, recovering};
+use crate::data::{recovering, snapshot};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::record::exists;
 use crate::host::{self, directory, disk, files};
@@ -68,7 +68,7 @@ impl<'a> Rebuild<'a> {
     /// Writes the mark, stops the server and copies its data. If it fails, everything is as before.
     pub async fn begin(&self, mark: RecoveryMark, premises: Premises) -> Result<Recovery> {
         self.check_space()?;
-        let kept = backup::name_before("recovery", &self.data, clock::now_s())?;
+        let kept = snapshot::name_before("recovery", &self.data, clock::now_s())?;
         let mut recovery = Recovery { premises, ..Recovery::of(&kept, mark) };
         recovery.reach(Phase::Copying)?;
         self.tell("stopping etcd and keeping a copy of its data").await;

@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow};
 
 use super::{StepError, membership, replace_etcd, restart, rollback, snap};
+use crate::backups::progress::Progress;
 use crate::clock;
-use crate::data::backup::{self, Progress};
+use crate::data::snapshot;
 use crate::etcd::{Channel, Minor, OldRecords, Version};
 use crate::host::{Installed, Snap, directory, disk, files};
 use crate::juju::{Status, Tools};
@@ -209,7 +210,7 @@ pub async fn save_snapshot(world: &World) -> Result<(), StepError> {
     let directory = state::before_upgrade();
     files::make_dir(&directory, 0o700).context("cannot create the directory for snapshots")?;
     let client = membership::own(world).await?;
-    let saved = backup::save(&client, &directory, clock::now_s(), &Progress::default()).await?;
+    let saved = snapshot::save(&client, &directory, clock::now_s(), &Progress::default()).await?;
     tracing::info!(path = %saved.path.display(), "saved a snapshot before the upgrade");
     // Sorted by name, and so by time.
     let all = files::list(&directory).context("cannot list the saved snapshots")?;

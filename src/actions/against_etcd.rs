@@ -10,7 +10,8 @@ use tokio::time::timeout;
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, once_recorded};
 use super::{defrag, maintain};
-use crate::data::backup::{self, Progress};
+use crate::backups::progress::Progress;
+use crate::data::snapshot;
 use crate::etcd::test_server::{
     Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
 };
@@ -130,7 +131,7 @@ fn a_snapshot_and_a_defragmentation_of_one_member_take_turns() {
         let exclusive = cluster.exclusively(&unit("etcd/0")).await.unwrap();
         let status = client.status().await.unwrap();
         let lock = client.lock_database(&status).await.unwrap().unwrap();
-        let mut saving = pin!(backup::save(client, home.path(), 0, &progress));
+        let mut saving = pin!(snapshot::save(client, home.path(), 0, &progress));
         let mut rolling = pin!(defrag::roll(&cluster, &exclusive, &tools));
         let (saved, rolled) = tokio::join!(timeout(KEPT_OUT, &mut saving), timeout(KEPT_OUT, &mut rolling));
         assert!(saved.is_err() && rolled.is_err(), "{saved:?} {rolled:?}");
@@ -139,7 +140,7 @@ fn a_snapshot_and_a_defragmentation_of_one_member_take_turns() {
         assert_eq!((saved.err().map(|error| error.to_string()), rolled.failure), (None, None));
 
         let before = client.confirm_quorum().await.unwrap();
-        backup::save(client, home.path(), 9, &progress).await.unwrap();
+        snapshot::save(client, home.path(), 9, &progress).await.unwrap();
         assert_eq!(client.confirm_quorum().await.unwrap(), before, "a snapshot writes no key");
     });
 }
@@ -216,7 +217,7 @@ fn a_full_cluster_takes_writes_again_after_maintenance() {
         let cluster = cluster(&servers, &pki);
         fill(&servers, |_| "key".to_owned()).await;
         let home = tempfile::tempdir().unwrap();
-        backup::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
+        snapshot::save(&cluster.client, home.path(), 0, &Progress::default()).await.unwrap();
         let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
         assert_eq!(report.failure, None, "{:?}", report.results);
         assert!(report.results["disarmed"].contains("NOSPACE on member "), "{:?}", report.results);

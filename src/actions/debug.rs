@@ -11,7 +11,7 @@ use time::OffsetDateTime;
 use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
-use crate::data::{archive, backup};
+use crate::data::archive;
 use crate::host::{self, disk, files};
 use crate::juju::Context;
 use crate::observe::{self, Local};

@@ -1,7 +1,7 @@
 //! `downgrade`: prepares the cluster for the previous minor version. etcd itself does that and nothing
 //! restarts; the units switch once an option names that version.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::{Deserialize, Serialize};

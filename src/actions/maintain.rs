@@ -1,7 +1,7 @@
 //! `maintain`: everything that a full database needs, in the only order that works: compact, defragment every
 //! member, disarm. Each part is safe to repeat, and so is the whole.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 

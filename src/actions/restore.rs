@@ -20,9 +20,10 @@ use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, target};
 use crate::act;
+use crate::backups::progress::Progress;
 use crate::clock;
-use crate::data::backup::{self, Progress};
 use crate::data::restoring::{swap, v2, v3};
+use crate::data::snapshot;
 use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
@@ -96,7 +97,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     };
 
     let world = call.look_again().await?.world;
-    let kept = backup::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
+    let kept = snapshot::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
     let Swap { journal, fence } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
@@ -218,7 +219,7 @@ async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<Pa
         "cannot save the old data: etcd does not answer; with skip-backup=true it is still kept beside the new data",
     )?;
     tools.progress(&format!("saving the current data in {}", target.display())).await;
-    Ok(backup::save(&client, target, clock::now_s(), &Progress::default()).await?.path)
+    Ok(snapshot::save(&client, target, clock::now_s(), &Progress::default()).await?.path)
 }
 
 /// Returns a warning if the old cluster stays open. That does not stop the restore, which is the way out of

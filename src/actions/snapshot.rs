@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use self::target::{Target, archive_results, telling};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
+use crate::backups::progress::Progress;
 use crate::clock;
-use crate::data::backup::{self, Progress, Saved, V2Source};
+use crate::data::snapshot::{self, Saved, V2Source};
 use crate::etcd::{Client, OnDisk};
 use crate::host::{self, Releases};
 use crate::juju::{Tools, UnitName};
@@ -55,7 +56,7 @@ async fn database(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
     let (client, warning) = source(look).await?;
     let target = Target::prepare(target)?;
     let progress = Progress::default();
-    let saving = backup::save(&client, &target.path, clock::now_s(), &progress);
+    let saving = snapshot::save(&client, &target.path, clock::now_s(), &progress);
     let saved = target.keep_if(telling(saving, &progress, tools).await)?;
     let Saved { path, bytes, sha256, snapshot } = saved;
     let mut results = archive_results(unit, &path, bytes, sha256);
@@ -118,7 +119,7 @@ async fn v2_store(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
         scratch: Path::new(COMMON).join(".v2-backup.partial"),
     };
     let target = Target::prepare(target)?;
-    let saving = backup::save_v2(&source, &target.path, clock::now_s());
+    let saving = snapshot::save_v2(&source, &target.path, clock::now_s());
     let saved = target.keep_if(telling(saving, "saving the v2 store", tools).await)?;
     let mut results = archive_results(unit, &saved.path, saved.bytes, saved.sha256);
     results.insert("snapshot.keys".to_owned(), keys.to_string());

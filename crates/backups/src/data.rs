@@ -2,8 +2,8 @@
 //! survivor's the only copy ([`recovering`]), and pack it for an operator ([`archive`]).
 
 pub mod archive;
-pub mod backup;
 pub mod packer;
 mod private;
 pub mod recovering;
 pub mod restoring;
+pub mod snapshot;

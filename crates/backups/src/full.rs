@@ -18,7 +18,7 @@ use super::names::{Full, Point, TimelineId};
 use super::progress::Progress;
 use super::store::Store;
 use super::{member, remembered, room, seal};
-use crate::data::backup::while_locked;
+use crate::data::snapshot::while_locked;
 use crate::etcd::{self, Client, SnapshotSummary};
 use crate::host::files;
 use crate::retry::time_to_copy;

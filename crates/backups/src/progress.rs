@@ -1,32 +1,46 @@
 //! What long work is doing, for whoever waits for it.
 
-use std::cell::{Cell, RefCell};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The last thing that the work has said.
-#[derive(Debug, Default, derive_more::Display)]
-#[display("{}", text.borrow())]
-pub struct Progress {
-    text: RefCell<String>,
-    /// The phase that it has last measured, and when that began.
-    phase: Cell<Option<(&'static str, Instant)>>,
+/// The last thing that the work has said. Its clones share that, also across threads.
+#[derive(Debug, Default, Clone)]
+pub struct Progress(Arc<Mutex<Said>>);
+
+#[derive(Debug, Default)]
+struct Said {
+    text: String,
+    /// The phase that was last measured, and when it began.
+    phase: Option<(&'static str, Instant)>,
 }
 
 impl Progress {
-    pub fn say(&self, text: impl Into<String>) {
-        self.text.replace(text.into());
+    fn said(&self) -> MutexGuard<'_, Said> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `uploading: 20 of 300 MiB, about 14 s left`
+    pub fn say(&self, text: impl Into<String>) {
+        self.said().text = text.into();
+    }
+
+    /// Says `uploading: 20 of 300 MiB, about 14 s left`.
     pub fn bytes(&self, phase: &'static str, done: u64, total: u64) {
         self.count(phase, done >> 20, total >> 20, "MiB");
     }
 
-    /// The same in any unit.
+    /// Says how far a phase has come, in any unit.
     pub fn count(&self, phase: &'static str, done: u64, total: u64, unit: &str) {
-        let since = self.phase.get().filter(|(last, _)| *last == phase).map_or_else(Instant::now, |it| it.1);
-        self.phase.set(Some((phase, since)));
-        self.say(format!("{phase}: {done} of {total} {unit}{}", left(since.elapsed(), done, total)));
+        let mut said = self.said();
+        let since = said.phase.filter(|(last, _)| *last == phase).map_or_else(Instant::now, |it| it.1);
+        let text = format!("{phase}: {done} of {total} {unit}{}", left(since.elapsed(), done, total));
+        *said = Said { text, phase: Some((phase, since)) };
+    }
+}
+
+impl fmt::Display for Progress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.said().text)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, Contents};
 use crate::host::directory::Workshop;
-use crate::host::{disk, files};
+use crate::host::disk;
 use crate::juju::Tools;
 use crate::observe;
 use crate::world::World;

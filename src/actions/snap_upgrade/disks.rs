@@ -4,7 +4,6 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::act;
 use crate::host::{directory, disk, package};
 use crate::paths::DATA;
 use crate::world::room::{self, SPARE_BYTES};

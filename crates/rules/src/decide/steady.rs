@@ -5,7 +5,7 @@ use super::backups;
 use super::reports::status;
 use super::server::ports;
 use crate::etcd::{Member, Permission};
-use crate::world::{Etcd, Health, Host, Membership};
+use crate::world::{Etcd, Host, Membership};
 
 /// The voters, if nothing here gives a rule anything to do or to report.
 pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member]> {

@@ -8,8 +8,8 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 
 pub use super::v3::{Built, Member};
-use crate::data::backup::etcdctl_backup;
 use crate::data::private;
+use crate::data::snapshot::etcdctl_backup;
 use crate::etcd::{Client, ClusterId};
 
 /// Turns the data directory `backup` into a new one in `data`, as [`build`](super::v3::build) does with a

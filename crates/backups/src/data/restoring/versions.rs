@@ -44,8 +44,9 @@ mod tests {
     use super::super::archive::{self, Content};
     use super::super::v3;
     use super::*;
-    use crate::data::backup::{self, Progress};
+    use crate::data::snapshot;
     use crate::etcd::test_server::{Binaries, Pki, Server, binaries, settings};
+    use crate::progress::Progress;
 
     #[test]
     fn snapshots_of_newer_versions_are_refused() {
@@ -79,7 +80,7 @@ mod tests {
                 server.client.put(b"kept", b"here").await.unwrap();
                 adopts(&of.version, &Path::new(&server.settings.data_dir).join("member")).await;
                 server.client.put(b"applied", b"too").await.unwrap();
-                let saved = backup::save(&server.client, home.path(), 1_709_210_096, &Progress::default())
+                let saved = snapshot::save(&server.client, home.path(), 1_709_210_096, &Progress::default())
                     .await
                     .unwrap();
                 drop(server);

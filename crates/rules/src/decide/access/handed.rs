@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use super::trust;
 use crate::decide::certificates::client_certificates;
 use crate::decide::delay::Delay;
-use crate::decide::wording;
 use crate::relations::Endpoint;
 use crate::relations::access::{Holder, Ledger, earlier};
 use crate::relations::certificates::Pair;

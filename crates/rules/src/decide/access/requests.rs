@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use super::handed::knows_its_relations;
 use super::{trust, users};
-use crate::decide::wording;
 use crate::etcd::ROOT;
 use crate::options::{ALL, OWN_KEYS, overlap};
 use crate::relations::access::{Grant, Holder, Ledger, earlier, successor};

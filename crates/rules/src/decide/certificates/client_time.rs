@@ -5,7 +5,7 @@
 //! that, and compares it only with its own clock.
 
 use crate::decide::delay::Delay;
-use crate::decide::{Next, Waiting, wording};
+use crate::decide::{Next, Waiting};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
 use crate::relations::gates::{Anchor, generation};

@@ -3,7 +3,6 @@
 //! joins, leaves or is upgraded; locks make it one at a time.
 
 use crate::decide::Next;
-use crate::etcd::Member;
 use crate::reason::Warning;
 use crate::step::{Step, StepKind};
 use crate::world::World;
@@ -50,7 +49,7 @@ mod tests {
     use crate::world::{Health, Reading};
 
     /// The first member is the raft leader, and it is 03:33.
-    fn fragmented(own: u32, members: &[Member]) -> World {
+    fn fragmented(own: u32, members: &[crate::etcd::Member]) -> World {
         let mut w = settled(own, members);
         w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("03:00");
         w.etcd.fragmented = members.iter().map(|one| one.id).collect();

@@ -4,7 +4,7 @@
 //! investigate.
 
 use super::upgrade;
-use crate::etcd::{Member, Version};
+use crate::etcd::Version;
 use crate::host::Offer;
 use crate::options::WantedChannel;
 use crate::relations::rollout::Rollout;

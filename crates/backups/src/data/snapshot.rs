@@ -4,13 +4,10 @@
 mod v2;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -18,11 +15,11 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
-use time::OffsetDateTime;
 
 use crate::data::packer::Packer;
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
 use crate::host::{directory, disk, files};
+use crate::progress::Progress;
 use crate::retry::time_to_copy;
 use crate::times;
 use crate::tls::hex;
@@ -58,31 +55,6 @@ pub struct Saved<T = SnapshotSummary> {
 
 /// Size and SHA-256 of files by their names in an archive.
 type Content = BTreeMap<String, (u64, String)>;
-
-/// How far a snapshot has got, for showing progress.
-#[derive(Debug, Clone, Default)]
-pub struct Progress(Arc<Counters>);
-
-#[derive(Debug, Default)]
-struct Counters {
-    bytes: AtomicU64,
-    total: AtomicU64,
-    checking: AtomicBool,
-}
-
-impl Progress {
-    fn set(&self, bytes: u64) {
-        self.0.bytes.store(bytes, Ordering::Relaxed);
-    }
-}
-
-impl fmt::Display for Progress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mib = |counter: &AtomicU64| counter.load(Ordering::Relaxed) >> 20;
-        let what = if self.0.checking.load(Ordering::Relaxed) { "checked" } else { "saved" };
-        write!(f, "{what} {} of {} MiB", mib(&self.0.bytes), mib(&self.0.total))
-    }
-}
 
 /// An unfinished file or directory, deleted when dropped; once it has its final name there is nothing to
 /// delete.
@@ -127,10 +99,10 @@ pub async fn while_locked<T>(client: &Client, saving: impl Future<Output = Resul
 async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
     let partial = Partial(directory.join(PARTIAL));
     partial.remove().with_context(|| cannot_write(directory))?;
+    progress.say("saving the snapshot");
     let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
     let total = stream.bytes();
     check_space(total, directory)?;
-    progress.0.total.store(total, Ordering::Relaxed);
     let limit = time_to_copy(total);
     let written = tokio::time::timeout(limit, write(stream, &partial.0, now_s, progress))
         .await
@@ -183,7 +155,7 @@ async fn write(
     let mut gzip = create(path)?;
     let bytes = stream.bytes();
     gzip.write_all(header(bytes, now_s).as_bytes())?;
-    let snapshot = stream.save(&mut gzip, |bytes| progress.set(bytes)).await?;
+    let snapshot = stream.save(&mut gzip, |done| progress.bytes("saving the snapshot", done, bytes)).await?;
     let zeros = bytes.next_multiple_of(BLOCK) - bytes + 2 * BLOCK;
     io::copy(&mut io::repeat(0).take(zeros), &mut gzip)?;
     tokio::task::spawn_blocking(move || finish(gzip)).await??;
@@ -219,8 +191,6 @@ fn header(bytes: u64, now_s: u64) -> tar::Header {
 
 /// Success depends on what is on the disk, not on what was sent there.
 async fn read_again(path: &Path, snapshot: &SnapshotSummary, progress: &Progress) -> Result<(u64, String)> {
-    progress.set(0);
-    progress.0.checking.store(true, Ordering::Relaxed);
     let (path, progress) = (path.to_owned(), progress.clone());
     let checked = tokio::task::spawn_blocking(move || check(&path, &progress)).await?;
     let (found, archive) = checked.context("cannot read the archive back")?;
@@ -240,15 +210,16 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
     for entry in archive.entries()? {
         let entry = entry?;
         let name = entry.path()?.display().to_string();
-        found.insert(name, hashed(entry, progress)?);
+        let total = entry.size();
+        found.insert(name, hashed(entry, |done| progress.bytes("checking the snapshot", done, total))?);
     }
     // The end of the gzip stream, with its checksum, comes after what tar reads.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
-    Ok((found, hashed(File::open(path)?, &Progress::default())?))
+    Ok((found, hashed(File::open(path)?, drop)?))
 }
 
 /// Size and SHA-256 of all that can be read.
-fn hashed(from: impl Read, progress: &Progress) -> io::Result<(u64, String)> {
+fn hashed(from: impl Read, tell: impl Fn(u64)) -> io::Result<(u64, String)> {
     let mut from = BufReader::with_capacity(BUFFER, from);
     let (mut hash, mut bytes) = (Sha256::new(), 0);
     loop {
@@ -256,7 +227,7 @@ fn hashed(from: impl Read, progress: &Progress) -> io::Result<(u64, String)> {
             0 => return Ok((bytes, hex(&hash.finalize()))),
             count => bytes += count,
         }
-        progress.set(bytes);
+        tell(bytes);
     }
 }
 

@@ -5,7 +5,6 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -102,7 +101,7 @@ fn pack(from: &Path, to: &Path, now_s: u64) -> Result<Content> {
             header.set_mode(0o600);
             header.set_mtime(now_s);
             tar.append_data(&mut header, &name, File::open(&path)?)?;
-            packed.insert(name, hashed(File::open(path)?, &Progress::default())?);
+            packed.insert(name, hashed(File::open(path)?, drop)?);
         }
     }
     ensure!(packed.keys().any(|name| name.ends_with(".wal")), "etcdctl wrote no log");

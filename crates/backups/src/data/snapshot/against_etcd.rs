@@ -34,7 +34,7 @@ async fn a_snapshot_is_complete_and_private() {
         assert_eq!((meta.permissions().mode() & 0o7777, meta.size()), (0o600, saved.bytes));
         let sum = Command::new("sha256sum").arg(&saved.path).output().unwrap().stdout;
         assert!(String::from_utf8(sum).unwrap().starts_with(&saved.sha256));
-        assert!(progress.to_string().starts_with("checked 1 of 1 MiB"), "{progress}");
+        assert!(progress.to_string().starts_with("checking the snapshot: 1 of 1 MiB"), "{progress}");
 
         let listed = Command::new("tar").arg("-tzf").arg(&saved.path).output().unwrap();
         assert_eq!(String::from_utf8(listed.stdout).unwrap(), "./db\n", "{:?}", listed.stderr);
