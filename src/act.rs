@@ -91,7 +91,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::WriteCredentials(credentials) => Ok(files::write_credentials(credentials, world)?),
         Step::WriteTrusted { authorities: pem, restart } => Ok(files::write_trusted(pem, *restart, world)?),
         Step::MakeGeneration(server_ca) => Ok(access::make_authorities(server_ca, world)?),
-        Step::WriteGates(change) => Ok(access::write_gates(change, world)?),
+        Step::WritePortTrust(change) => Ok(access::write_port_trust(change, world)?),
         Step::WriteRevoked(serials) => Ok(access::write_revoked(serials)?),
         Step::ChangeUsers(changes) => access::change_users(changes, world).await,
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),

@@ -5,7 +5,7 @@
 use std::fs;
 
 use crate::backups::names::{Drill, Full, Origin, Point, Segment, TimelineId};
-use crate::backups::seal::Keys;
+use crate::backups::pack::Keys;
 use crate::backups::segment;
 use crate::data::restoring::archive;
 use crate::etcd::{self, Change, Revision, Survey};

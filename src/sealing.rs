@@ -73,7 +73,7 @@ fn keep_copy(key: &str) {
 pub(crate) async fn write(world: &World, changes: &Changes, tools: &Tools) -> Result<()> {
     let Some(relation) = world.peers.relation.as_ref().filter(|_| !changes.is_empty()) else { return Ok(()) };
     let may_seal = |name: &str| {
-        world.juju.version.has_secrets() && (world.peers.ledger.is_in_use || name == access::KEY)
+        world.juju.version.has_secrets() && (world.peers.access.is_in_use || name == access::KEY)
     };
     let mut changes = changes.clone();
     for (name, value) in &mut changes {

@@ -14,25 +14,25 @@ use crate::etcd::UserChange;
 use crate::host::files;
 use crate::issuing;
 use crate::paths::COMMON;
-use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
-use crate::relations::gates::Trust;
+use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
+use crate::relations::port_trust::Trust;
 use crate::state::{self, StateFile};
 use crate::tls;
-use crate::world::{GateChange, GateDraft, GateRecord, World};
+use crate::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
 
 pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {
     let draft =
-        Some(GateDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
-    StateFile::Gates.write_record(&GateRecord { draft, ..world.host.gates.record.clone() })
+        Some(CaDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
+    StateFile::PortTrust.write_record(&PortTrustRecord { draft, ..world.host.port_trust.record.clone() })
 }
 
 /// The mark for the restart comes first, and the record last: etcd's configuration names the files only once the
 /// record says that they are there.
-pub(super) fn write_gates(change: &GateChange, world: &World) -> Result<()> {
+pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Result<()> {
     if change.restart {
         mark_restart(world)?;
     }
-    if world.host.gates.revoked.as_ref() != Some(&change.record.revoked) {
+    if world.host.port_trust.revoked.as_ref() != Some(&change.record.revoked) {
         write_revoked(&change.record.revoked)?;
     }
     for (path, text) in [PEERS, CLIENTS].into_iter().zip(&change.files) {
@@ -44,7 +44,7 @@ pub(super) fn write_gates(change: &GateChange, world: &World) -> Result<()> {
         write(&format!("{COMMON}/client.key"), &client.key, 0o600)?;
         write(&format!("{COMMON}/client.crt"), &client.certificate, 0o644)?;
     }
-    StateFile::Gates.write_record(&change.record)
+    StateFile::PortTrust.write_record(&change.record)
 }
 
 /// The copy comes first, since systemd puts that in the place of a list that differs.

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 
 use crate::host::{self, directory, files, record};
-use crate::paths::backups::{MEMORY, REPORTS, SETTINGS, SPOOL, STANDING, WAITING, WORK};
+use crate::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, WAITING, WORK};
 use crate::world::backups::{Location, Settings};
 
 pub(super) async fn start(settings: &Settings) -> Result<()> {
@@ -18,7 +18,7 @@ pub(super) async fn start(settings: &Settings) -> Result<()> {
         move_log(WAITING, WORK)?;
         drop_waiting_log()?;
         // Its last report was about other settings.
-        files::remove_if_exists(Path::new(REPORTS).join(STANDING))?;
+        files::remove_if_exists(Path::new(REPORTS).join(REPORT))?;
         record::write(SETTINGS, settings)
     };
     // Tried without the directory: a share that hangs would hold up the hook.

@@ -13,7 +13,7 @@ use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
 use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
-use crate::host::directory::Workshop;
+use crate::host::directory::ScratchDir;
 use crate::host::{Release, Releases, disk, files};
 use crate::juju::Proxies;
 use crate::options::{Checksum, ReleaseSource, WantedRelease};
@@ -44,7 +44,7 @@ pub async fn prepare(wanted: &WantedRelease, proxies: &Proxies, releases: &Relea
     let home = releases.home();
     let cannot_use = || format!("cannot use {}", home.display());
     files::make_missing_dir(home, 0o755).with_context(cannot_use)?;
-    let incoming = Workshop::open(home.join(INCOMING)).with_context(cannot_use)?;
+    let incoming = ScratchDir::open(home.join(INCOMING)).with_context(cannot_use)?;
     disk::check(home, USUAL_BYTES + SPARE_BYTES, "free some space")?;
     let (archive, programs) = (incoming.path().join("archive"), incoming.path().join("programs"));
     files::make_dir(&programs, 0o755).with_context(cannot_use)?;

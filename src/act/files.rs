@@ -16,7 +16,7 @@ use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
 use crate::state::healed::Healed;
 use crate::state::{self, StateFile};
-use crate::world::{Credentials, GateRecord, Leftover, LeftoverKind, Place, Service, SetAside, World};
+use crate::world::{Credentials, Leftover, LeftoverKind, Place, PortTrustRecord, Service, SetAside, World};
 
 /// The service is recognized by its program and does nothing without it, so the program is removed last.
 const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";
@@ -29,11 +29,11 @@ pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Res
     put("ca.crt", &credentials.ca, 0o644)?;
     put("server.key", &credentials.server_key, 0o600)?;
     put("server.crt", &credentials.server_certificate, 0o644)?;
-    let record = &world.host.gates.record;
+    let record = &world.host.port_trust.record;
     if record.shared.is_some() {
         // The two files have the charm's own pair.
-        return StateFile::Gates
-            .write_record(&GateRecord { shared: Some(credentials.shared()), ..record.clone() });
+        return StateFile::PortTrust
+            .write_record(&PortTrustRecord { shared: Some(credentials.shared()), ..record.clone() });
     }
     put("client.key", &credentials.client_key, 0o600)?;
     put("client.crt", &credentials.client_certificate, 0o644)

@@ -27,7 +27,7 @@ use crate::world::room::SPARE_BYTES;
 use crate::world::{Host, World};
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
-const WORKSHOP: &str = "/run/etcd-charm.private";
+const SCRATCH_DIR: &str = "/run/etcd-charm.private";
 
 /// Everything that is needed, collected before anything is changed.
 pub(crate) struct Rebuild<'a> {
@@ -156,7 +156,7 @@ impl<'a> Rebuild<'a> {
         self.keep_log().await;
         self.tell("removing the other members from this unit's data and raising its revision").await;
         let programs = host::etcd_programs();
-        recovering::leave_alone(&programs, &self.data, Path::new(WORKSHOP), revision, self.patience())
+        recovering::leave_alone(&programs, &self.data, Path::new(SCRATCH_DIR), revision, self.patience())
             .await?;
         self.tell("starting etcd as a cluster of one with this unit's data").await;
         self.start_with(&self.alone).await

@@ -14,13 +14,13 @@ use super::snapshot::target::telling;
 use crate::backups::full::Taker;
 use crate::backups::listing::{self, Depth};
 use crate::backups::names::{ACCEPTED, LOST};
+use crate::backups::pack::Keys;
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
-use crate::backups::seal::Keys;
 use crate::backups::store::Store;
 use crate::backups::{drill, flaws, history, kinship, member, remembered};
 use crate::etcd::Client;
-use crate::host::directory::Workshop;
+use crate::host::directory::ScratchDir;
 use crate::host::{self, record};
 use crate::juju::Tools;
 use crate::options::KeyPlace;
@@ -53,14 +53,19 @@ impl Opened<'_> {
         member::connect(Path::new(COMMON), self.settings.cluster).await
     }
 
-    fn taker<'a>(&'a self, client: &'a Client, workshop: &'a Workshop, progress: &'a Progress) -> Taker<'a> {
-        let (work, workshop) = (Path::new(backups::WORK), workshop.path());
+    fn taker<'a>(
+        &'a self,
+        client: &'a Client,
+        scratch_dir: &'a ScratchDir,
+        progress: &'a Progress,
+    ) -> Taker<'a> {
+        let (work, scratch_dir) = (Path::new(backups::WORK), scratch_dir.path());
         Taker {
             settings: self.settings,
             store: &self.store,
             client,
             work,
-            workshop,
+            scratch_dir,
             progress,
             accepts_loss: false,
         }
@@ -109,9 +114,9 @@ impl Opened<'_> {
     }
 }
 
-pub(super) fn workshop() -> Result<Workshop> {
+pub(super) fn scratch_dir() -> Result<ScratchDir> {
     let path = Path::new(backups::WORK).join("action");
-    Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))
+    ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Otherwise the service's report is outdated for some seconds, which is no failure of the action.
@@ -151,12 +156,13 @@ pub(crate) struct Create {
 }
 
 pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
-    let (opened, workshop, progress) = (Opened::of(host)?, workshop()?, Progress::default());
+    let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
     let source = listing::source(&opened.store, &opened.settings.source, Depth::SinceLastFull).await?;
     let is_missing = remembered::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
     ensure!(parameters.accept_loss || !is_missing, "{}", kinship::MISSING);
     let client = opened.client().await?;
-    let taker = Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &workshop, &progress) };
+    let taker =
+        Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &scratch_dir, &progress) };
     let full = telling(Box::pin(taker.take()), &progress, tools).await?;
     let mut accepted = if parameters.accept_loss { opened.accept_loss().await? } else { Vec::new() };
     accepted.extend(
@@ -186,17 +192,17 @@ pub(crate) struct Verify {
 }
 
 pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
-    let (opened, workshop, progress) = (Opened::of(host)?, workshop()?, Progress::default());
+    let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
     let keys = opened.keys(&parameters.identity, tools).await?;
     let client = opened.client().await?;
     let rebuild = Rebuild {
         store: &opened.store,
         keys: &keys,
         etcd: (&host::etcd_programs(), &client.status().await?.version),
-        workshop: workshop.path(),
+        scratch_dir: scratch_dir.path(),
         progress: &progress,
     };
-    let drilling = Box::pin(drill::run(&rebuild, opened.taker(&client, &workshop, &progress)));
+    let drilling = Box::pin(drill::run(&rebuild, opened.taker(&client, &scratch_dir, &progress)));
     let drilled = telling(drilling, &progress, tools).await.context("the drill could not run")?;
     tell_service();
     let results = Results::from([

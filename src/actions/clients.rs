@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::report::{Report, Results};
 use crate::decide::access::people;
 use crate::juju::Tools;
-use crate::relations::access::{Grant, Holder, Ledger};
-use crate::relations::gates::Anchor;
+use crate::relations::access::{AccessList, Grant, Holder};
+use crate::relations::port_trust::Anchor;
 use crate::world::World;
 use crate::{sealing, tls};
 
@@ -17,11 +17,11 @@ pub(crate) struct Revoke {
 }
 
 pub(super) fn list(world: &World) -> Report {
-    let grants = world.peers.ledger.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
+    let grants = world.peers.access.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
     let mut lines: Vec<String> = grants.map(|(key, grant)| line(world, &grant.handle(key), grant)).collect();
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
-    if world.host.gates.admits(&Anchor::ServerCaForClients) {
+    if world.host.port_trust.admits(&Anchor::ServerCaForClients) {
         lines.push("and anybody with a certificate from the server CA".to_owned());
     }
     results.insert("output".to_owned(), lines.join("\n"));
@@ -56,7 +56,7 @@ pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Resu
 }
 
 /// Takes effect when the action ends.
-pub(super) async fn record(world: &World, ledger: &Ledger, tools: &Tools) -> Result<()> {
-    let written = sealing::write(world, &ledger.write(), tools).await;
+pub(super) async fn record(world: &World, access: &AccessList, tools: &Tools) -> Result<()> {
+    let written = sealing::write(world, &access.write(), tools).await;
     written.context("cannot record it in Juju; run the action again on the leader")
 }

@@ -18,7 +18,7 @@ use crate::observe::{self, Local};
 use crate::paths::{COMMON, DATA};
 use crate::times;
 use crate::tls::{Certificate, key_matches};
-use crate::world::{Credentials, Gates, Host, Membership};
+use crate::world::{Credentials, Host, Membership, PortTrust};
 use crate::{clock, etcd, state};
 
 /// Lines of the service's log.
@@ -51,7 +51,11 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
     let (etcd, certificates, config) = match look {
         Ok(look) => {
             let config = look.host.config_text().unwrap_or("there is none\n").to_owned();
-            (members(look).await, certificates(look.host.credentials.as_ref()) + &gates(&look.host), config)
+            (
+                members(look).await,
+                certificates(look.host.credentials.as_ref()) + &port_trust(&look.host),
+                config,
+            )
         }
         Err(error) => {
             let why = format!("cannot inspect this machine: {error:#}\n");
@@ -156,8 +160,8 @@ fn certificates(credentials: Option<&Credentials>) -> String {
     text
 }
 
-fn gates(host: &Host) -> String {
-    let Gates { files: [peers, clients], member, client, revoked, .. } = &host.gates;
+fn port_trust(host: &Host) -> String {
+    let PortTrust { files: [peers, clients], member, client, revoked, .. } = &host.port_trust;
     let client = client.as_ref().map_or("", |pair| &pair.certificate);
     let all = [("peer-ca.crt", peers.as_str()), ("client-ca.crt", clients), ("client.crt", client)];
     let chain = |(name, pem)| {

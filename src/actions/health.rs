@@ -14,8 +14,8 @@ use crate::host;
 use crate::juju::Status;
 use crate::observe::{self, Local};
 use crate::reconcile::{fast_path, remembered};
-use crate::relations::gates::Anchor;
-use crate::world::backups::Standing;
+use crate::relations::port_trust::Anchor;
+use crate::world::backups::BackupReport;
 use crate::world::{Etcd, Health, Membership, OwnServer};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
@@ -147,7 +147,7 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
     let state = if service.is_well(now_s) { "ok" } else { "starting: the store is not confirmed yet" };
     let mut all = vec![("state", service.trouble(now_s).unwrap_or(state.to_owned()))];
     all.extend(service.settings.as_ref().map(|settings| ("store", settings.location.to_string())));
-    if let Some(Standing { last_backup, log, last_drill, .. }) = service.standing.clone() {
+    if let Some(BackupReport { last_backup, log, last_drill, .. }) = service.report.clone() {
         all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);
     }
     all
@@ -155,7 +155,7 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
 
 /// Whom this unit's ports trust, and what `by_role` would cost or does.
 fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
-    let has_server_ca = |server_ca| look.host.gates.admits(&server_ca);
+    let has_server_ca = |server_ca| look.host.port_trust.admits(&server_ca);
     let own = if look.host.restart_due.is_some() {
         "own authority, from the pending restart on"
     } else {

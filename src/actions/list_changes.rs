@@ -3,9 +3,9 @@
 use anyhow::{Context as _, Error, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::backups::{Opened, workshop};
+use super::backups::{Opened, scratch_dir};
 use super::report::{Report, Results};
-use super::restore::stored::Wish;
+use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
 use crate::backups::bursts::{Burst, Bursts};
 use crate::backups::progress::Progress;
@@ -51,14 +51,15 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     ensure!(since_ms < until_ms.min(clock::now_ms()), "since: it must be in the past, and before until");
     let (opened, progress) = (Opened::of(&world.host)?, Progress::default());
     let keys = opened.keys(&given.identity, tools).await?;
-    let (source, living) = Wish::latest(&given.source).source(&opened, world).await?;
+    let (source, living) = StoredState::latest(&given.source).source(&opened, world).await?;
     let histories = history::all(&source);
     let window = since_ms..=until_ms;
     let found = changes::find(&histories, &window, living.map(|it| it.revision));
     let changes::Found { segments, gaps } = found.map_err(Error::msg)?;
 
-    let (workshop, mut bursts) = (workshop()?, Bursts::new(selection.clone()));
-    let reader = Reader { store: &opened.store, keys: &keys, workshop: workshop.path(), progress: &progress };
+    let (scratch_dir, mut bursts) = (scratch_dir()?, Bursts::new(selection.clone()));
+    let reader =
+        Reader { store: &opened.store, keys: &keys, scratch_dir: scratch_dir.path(), progress: &progress };
     let reading = reader.each_revision(&source.name, &segments, |revision| {
         if window.contains(&revision.at_ms) {
             bursts.add(&revision);
@@ -78,7 +79,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
             lines.push("That burst may have begun earlier: look further back with since=.".to_owned());
         }
         results.insert("revision-before".to_owned(), before.to_string());
-        let more = Wish::words(&given.source, &given.identity);
+        let more = StoredState::words(&given.source, &given.identity);
         let next =
             |keys| format!("juju run {} restore-keys {keys} revision={before}{more} --wait=30m", world.unit);
         results.extend(largest.lost().parameter().map(|keys| ("next".to_owned(), next(keys))));

@@ -78,8 +78,8 @@ async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &To
     let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
     let (ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
     let pair = issuing::client(&ca, name, Some(until_s))?;
-    let ledger = people::with_certificate(world, name, &pair.certificate);
-    clients::record(world, &ledger, tools).await?;
+    let access = people::with_certificate(world, name, &pair.certificate);
+    clients::record(world, &access, tools).await?;
     Ok(pair)
 }
 

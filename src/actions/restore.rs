@@ -15,7 +15,7 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
 use self::attached::{Attached, KUBERNETES, Origin};
-use self::stored::Wish;
+use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, target};
@@ -47,7 +47,7 @@ pub(crate) struct Parameters {
     skip_backup: bool,
     skip_hash_check: bool,
     #[serde(flatten)]
-    wish: Wish,
+    stored_state: StoredState,
 }
 
 impl Default for Parameters {
@@ -57,7 +57,7 @@ impl Default for Parameters {
             target: HOME.to_owned(),
             skip_backup: true,
             skip_hash_check: false,
-            wish: Wish::default(),
+            stored_state: StoredState::default(),
         }
     }
 }
@@ -67,7 +67,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     if parameters.check {
         return check::run(
             &world,
-            Origin::of(&parameters.wish, parameters.skip_hash_check, &world, tools).await?,
+            Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?,
             tools,
         )
         .await;
@@ -76,7 +76,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     if let Some(why) = restore_plan::why_not_here(&world) {
         bail!(why);
     }
-    let origin = Origin::of(&parameters.wish, parameters.skip_hash_check, &world, tools).await?;
+    let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
     if let Some(why) = restore_plan::why_not(&world) {
         bail!(why);
     }
@@ -201,7 +201,7 @@ async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> 
         revision: plan.revision,
         patience: time_to_copy(attached.content.bytes()),
     };
-    let data = attached.workshop.path().join("data");
+    let data = attached.scratch_dir.path().join("data");
     let Some(backup) = attached.v2_store() else {
         return Ok((data.clone(), v3::build(&member, &attached.database(), &data).await?));
     };

@@ -10,9 +10,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::backups::{Opened, workshop};
+use super::backups::{Opened, scratch_dir};
 use super::report::{Report, Results};
-use super::restore::stored::Wish;
+use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
 use crate::backups::progress::Progress;
 use crate::backups::put_back::{Fate, Preview, Receipts, Sizes, Undo};
@@ -36,7 +36,7 @@ pub(crate) struct Parameters {
     confirm: bool,
     undo: bool,
     #[serde(flatten)]
-    wish: Wish,
+    stored_state: StoredState,
 }
 
 /// One run of the action.
@@ -45,7 +45,7 @@ struct Run<'a> {
     given: &'a Parameters,
     selection: Selection,
     client: Client,
-    workshop: &'a Path,
+    scratch_dir: &'a Path,
     progress: &'a Progress,
     tools: &'a Tools,
 }
@@ -57,14 +57,16 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         "say which keys: prefix= or namespace=; the action list-changes finds them"
     );
     ensure!(
-        given.wish.names_a_state()?,
+        given.stored_state.names_a_state()?,
         "say from when: revision= or time=; the action list-changes finds it"
     );
     let client = Opened::of(&world.host)?.client().await?.with_timeout(PATIENCE);
-    let (workshop, progress) = (workshop()?, Progress::default());
-    let run = Run { world, given, selection, client, workshop: workshop.path(), progress: &progress, tools };
+    let (scratch_dir, progress) = (scratch_dir()?, Progress::default());
+    let run =
+        Run { world, given, selection, client, scratch_dir: scratch_dir.path(), progress: &progress, tools };
     let work = async {
-        let rebuilt = given.wish.keys(world, &run.selection, run.workshop, run.progress, tools).await;
+        let rebuilt =
+            given.stored_state.keys(world, &run.selection, run.scratch_dir, run.progress, tools).await;
         let (revision, warning) = rebuilt.context("nothing was changed")?;
         let mut report = if given.undo { run.undo(revision).await? } else { run.put(revision).await? };
         report.results.insert("source-revision".to_owned(), revision.to_string());
@@ -103,7 +105,7 @@ impl Run<'_> {
     /// The command that repeats this one for that revision, with more parameters.
     fn command(&self, revision: i64, more: &str) -> String {
         let (unit, keys) = (&self.world.unit, self.selection.parameter().unwrap_or_default());
-        let store = self.given.wish.own_words();
+        let store = self.given.stored_state.own_words();
         format!(
             "juju run {unit} restore-keys {keys} revision={revision}{store}{more} confirm=true --wait=30m"
         )
@@ -117,10 +119,10 @@ impl Run<'_> {
 
     /// Rebuilds the keys as this cluster had them at a revision, and returns their directory.
     async fn rebuild_own(&self, revision: i64) -> Result<PathBuf> {
-        let (directory, wish) =
-            (self.workshop.join(revision.to_string()), self.given.wish.of_this_cluster(revision));
+        let (directory, stored_state) =
+            (self.scratch_dir.join(revision.to_string()), self.given.stored_state.of_this_cluster(revision));
         std::fs::create_dir(&directory)?;
-        wish.keys(self.world, &self.selection, &directory, self.progress, self.tools).await?;
+        stored_state.keys(self.world, &self.selection, &directory, self.progress, self.tools).await?;
         Ok(directory)
     }
 
@@ -130,7 +132,7 @@ impl Run<'_> {
             batch.iter().for_each(|(then, now)| preview.add(then, Fate::of(then, now.as_ref(), overwrite)));
             Ok(())
         };
-        self.each_batch(self.workshop, "comparing the keys", seen, note).await?;
+        self.each_batch(self.scratch_dir, "comparing the keys", seen, note).await?;
         let own = self.client.status().await?;
         let sizes = Sizes {
             in_use: own.db_in_use_bytes.unsigned_abs(),
@@ -206,7 +208,7 @@ impl Run<'_> {
             Ok(())
         };
         let again = "not all keys are back; run the same command again";
-        self.each_batch(self.workshop, "putting the keys back", seen, write).await.context(again)?;
+        self.each_batch(self.scratch_dir, "putting the keys back", seen, write).await.context(again)?;
         too_large.map_or(Ok(()), |key| {
             Err(anyhow!(
                 "keys such as {key} are too large for a guarded request, and are not back; all others are"
@@ -240,7 +242,7 @@ impl Run<'_> {
             Ok(())
         };
         let again = "not all keys are taken back; run the same command again";
-        self.each_batch(self.workshop, "comparing the keys", 0, delete).await.context(again)?;
+        self.each_batch(self.scratch_dir, "comparing the keys", 0, delete).await.context(again)?;
         let count = overwritten.values().map(|keys| keys.len() as u64).sum::<u64>();
         let output = format!(
             "Of the keys that were put back and have not changed since:\n  {created} were absent, and are deleted\n  {count} were overwritten, and get their earlier values"

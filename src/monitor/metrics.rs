@@ -5,15 +5,15 @@ use super::health;
 use crate::clock;
 use crate::host::record;
 use crate::paths::COMMON;
-use crate::paths::backups::{REPORTS, STANDING};
+use crate::paths::backups::{REPORT, REPORTS};
 use crate::tls::{self, Certificate};
 use crate::world::InstalledCertificates;
-use crate::world::backups::Standing;
+use crate::world::backups::BackupReport;
 
 /// What the metrics are made of.
 struct Facts {
     has_store: bool,
-    standing: Option<Standing>,
+    report: Option<BackupReport>,
     /// Each with the name of its file.
     certificates: Vec<(&'static str, Certificate)>,
 }
@@ -29,7 +29,7 @@ pub(super) fn now(has_store: bool) -> String {
     let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
     let facts = Facts {
         has_store,
-        standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
+        report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
         certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
     };
     let healthy =
@@ -48,14 +48,14 @@ fn gauge((name, help, value): (&str, &str, Option<u64>)) -> Option<String> {
 }
 
 fn backups(facts: &Facts, now_s: u64) -> String {
-    let standing = facts.standing.as_ref().filter(|_| facts.has_store);
-    let figures = standing.map(|standing| &standing.figures);
+    let report = facts.report.as_ref().filter(|_| facts.has_store);
+    let figures = report.map(|report| &report.figures);
     let (since, drill) = (|at_s: u64| now_s.saturating_sub(at_s), figures.and_then(|it| it.drill));
-    let is_up = facts.has_store.then(|| standing.is_some_and(|it| it.is_fresh(now_s)));
+    let is_up = facts.has_store.then(|| report.is_some_and(|it| it.is_fresh(now_s)));
     let all = [
         ("backups_configured", "Whether there is a store for backups.", Some(facts.has_store.into())),
         ("backup_service_up", "Whether the backup service reports.", is_up.map(u64::from)),
-        ("backups_failing", "Whether it reports trouble.", standing.map(|it| it.trouble.is_some().into())),
+        ("backups_failing", "Whether it reports trouble.", report.map(|it| it.trouble.is_some().into())),
         ("backups_lost", "Whether the store has lost all backups.", figures.map(|it| it.is_lost.into())),
         (
             "backup_age_seconds",
@@ -105,8 +105,8 @@ mod tests {
             is_lost: true,
             drill: Some((800, true)),
         };
-        let standing = Some(Standing { at_s: 1000, figures, ..Standing::default() });
-        let mut facts = Facts { has_store: true, standing, certificates: vec![] };
+        let report = Some(BackupReport { at_s: 1000, figures, ..BackupReport::default() });
+        let mut facts = Facts { has_store: true, report, certificates: vec![] };
         let expected = "backups_configured 1,backup_service_up 0,backups_failing 0,backups_lost 1,\
                         backup_age_seconds 1100,\
                         backup_overdue_seconds 500,backup_log_lag_seconds 3,drill_age_seconds 1200,drill_passed 1";
@@ -120,7 +120,7 @@ mod tests {
     fn what_is_left_of_a_certificate_is_told_in_days_and_as_a_part() {
         let mut one = Certificate::leaf(include_str!("../../crates/ports/src/tls/fixtures/rsa.crt")).unwrap();
         (one.not_before_s, one.not_after_s) = (0, 10 * 86_400);
-        let facts = Facts { has_store: false, standing: None, certificates: vec![("server", one)] };
+        let facts = Facts { has_store: false, report: None, certificates: vec![("server", one)] };
         let expected = [
             "certificate_days_left{certificate=\"server\"} 2.0000",
             "certificate_life_left_ratio{certificate=\"server\"} 0.2000",

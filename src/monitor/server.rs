@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::metrics;
 use crate::host::record;
-use crate::paths::{COMMON, gates};
+use crate::paths::{COMMON, port_trust};
 use crate::tls;
 
 const CONNECTIONS_MAX: usize = 32;
@@ -54,7 +54,7 @@ async fn converse(stream: TcpStream, has_tls: bool, has_store: bool) -> Result<(
         return answer(stream, has_store).await;
     }
     let file = |name| record::text(format!("{COMMON}/{name}"))?.context("this unit has no certificates yet");
-    let trusted = record::text(gates::CLIENTS)?.map_or_else(|| file("ca.crt"), Ok)?;
+    let trusted = record::text(port_trust::CLIENTS)?.map_or_else(|| file("ca.crt"), Ok)?;
     let settings = tls::server_settings(&file("server.crt")?, &file("server.key")?, &trusted)?;
     answer(TlsAcceptor::from(Arc::new(settings)).accept(stream).await?, has_store).await
 }

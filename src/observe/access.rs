@@ -5,16 +5,16 @@ use anyhow::{Context as _, Result};
 use crate::etcd::{Permission, Users};
 use crate::host::files;
 use crate::paths::COMMON;
-use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
+use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::certificates::Pair;
 use crate::servers::Servers;
 use crate::tls::{self, Certificate};
-use crate::world::{GateRecord, Gates, Host, Reading, World};
+use crate::world::{Host, PortTrust, PortTrustRecord, Reading, World};
 
 /// A file that cannot be read is written again like a missing one.
-pub(super) fn gates(record: GateRecord) -> Gates {
+pub(super) fn port_trust(record: PortTrustRecord) -> PortTrust {
     if record.trust.is_empty() {
-        return Gates { record, ..Gates::default() };
+        return PortTrust { record, ..PortTrust::default() };
     }
     let text = |path: &str| files::text(path).ok().flatten().unwrap_or_default();
     let member = text(MEMBER);
@@ -22,7 +22,7 @@ pub(super) fn gates(record: GateRecord) -> Gates {
         certificate: text(&format!("{COMMON}/client.crt")),
         key: text(&format!("{COMMON}/client.key")),
     };
-    Gates {
+    PortTrust {
         record,
         files: [text(PEERS), text(CLIENTS)],
         revoked: files::read(REVOKED).ok().flatten().and_then(|list| tls::revoked(&list)),
@@ -37,7 +37,7 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
     let may_ask =
         w.writes_for_application() && w.members().is_some() && w.etcd.permission == Permission::Granted;
-    if !(may_ask && w.host.gates.are_used()) {
+    if !(may_ask && w.host.port_trust.are_used()) {
         return Reading::Unknown("it was not asked".to_owned());
     }
     ask_users(&Servers::voters(w), &w.host, by_role).await.into()

@@ -4,7 +4,7 @@
 use anyhow::Result;
 
 use crate::host::{self, record};
-use crate::paths::backups::{REPORTS, SETTINGS, STANDING, WAITING};
+use crate::paths::backups::{REPORT, REPORTS, SETTINGS, WAITING};
 use crate::world::MonitorService;
 use crate::world::backups::BackupService;
 
@@ -12,7 +12,7 @@ pub(super) async fn backups() -> Result<Option<BackupService>> {
     Ok(host::BACKUPS.state().await?.map(|state| BackupService {
         settings: record::read(SETTINGS).ok().flatten(),
         state,
-        standing: record::read(&format!("{REPORTS}/{STANDING}")).ok().flatten(),
+        report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
     }))
 }
 

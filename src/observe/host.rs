@@ -33,8 +33,8 @@ pub(super) async fn look() -> Result<Host> {
     let service::Found { service, lifetime, runs_in, damage, is_removed } =
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
-    let gates = access::gates(private(StateFile::Gates)?.unwrap_or_default());
-    let credentials = credentials(gates.record.shared.clone())?;
+    let port_trust = access::port_trust(private(StateFile::PortTrust)?.unwrap_or_default());
+    let credentials = credentials(port_trust.record.shared.clone())?;
     let certificates = credentials.as_ref().and_then(certificates::installed);
     let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
     let trusted = certificates.as_ref().map(|own| &own.trusted);
@@ -48,7 +48,7 @@ pub(super) async fn look() -> Result<Host> {
         config,
         certificates,
         credentials,
-        gates,
+        port_trust,
         request: private(StateFile::OwnRequest)?,
         draft: private(StateFile::Draft)?,
         trusted: host::TrustStore::of_host()

@@ -17,13 +17,13 @@ use crate::host::Offer;
 use crate::juju::{Context, Databag, GoalState, RelationId, ToolError, Tools, UnitName};
 use crate::options::{Options, WantedChannel};
 use crate::relations::Endpoint;
-use crate::relations::access::Ledger;
+use crate::relations::access::AccessList;
 use crate::relations::authority::{AuthorityRecord, REQUEST};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{LegacyReply, Request};
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
-use crate::relations::gates::UnitGates;
+use crate::relations::port_trust::UnitPortTrust;
 use crate::sealing;
 use crate::world::{JujuFacts, Leadership, Peer, Peers, Reading, Related, SnapdSays, Source, Unread, World};
 
@@ -132,7 +132,7 @@ async fn open(peers: &mut Peers, event: &Event, tools: &Tools) -> Result<()> {
     peers.exposed = sealing::exposed(&peers.application);
     let opened = sealing::open(&mut peers.application, tools).await;
     peers.authority = AuthorityRecord::read(&peers.application);
-    peers.ledger = Ledger::read(&peers.application);
+    peers.access = AccessList::read(&peers.application);
     if event.is_leaving() { Ok(()) } else { opened }
 }
 
@@ -248,7 +248,7 @@ fn peer(bag: &Databag) -> Peer {
         record: UnitRecord::read(bag),
         ingress: ingress.filter(|address| !address.is_empty()).cloned(),
         trust: UnitTrust::read(bag),
-        gates: UnitGates::read(bag),
+        port_trust: UnitPortTrust::read(bag),
         request: bag.get(REQUEST).filter(|request| !request.is_empty()).cloned(),
         unread: None,
     }

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::data::restoring::swap::WORKSHOP;
+use crate::data::restoring::swap::SCRATCH_DIR;
 use crate::host::{directory, files};
 use crate::paths;
 use crate::state;
@@ -33,7 +33,7 @@ pub(super) fn kept(place: &Place) -> Kept {
         disks.entry(disk).or_insert((0, total)).0 += bytes;
         // The next restore or move looks for what a killed one has left, and operators look for the snapshots, so
         // these stay in their places.
-        let stays = path.ends_with(WORKSHOP) || path.ends_with(paths::PARTIAL_COPY) || path == snapshots;
+        let stays = path.ends_with(SCRATCH_DIR) || path.ends_with(paths::PARTIAL_COPY) || path == snapshots;
         let is_near = near == Some(disk) && !stays;
         copies.push(KeptCopy { path: path.display().to_string(), bytes, is_near });
     }
@@ -55,7 +55,7 @@ fn is_set_aside(name: &str) -> bool {
 /// By the names that this charm and earlier ones use beside the member's data.
 fn is_copy(name: &str) -> bool {
     let is_beside = name.starts_with("member.") || name.starts_with("wal.moved-");
-    let is_unfinished = [WORKSHOP, paths::PARTIAL_COPY].contains(&name);
+    let is_unfinished = [SCRATCH_DIR, paths::PARTIAL_COPY].contains(&name);
     is_beside || is_unfinished || name.ends_with(".etcd") || name.contains(".etcd.moved-")
 }
 

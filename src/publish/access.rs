@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 
 use super::secrets;
-use crate::decide::access::{last_steps, ledger};
+use crate::decide::access::{grants, last_steps};
 use crate::juju::{Tools, one_line};
 use crate::relations::changes;
 use crate::step::LastStep;
@@ -14,20 +14,20 @@ use crate::{issuing, sealing};
 /// Private keys that an earlier revision has left in the open are sealed on the way. Returns which consumer could not
 /// be answered, and why: that must not hold up a revocation.
 pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<String>> {
-    let mut ledger = ledger::current(world);
-    if ledger.authorities.is_none() || !world.writes_for_application() {
+    let mut access = grants::current(world);
+    if access.authorities.is_none() || !world.writes_for_application() {
         return Ok(None);
     }
     let (mut trouble, mut ended) = (None, Vec::new());
-    for step in last_steps::all(world, &ledger) {
+    for step in last_steps::all(world, &access) {
         match step {
             LastStep::Sign { grant, name, ca } => {
                 let pair = issuing::client(&ca, &name, None)?;
-                ledger.grants.entry(grant).and_modify(|grant| grant.renew(pair.certificate, Some(pair.key)));
+                access.grants.entry(grant).and_modify(|grant| grant.renew(pair.certificate, Some(pair.key)));
             }
             LastStep::Answer { grant: key, relation, contents } => {
-                let Some(grant) = ledger.grants.get_mut(&key) else { continue };
-                let request = secrets::Request { key: &key, grant, relation: &relation, epoch: ledger.epoch };
+                let Some(grant) = access.grants.get_mut(&key) else { continue };
+                let request = secrets::Request { key: &key, grant, relation: &relation, epoch: access.epoch };
                 match secrets::answer(&request, &contents, tools).await {
                     Ok(answer) => grant.answer = Some(answer),
                     Err(error) => {
@@ -40,15 +40,15 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<St
             LastStep::RemoveSecret(id) => ended.push(id),
         }
     }
-    let before = std::mem::replace(&mut world.juju.peers.ledger, ledger);
+    let before = std::mem::replace(&mut world.juju.peers.access, access);
     let peers = &world.peers;
-    let mut news = changes(&peers.application, &peers.ledger.write());
-    let exposed = peers.exposed.iter().filter(|_| peers.ledger.is_in_use && world.version.has_secrets());
+    let mut news = changes(&peers.application, &peers.access.write());
+    let exposed = peers.exposed.iter().filter(|_| peers.access.is_in_use && world.version.has_secrets());
     for key in exposed {
         news.entry(key.clone()).or_insert_with(|| peers.application.get(key).cloned());
     }
     if let Err(error) = sealing::write(world, &news, tools).await {
-        world.juju.peers.ledger = before;
+        world.juju.peers.access = before;
         return Err(error).context("cannot write who has access to the application's databag");
     }
     for id in ended {

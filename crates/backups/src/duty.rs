@@ -1,12 +1,12 @@
 //! Everything that the backup service of a unit decides. Pure: the service tells it what it has seen, and asks what
-//! to do. Here: what it makes of a look at the store. `log` has the recording, `chores` the long work, and `report`
+//! to do. Here: what it makes of a look at the store. `log` has the recording, `jobs` the long work, and `report`
 //! its health.
 //!
 //! One unit writes the newest timeline, for as long as it can. The others watch the store and their members. Once
 //! the store lacks a write, they record too, and the first in rank continues the history in a timeline of its own.
 //! A unit whose store is its own, such as a second disk, finds nobody else's timeline there and does everything.
 
-mod chores;
+mod jobs;
 mod log;
 mod report;
 #[cfg(test)]
@@ -84,7 +84,7 @@ pub enum Fate {
 
 /// The service's long work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Chore {
+pub(crate) enum Job {
     /// With the reason.
     Full(&'static str),
     Drill,

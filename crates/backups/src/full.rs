@@ -17,7 +17,7 @@ use super::listing::{self, Depth};
 use super::names::{Full, Point, TimelineId};
 use super::progress::Progress;
 use super::store::Store;
-use super::{member, remembered, room, seal};
+use super::{member, pack, remembered, room};
 use crate::data::snapshot::while_locked;
 use crate::etcd::{self, Client, SnapshotSummary};
 use crate::host::files;
@@ -53,7 +53,7 @@ pub struct Taker<'a> {
     /// The directory with the service's memory.
     pub work: &'a Path,
     /// An empty private directory.
-    pub workshop: &'a Path,
+    pub scratch_dir: &'a Path,
     pub progress: &'a Progress,
     /// The operator wants it in the store whatever has happened to the earlier ones.
     pub accepts_loss: bool,
@@ -61,20 +61,20 @@ pub struct Taker<'a> {
 
 impl Taker<'_> {
     pub async fn take(&self) -> Result<Full> {
-        let Taker { settings, store, client, workshop, progress, .. } = *self;
+        let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
-        let (path, time) = (workshop.join("full.db"), || remembered::time(self.work).latest_ms);
+        let (path, time) = (scratch_dir.join("full.db"), || remembered::time(self.work).latest_ms);
         let (snapshot, at_ms) = while_locked(client, save(client, (&path, 2), progress, time)).await?;
         let id =
             Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
 
         progress.say("compressing the snapshot");
-        let (sealed, timeline) = tokio::join!(self.seal(&path), self.timeline(id));
-        let (sealed, timeline) = (sealed.context("cannot compress the snapshot")?, timeline?);
-        let (bytes, is_encrypted) = (sealed.metadata()?.len(), !settings.recipients.is_empty());
+        let (packed, timeline) = tokio::join!(self.pack(&path), self.timeline(id));
+        let (packed, timeline) = (packed.context("cannot compress the snapshot")?, timeline?);
+        let (bytes, is_encrypted) = (packed.metadata()?.len(), !settings.recipients.is_empty());
         let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
         let name = format!("{}/{}", settings.source, full.object());
-        let sent = store.upload(&name, sealed, |done| progress.bytes("uploading", done, bytes)).await?;
+        let sent = store.upload(&name, packed, |done| progress.bytes("uploading", done, bytes)).await?;
         let reading = |done| progress.bytes("reading the backup back", done, bytes);
         let read = store.download(&name, (&mut io::sink(), bytes), reading).await?;
         ensure!(read == sent, "the store returns {name} different from how it was written");
@@ -95,19 +95,19 @@ impl Taker<'_> {
     }
 
     /// Replaces the snapshot's file by one without a name.
-    async fn seal(&self, path: &Path) -> Result<File> {
-        let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.workshop)?);
+    async fn pack(&self, path: &Path) -> Result<File> {
+        let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.scratch_dir)?);
         files::remove_if_exists(path)?;
         let recipients = self.settings.recipients.clone();
-        let sealed = tokio::task::spawn_blocking(move || {
+        let packed = tokio::task::spawn_blocking(move || {
             let mut buffered = BufWriter::with_capacity(1 << 18, &to);
-            seal::seal(from, &mut buffered, &recipients)?;
+            pack::pack(from, &mut buffered, &recipients)?;
             buffered.flush()?;
             drop(buffered);
             to.rewind()?;
             anyhow::Ok(to)
         });
-        sealed.await?
+        packed.await?
     }
 
     /// The timeline for this backup. The member is asked all the while, so a restart on other data ends the wait.

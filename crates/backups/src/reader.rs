@@ -10,9 +10,9 @@ use tokio::task::spawn_blocking;
 
 use super::by_time::Stretch;
 use super::names::{Point, Segment};
+use super::pack::Keys;
 use super::plan::Plan;
 use super::progress::Progress;
-use super::seal::Keys;
 use super::store::Store;
 use super::{room, segment};
 use crate::etcd::Revision;
@@ -34,7 +34,7 @@ pub struct Reader<'a> {
     pub store: &'a Store,
     pub keys: &'a Keys,
     /// An empty private directory.
-    pub workshop: &'a Path,
+    pub scratch_dir: &'a Path,
     pub progress: &'a Progress,
 }
 
@@ -85,7 +85,7 @@ impl Reader<'_> {
     }
 
     pub(super) fn path(&self, segment: &Segment) -> PathBuf {
-        self.workshop.join(segment.name())
+        self.scratch_dir.join(segment.name())
     }
 
     pub(super) async fn download(&self, source: &str, segments: &[Segment]) -> Result<()> {
@@ -94,7 +94,7 @@ impl Reader<'_> {
             "the log is encrypted: name the Juju secret or the file with its private key in identity="
         );
         let download = async |segment: &Segment| {
-            room::check(self.workshop, STEP)?;
+            room::check(self.scratch_dir, STEP)?;
             let (mut file, name) =
                 (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
             self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await

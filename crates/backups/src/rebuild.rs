@@ -12,10 +12,10 @@ use anyhow::{Context as _, Error, Result, ensure};
 use tokio::task::spawn_blocking;
 
 use super::names::Point;
+use super::pack::Keys;
 use super::plan::Plan;
 use super::progress::Progress;
 use super::reader::{Reader, STEP, Unsound, parts};
-use super::seal::Keys;
 use super::selection::Selection;
 use super::store::Store;
 use super::{listing, room};
@@ -30,17 +30,17 @@ pub struct Rebuild<'a> {
     /// The programs of the etcd that runs here, and their version.
     pub etcd: (&'a Path, &'a Version),
     /// An empty private directory.
-    pub workshop: &'a Path,
+    pub scratch_dir: &'a Path,
     pub progress: &'a Progress,
 }
 
 impl Rebuild<'_> {
     pub fn reader(&self) -> Reader<'_> {
-        Reader { store: self.store, keys: self.keys, workshop: self.workshop, progress: self.progress }
+        Reader { store: self.store, keys: self.keys, scratch_dir: self.scratch_dir, progress: self.progress }
     }
 
     fn database(&self) -> PathBuf {
-        self.workshop.join(DATABASE)
+        self.scratch_dir.join(DATABASE)
     }
 
     /// Leaves a database of the planned revision in the workshop, and returns when that revision was seen. One that
@@ -61,7 +61,7 @@ impl Rebuild<'_> {
     pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
         self.unpack(plan).await?;
         self.reader().download(&plan.source, &plan.segments).await?;
-        let (base, path) = (self.workshop.join("base"), self.database());
+        let (base, path) = (self.scratch_dir.join("base"), self.database());
         std::fs::rename(&path, &base)?;
         let (bytes, from, only) = (base.metadata()?.len(), base.clone(), selection.clone());
         let damaged = |error: io::Error| match error.kind() {
@@ -89,12 +89,12 @@ impl Rebuild<'_> {
             .await?;
 
         self.progress.say("writing the keys of the full backup");
-        room::check(self.workshop, bytes)?;
+        room::check(self.scratch_dir, bytes)?;
         let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
         let second = parts(plan, |first, last| rebuilt.needs(first, last));
         self.reader()
             .read(&plan.source, &second, "writing the keys of the log", |revisions| {
-                room::check(self.workshop, STEP)?;
+                room::check(self.scratch_dir, STEP)?;
                 revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
             })
             .await?;
@@ -111,8 +111,8 @@ impl Rebuild<'_> {
     pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
         self.progress.say("checking the result in a scratch etcd");
         let bytes = self.database().metadata()?.len();
-        room::check(self.workshop, bytes)?;
-        let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.workshop.join("scratch"));
+        room::check(self.scratch_dir, bytes)?;
+        let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.scratch_dir.join("scratch"));
         v3::on_scratch((self.etcd.0, patience), &self.database(), &data, work).await
     }
 
@@ -127,8 +127,8 @@ impl Rebuild<'_> {
             "{name} is encrypted, and none of the given private keys opens it: name the Juju secret or the file with the key for {} in identity=",
             manifest.recipients.join(" or ").escape_debug()
         );
-        room::check(self.workshop, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
-        let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.workshop)?);
+        room::check(self.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
+        let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.scratch_dir)?);
         let downloading = |done| self.progress.bytes("downloading the full backup", done, bytes);
         self.store.download(&name, (&mut object, bytes), downloading).await?;
 

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use prost::Message as _;
 
 use super::names::{Point, Segment, TimelineId};
-use super::seal::{self, Keys};
+use super::pack::{self, Keys};
 use crate::etcd::{Recorded, Revision};
 
 /// A segment with several revisions has at most this many bytes.
@@ -59,7 +59,7 @@ impl Open {
     /// Its name, and its object.
     pub fn close(self, timeline: TimelineId, recipients: &[String]) -> Result<(Segment, Vec<u8>)> {
         let mut object = Vec::new();
-        seal::seal(&self.bytes[..], &mut object, recipients)?;
+        pack::pack(&self.bytes[..], &mut object, recipients)?;
         let (first, last, sums) = (self.first, self.last, Some((self.fingerprint, crc32c::crc32c(&object))));
         let is_encrypted = !recipients.is_empty();
         Ok((Segment { timeline, first, last, sums, is_encrypted, is_damaged: false }, object))

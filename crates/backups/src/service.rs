@@ -7,7 +7,7 @@
 #[cfg(target_arch = "x86_64")]
 #[cfg(test)]
 mod against_etcd;
-mod chores;
+mod jobs;
 mod looking;
 mod recorder;
 mod shared;
@@ -79,17 +79,17 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let others = async {
         tokio::join!(follow(shared), look(shared, looks), list(shared, looks), upload(shared), report(shared))
     };
-    let chores = async {
+    let jobs = async {
         tokio::select! {
             biased;
             () = stop => shared.is_stopping.set(true),
-            () = Box::pin(chores::run(shared, looks)) => {}
+            () = Box::pin(jobs::run(shared, looks)) => {}
         }
     };
     // The recorder ends by itself after the signal, with its last segment.
     tokio::select! {
         _ = Box::pin(others) => {}
-        _ = async { tokio::join!(chores, Box::pin(recorder::run(shared))) } => {}
+        _ = async { tokio::join!(jobs, Box::pin(recorder::run(shared))) } => {}
     }
     let _ = timeout(LAST_UPLOAD, shared.upload()).await;
     shared.note(Task::Memory, shared.save());
@@ -184,16 +184,16 @@ async fn report(shared: &Shared) {
 
 /// One for hooks, and one line for Nagios.
 fn write_reports(shared: &Shared, directory: &Path) -> Result<()> {
-    let standing = shared.standing();
-    let level = match &standing.trouble {
-        Some(_) if standing.is_critical => "CRITICAL:",
+    let report = shared.report();
+    let level = match &report.trouble {
+        Some(_) if report.is_critical => "CRITICAL:",
         Some(_) => "WARNING:",
-        None if standing.well_until_s.is_none() => "WARNING: not confirmed yet;",
+        None if report.well_until_s.is_none() => "WARNING: not confirmed yet;",
         None => "OK:",
     };
     host::files::make_dir(directory, 0o755)?;
-    host::files::write_atomic(directory.join(backups::STANDING), &serde_json::to_vec(&standing)?, 0o644)?;
-    let line = format!("{}-{} {level} {standing}\n", standing.at_s, standing.well_until_s.unwrap_or(0));
+    host::files::write_atomic(directory.join(backups::REPORT), &serde_json::to_vec(&report)?, 0o644)?;
+    let line = format!("{}-{} {level} {report}\n", report.at_s, report.well_until_s.unwrap_or(0));
     host::files::write_atomic(directory.join(backups::FOR_NAGIOS), line.as_bytes(), 0o644)?;
     Ok(())
 }

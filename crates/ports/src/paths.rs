@@ -3,7 +3,7 @@
 /// Where the charm keeps etcd's files, as the earlier charm did.
 pub const COMMON: &str = "/var/snap/etcd/common";
 /// The files there for etcd's two ports.
-pub mod gates {
+pub mod port_trust {
     /// What the peer port trusts.
     pub const PEERS: &str = "/var/snap/etcd/common/peer-ca.crt";
     /// What the client port trusts.
@@ -68,7 +68,7 @@ pub mod backups {
     /// Where it reports.
     pub const REPORTS: &str = "/run/etcd-backup";
     /// The name of its report for hooks.
-    pub const STANDING: &str = "standing.json";
+    pub const REPORT: &str = "standing.json";
     /// The name of its report for Nagios.
     pub const FOR_NAGIOS: &str = "nagios";
 }

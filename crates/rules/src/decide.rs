@@ -25,7 +25,7 @@ mod wording;
 
 pub use outcome::{Next, Waiting};
 
-use self::access::{gates, ledger, users};
+use self::access::{grants, port_trust, users};
 use self::certificates::{ca_rotation, client_certificates};
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
@@ -64,7 +64,7 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
     defragmentation::opens_s,
-    gates::due_s,
+    port_trust::due_s,
     healing::note_ends_s,
     upgrade_window::opens_s,
     upgrade_window::daily_check_s,
@@ -100,7 +100,7 @@ fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
-        .or_else(|| gates::mend(w))
+        .or_else(|| port_trust::mend(w))
         .or_else(|| nagios_checks::next(w))
         .or_else(|| monitor::next(w))
         .or_else(|| backups::next(w))
@@ -129,9 +129,9 @@ fn prepare(w: &World) -> Option<Next> {
         .or_else(|| if is_detaching { half_done(w) } else { None })
         .or_else(|| storage::next(w))
         .or_else(|| half_done(w))
-        .or_else(|| gates::make_authorities(w))
+        .or_else(|| port_trust::make_authorities(w))
         .or_else(|| certificates::next(w))
-        .or_else(|| gates::next(w))
+        .or_else(|| port_trust::next(w))
         .or_else(|| release::replace_failed_release(w))
         .or_else(|| storage::data(w))
         .or_else(|| housekeeping::trust(w))
@@ -154,7 +154,7 @@ fn serve(w: &World) -> Option<Next> {
     let keeps_users =
         (w.own_voter().is_some() || w.own_record().was_member()) && restoring::under_way(w).is_none();
     set_back::next(w)
-        .or_else(|| users::next(w, &ledger::current(w)).filter(|_| keeps_users))
+        .or_else(|| users::next(w, &grants::current(w)).filter(|_| keeps_users))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))
         .or_else(|| membership::next(w))

@@ -9,7 +9,7 @@ use crate::etcd::ROOT;
 use crate::relations::access::Authorities;
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{OF_CLIENTS, OF_MEMBERS};
+use crate::relations::port_trust::{OF_CLIENTS, OF_MEMBERS};
 use crate::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 use crate::world::{Identity, World};
 

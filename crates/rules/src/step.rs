@@ -14,7 +14,7 @@ use crate::host::Release;
 use crate::juju::Proxies;
 use crate::options::WantedRelease;
 use crate::relations::authority::Client;
-use crate::relations::gates::Trust;
+use crate::relations::port_trust::Trust;
 use crate::relations::rollout::AttachedRollout;
 use crate::state::installation::Installation;
 use crate::state::recovery::Recovery;
@@ -22,7 +22,7 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::backups;
-use crate::world::{Credentials, GateChange, Leftover, Owner, Place, SetAside, Source};
+use crate::world::{Credentials, Leftover, Owner, Place, PortTrustChange, SetAside, Source};
 
 /// A change to make.
 #[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants, derive_more::Display)]
@@ -107,7 +107,7 @@ pub enum Step {
     MakeGeneration(Trust),
     /// Write what etcd's two ports trust and refuse, and the certificates with which this unit gets in.
     #[display("Writing who gets in at etcd's ports{}", if _0.restart { "; a restart will follow" } else { "" })]
-    WriteGates(Box<GateChange>),
+    WritePortTrust(Box<PortTrustChange>),
     /// Write the revocation list again, with these serial numbers.
     #[display("Repairing the revocation list")]
     WriteRevoked(BTreeSet<String>),

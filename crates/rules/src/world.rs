@@ -13,7 +13,6 @@ mod config_file;
 mod credentials;
 mod data;
 mod etcd;
-mod gates;
 mod heard;
 pub mod history;
 mod host;
@@ -24,6 +23,7 @@ mod members;
 pub mod naming;
 pub mod orphans;
 mod owner;
+mod port_trust;
 pub mod quorum;
 pub mod quota;
 pub mod quota_restart;
@@ -49,11 +49,11 @@ pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Place, SetAside, V2Store};
 pub use etcd::{Etcd, Health, Membership, OwnServer};
-pub use gates::{GateChange, GateDraft, GateRecord, Gates, Identity};
 pub use heard::Heard;
 pub use host::{Checks, Host, MonitorService, Releases};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
+pub use port_trust::{CaDraft, Identity, PortTrust, PortTrustChange, PortTrustRecord};
 pub use reading::Reading;
 pub use room::Room;
 pub use secret::SecretContent;
@@ -72,11 +72,11 @@ use crate::event::Event;
 use crate::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
-use crate::relations::access::Ledger;
+use crate::relations::access::AccessList;
 use crate::relations::authority::AuthorityRecord;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
-use crate::relations::gates::UnitGates;
+use crate::relations::port_trust::UnitPortTrust;
 use crate::relations::rollout::Rollout;
 
 /// Everything observed in this run.
@@ -185,7 +185,7 @@ pub struct Peers {
     /// The internal CA.
     pub authority: AuthorityRecord,
     /// Who has access, as last recorded.
-    pub ledger: Ledger,
+    pub access: AccessList,
     /// The other units that have joined the relation.
     pub units: BTreeMap<UnitName, Peer>,
     /// Units that are being removed and that Juju no longer lists, although they may still be members.
@@ -209,7 +209,7 @@ pub struct Peer {
     /// Which certificate authorities it trusts and needs.
     pub trust: UnitTrust,
     /// What its two ports trust and need.
-    pub gates: UnitGates,
+    pub port_trust: UnitPortTrust,
     /// Why its databag cannot be read; nothing is known about it then.
     pub unread: Option<String>,
 }

@@ -6,12 +6,12 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 
 use super::super::alarms::in_words;
 use super::super::report::Results;
-use super::stored::{Rebuilt, Wish};
+use super::stored::{Rebuilt, StoredState};
 use crate::data::restoring::archive::{self, Content, Database};
 use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, Contents};
-use crate::host::directory::Workshop;
+use crate::host::directory::ScratchDir;
 use crate::host::disk;
 use crate::juju::Tools;
 use crate::observe;
@@ -28,18 +28,18 @@ pub(super) enum Origin<'a> {
         path: PathBuf,
         may_lack_digest: bool,
     },
-    Store(&'a Wish),
+    Store(&'a StoredState),
 }
 
 impl<'a> Origin<'a> {
     pub async fn of(
-        wish: &'a Wish,
+        stored_state: &'a StoredState,
         may_lack_digest: bool,
         world: &World,
         tools: &Tools,
     ) -> Result<Origin<'a>> {
-        if wish.is_given()? {
-            return Ok(Origin::Store(wish));
+        if stored_state.is_given()? {
+            return Ok(Origin::Store(stored_state));
         }
         Ok(Origin::File { path: resource(world.unit.application(), tools).await?, may_lack_digest })
     }
@@ -47,7 +47,7 @@ impl<'a> Origin<'a> {
 
 /// Its files are removed when it is dropped.
 pub(super) struct Attached {
-    pub workshop: Workshop,
+    pub scratch_dir: ScratchDir,
     pub content: Content,
     /// What its database says; nothing for a backup of the v2 store.
     pub contents: Contents,
@@ -61,8 +61,9 @@ impl Attached {
         is_check: bool,
         tools: &Tools,
     ) -> Result<Attached> {
-        let home = Path::new(&world.host.place.data).join(swap::WORKSHOP);
-        let workshop = Workshop::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
+        let home = Path::new(&world.host.place.data).join(swap::SCRATCH_DIR);
+        let scratch_dir =
+            ScratchDir::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         let (content, rebuilt) = match origin {
             Origin::File { path, may_lack_digest } => {
                 // The disk must hold the database twice: as received and as restored.
@@ -71,8 +72,8 @@ impl Attached {
                 let extracting = move || archive::extract(&path, &home, limit, may_lack_digest);
                 (tokio::task::spawn_blocking(extracting).await??, None)
             }
-            Origin::Store(wish) => {
-                let rebuilt = Box::pin(wish.rebuild(world, &home, is_check, tools))
+            Origin::Store(stored_state) => {
+                let rebuilt = Box::pin(stored_state.rebuild(world, &home, is_check, tools))
                     .await
                     .context("nothing was changed")?;
                 let (bytes, format) =
@@ -81,7 +82,7 @@ impl Attached {
                 (Content::Database(Database { bytes, is_proved: true, format, warning }), Some(rebuilt))
             }
         };
-        let mut attached = Attached { workshop, content, rebuilt, contents: Contents::default() };
+        let mut attached = Attached { scratch_dir, content, rebuilt, contents: Contents::default() };
         if attached.v2_store().is_none() {
             let described = etcd::describe(&attached.database());
             attached.contents =
@@ -114,12 +115,13 @@ impl Attached {
     }
 
     pub fn database(&self) -> PathBuf {
-        self.workshop.path().join(archive::DATABASE)
+        self.scratch_dir.path().join(archive::DATABASE)
     }
 
     /// The data directory, if it is a backup of the v2 store.
     pub fn v2_store(&self) -> Option<PathBuf> {
-        matches!(self.content, Content::V2Store { .. }).then(|| self.workshop.path().join(archive::V2_STORE))
+        matches!(self.content, Content::V2Store { .. })
+            .then(|| self.scratch_dir.path().join(archive::V2_STORE))
     }
 
     /// What is built from it on this unit, or why it cannot be restored here.

@@ -34,7 +34,7 @@ const LATEST: &str = "latest";
 /// The parameters that name something in the store.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) struct Wish {
+pub(crate) struct StoredState {
     backup_id: String,
     revision: Value,
     time: String,
@@ -42,10 +42,10 @@ pub(crate) struct Wish {
     identity: String,
 }
 
-impl Default for Wish {
-    fn default() -> Wish {
+impl Default for StoredState {
+    fn default() -> StoredState {
         let (backup_id, time, source, identity) = Default::default();
-        Wish { backup_id, revision: "".into(), time, source, identity }
+        StoredState { backup_id, revision: "".into(), time, source, identity }
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Rebuilt {
     pub recipients: Vec<String>,
 }
 
-impl Wish {
+impl StoredState {
     /// Whether it names anything in the store; otherwise the attached file is meant.
     pub fn is_given(&self) -> Result<bool> {
         let is_given = self.names_a_state()?;
@@ -72,13 +72,13 @@ impl Wish {
     }
 
     /// The last state of this application in the store, or of another.
-    pub fn latest(source: &str) -> Wish {
-        Wish { revision: LATEST.into(), source: source.to_owned(), ..Wish::default() }
+    pub fn latest(source: &str) -> StoredState {
+        StoredState { revision: LATEST.into(), source: source.to_owned(), ..StoredState::default() }
     }
 
     /// A revision of this application, with the same private key.
-    pub fn of_this_cluster(&self, revision: i64) -> Wish {
-        Wish { revision: revision.into(), identity: self.identity.clone(), ..Wish::default() }
+    pub fn of_this_cluster(&self, revision: i64) -> StoredState {
+        StoredState { revision: revision.into(), identity: self.identity.clone(), ..StoredState::default() }
     }
 
     /// Whether it says which state is meant.
@@ -99,7 +99,7 @@ impl Wish {
     /// Its own, and the backup that it names.
     pub fn own_words(&self) -> String {
         let backup = self.backup().ok().flatten().map(|id| format!(" backup-id={id}"));
-        Wish::words(&self.source, &self.identity) + &backup.unwrap_or_default()
+        StoredState::words(&self.source, &self.identity) + &backup.unwrap_or_default()
     }
 
     fn until(&self) -> Result<Until> {
@@ -161,13 +161,13 @@ impl Wish {
         &self,
         world: &World,
         selection: &Selection,
-        workshop: &Path,
+        scratch_dir: &Path,
         progress: &Progress,
         tools: &Tools,
     ) -> Result<(i64, Option<String>)> {
         let (opened, version) = (Opened::of(&world.host)?, installed(world)?);
         let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
-        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, workshop, progress };
+        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, scratch_dir, progress };
         let (source, living) = self.source(&opened, world).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         rebuild.write(&plan, plan.revision, selection).await?;
@@ -178,13 +178,13 @@ impl Wish {
     pub async fn rebuild(
         &self,
         world: &World,
-        workshop: &Path,
+        scratch_dir: &Path,
         counts: bool,
         tools: &Tools,
     ) -> Result<Rebuilt> {
         let (opened, version, progress) = (Opened::of(&world.host)?, installed(world)?, Progress::default());
         let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
-        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, workshop, progress: &progress };
+        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, scratch_dir, progress: &progress };
         let (backup, (source, living)) = (self.backup()?, self.source(&opened, world).await?);
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
@@ -195,7 +195,7 @@ impl Wish {
             None => None,
         };
         // On the day of the disaster the new application has backups too, and they are the latest.
-        if self.source.is_empty() && backup.is_none() && etcd::count_keys(&workshop.join(DATABASE))? == 0 {
+        if self.source.is_empty() && backup.is_none() && etcd::count_keys(&scratch_dir.join(DATABASE))? == 0 {
             let others = others(&opened).await.unwrap_or_else(|_| vec!["see list-backups".to_owned()]);
             ensure!(
                 others.is_empty(),

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::clock;
 use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error, Purpose};
-use crate::host::directory::{self, Workshop};
+use crate::host::directory::{self, ScratchDir};
 use crate::host::files;
 use crate::process::Run;
 use crate::retry::insist;
@@ -31,7 +31,7 @@ pub(super) struct Private<'a> {
     /// The data directory. No other server may run on it.
     pub data: &'a Path,
     /// A directory for its configuration and key; removed before and after.
-    pub workshop: &'a Path,
+    pub scratch_dir: &'a Path,
     /// Time limit for the start, and for each call.
     pub patience: Duration,
 }
@@ -55,9 +55,10 @@ impl Private<'_> {
         purpose: Purpose,
         work: impl AsyncFnOnce(&Client) -> Result<T>,
     ) -> Result<T> {
-        let workshop = Workshop::open(self.workshop);
-        let workshop = workshop.with_context(|| format!("cannot create {}", self.workshop.display()))?;
-        let (config, client) = self.set_up(workshop.path(), purpose)?;
+        let scratch_dir = ScratchDir::open(self.scratch_dir);
+        let scratch_dir =
+            scratch_dir.with_context(|| format!("cannot create {}", self.scratch_dir.display()))?;
+        let (config, client) = self.set_up(scratch_dir.path(), purpose)?;
         // It ends with this process, however that ends.
         let server = Run::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
@@ -83,9 +84,9 @@ impl Private<'_> {
     }
 
     /// Writes the server's files. Returns its configuration, and a client that it accepts.
-    fn set_up(&self, workshop: &Path, purpose: Purpose) -> Result<(PathBuf, Client)> {
+    fn set_up(&self, scratch_dir: &Path, purpose: Purpose) -> Result<(PathBuf, Client)> {
         let write = |name: &str, text: &[u8]| {
-            let path = workshop.join(name);
+            let path = scratch_dir.join(name);
             files::write_atomic(&path, text, 0o600)
                 .with_context(|| format!("cannot write {}", path.display()))?;
             Ok::<_, anyhow::Error>(path.display().to_string())

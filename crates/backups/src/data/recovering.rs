@@ -30,15 +30,15 @@ pub fn keep_log(data: &Path) -> Vec<String> {
 }
 
 /// After [`keep_log`]: removes all other members, and raises the revision to at least `revision`, since the
-/// survivor may be behind what clients have seen. Keys, leases, users and alarms stay. `workshop`: a directory
+/// survivor may be behind what clients have seen. Keys, leases, users and alarms stay. `scratch_dir`: a directory
 /// that is removed before and after.
 pub async fn leave_alone(
     programs: &Path,
     data: &Path,
-    workshop: &Path,
+    scratch_dir: &Path,
     revision: i64,
     patience: Duration,
 ) -> Result<()> {
-    Private { programs, data, workshop, patience }.run(private::compact_once).await?;
+    Private { programs, data, scratch_dir, patience }.run(private::compact_once).await?;
     private::raise_revision(data, revision)
 }

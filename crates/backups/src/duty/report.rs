@@ -4,10 +4,10 @@
 //! critical only for something that was seen, never for what is merely unknown.
 
 use super::Duty;
-use super::chores::WEEK_S;
+use super::jobs::WEEK_S;
 use crate::kinship::{MISSING, SUPERSEDED};
 use crate::times::lasting;
-use crate::world::backups::{Figures, Standing};
+use crate::world::backups::{BackupReport, Figures};
 use crate::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 
 /// No write that the store has lacked for this many seconds is reported as well.
@@ -22,7 +22,7 @@ const FAILING_S: u64 = 20;
 impl Duty {
     /// `failures`: for how many seconds what has been failing, the likeliest cause of the others first. `no_key`: why
     /// this unit cannot drill, if so.
-    pub fn standing(&self, failures: &[(u64, &str)], no_key: Option<&str>) -> Standing {
+    pub fn report(&self, failures: &[(u64, &str)], no_key: Option<&str>) -> BackupReport {
         let failure =
             failures.iter().find(|(seconds, _)| *seconds >= FAILING_S).or(failures.first()).copied();
         let (lag, now_s, wall_s) = (&self.memory.lag, self.now_s(), self.now.wall_ms / 1000);
@@ -44,7 +44,7 @@ impl Duty {
         let unknown = if view.is_some() { "none" } else { "unknown" };
         let plain = view.map(|view| view.plain).filter(|plain| *plain > 0);
         let plain = plain.map_or(String::new(), |plain| format!(" ({plain} not encrypted)"));
-        Standing {
+        BackupReport {
             at_s: wall_s,
             well_until_s: well_for_s.map(|seconds| (wall_s + seconds).saturating_sub(2)),
             last_backup: full

@@ -4,7 +4,7 @@ use super::*;
 use crate::catalog::tests::{id, point, source, timeline};
 use crate::etcd::ClusterId;
 use crate::names::Drill;
-use crate::world::backups::{Location, Standing};
+use crate::world::backups::{BackupReport, Location};
 
 type Change = fn(&mut Scene);
 
@@ -92,11 +92,11 @@ impl Scene {
     }
 
     /// After how many minutes the unit does that chore, if within the hour.
-    fn minutes_until(&self, now_s: u64, chore: impl Fn(&mut Duty) -> Option<Chore>) -> Option<(u64, Chore)> {
+    fn minutes_until(&self, now_s: u64, job: impl Fn(&mut Duty) -> Option<Job>) -> Option<(u64, Job)> {
         let mut duty = self.started(now_s);
         (0..60).find_map(|minutes| {
             self.look(&mut duty, now_s + minutes * 60);
-            chore(&mut duty).map(|chore| (minutes, chore))
+            job(&mut duty).map(|job| (minutes, job))
         })
     }
 
@@ -109,8 +109,8 @@ impl Scene {
         });
     }
 
-    fn standing(&self) -> Standing {
-        self.started(1000).standing(&[], None)
+    fn report(&self) -> BackupReport {
+        self.started(1000).report(&[], None)
     }
 }
 
@@ -132,7 +132,7 @@ fn a_drill_is_repeated_after_a_week_or_six_hours_after_a_failure() {
         scene.drilled(0, has_passed);
         assert_eq!(
             [after_s - 1, after_s].map(|now_s| scene.started(now_s).drill(true)),
-            [None, Some(Chore::Drill)]
+            [None, Some(Job::Drill)]
         );
     }
 }
@@ -152,7 +152,7 @@ fn a_drill_counts_only_for_its_history_its_recipients_and_its_minor_version() {
         let mut scene = scene(2);
         scene.drilled(900, true);
         change(&mut scene);
-        assert_eq!(scene.standing().last_drill, words);
+        assert_eq!(scene.report().last_drill, words);
     }
 }
 
@@ -160,7 +160,7 @@ fn a_drill_counts_only_for_its_history_its_recipients_and_its_minor_version() {
 fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not() {
     let full = |scene: &Scene, now_s| scene.minutes_until(now_s, Duty::full);
     assert_eq!(full(&scene(0), 1000), None);
-    let due = Chore::Full("its time has come");
+    let due = Job::Full("its time has come");
     assert_eq!([0, 2].map(|unit| full(&scene(unit), 6 * HOUR_S)), [Some((10, due)), Some((30, due))]);
     let changes: [(Change, &str); 6] = [
         (|it| (101..=140_000).for_each(|last| it.source.timelines[0].count(last, 1)), "the log has grown"),
@@ -173,7 +173,7 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
     for (change, why) in changes {
         let mut scene = scene(0);
         change(&mut scene);
-        assert_eq!(full(&scene, 1000), Some((10, Chore::Full(why))));
+        assert_eq!(full(&scene, 1000), Some((10, Job::Full(why))));
     }
 }
 
@@ -190,7 +190,7 @@ fn only_the_unit_in_charge_takes_a_backup_for_its_own_version_or_recipients() {
             change(&mut scene);
             scene.minutes_until(1000, Duty::full)
         };
-        assert_eq!([0, 1].map(full), [Some((0, Chore::Full(why))), None]);
+        assert_eq!([0, 1].map(full), [Some((0, Job::Full(why))), None]);
     }
 }
 
@@ -203,30 +203,27 @@ fn a_window_whose_beginning_has_gone_is_reported_until_that_is_accepted() {
     scene.source.timelines[0].fulls.remove(0);
     scene.look(&mut duty, 1050);
     assert!(
-        duty.standing(&[], None)
+        duty.report(&[], None)
             .trouble
             .unwrap()
             .starts_with("the store has lost what came before revision 200")
     );
     scene.source.accepted.push(199);
     scene.look(&mut duty, 1060);
-    assert_eq!(duty.standing(&[], None).trouble, None);
+    assert_eq!(duty.report(&[], None).trouble, None);
 }
 
 #[test]
 fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_restart() {
     let mut scene = scene(1);
     let mut duty = scene.started(1000);
-    assert_eq!(
-        duty.standing(&[], None).to_string(),
-        "last backup: 15 min ago; log: current; last drill: none"
-    );
+    assert_eq!(duty.report(&[], None).to_string(), "last backup: 15 min ago; log: current; last drill: none");
     scene.revision = 201;
     let mut after = |seconds: u64, failures: &[(u64, &str)]| {
         duty = Duty::new(scene.settings.clone(), duty.memory.clone(), "boot", at(1000 + seconds));
         scene.look(&mut duty, 1000 + seconds);
-        let standing = duty.standing(failures, None);
-        (standing.trouble, standing.is_critical, standing.well_until_s)
+        let report = duty.report(failures, None);
+        (report.trouble, report.is_critical, report.well_until_s)
     };
     assert_eq!(after(1, &[]), (None, false, Some(1058)));
     assert_eq!(after(45, &[]), (Some("the log is behind".into()), false, None));
@@ -239,13 +236,12 @@ fn a_store_that_hangs_is_reported_within_a_minute() {
     let scene = scene(1);
     let mut duty = scene.started(1000);
     scene.ask(&mut duty, 1045);
-    assert_eq!(duty.standing(&[], None).trouble.unwrap(), "the store has not answered for 45 s");
+    assert_eq!(duty.report(&[], None).trouble.unwrap(), "the store has not answered for 45 s");
 }
 
 #[test]
 fn a_failure_is_reported_once_it_lasts_and_the_gravest_trouble_first() {
-    let trouble =
-        |scene: &Scene, seconds| scene.started(1000).standing(&[(seconds, "refused")], None).trouble;
+    let trouble = |scene: &Scene, seconds| scene.started(1000).report(&[(seconds, "refused")], None).trouble;
     let mut scene = scene(0);
     assert_eq!([trouble(&scene, 5), trouble(&scene, 20)], [None, Some("refused".to_owned())]);
     scene.drilled(900, false);
@@ -271,9 +267,9 @@ fn what_was_green_without_being_true_is_reported() {
     for (change, words, is_critical) in changes {
         let mut scene = scene(0);
         change(&mut scene);
-        let standing = scene.standing();
+        let report = scene.report();
         assert!(
-            standing.trouble.unwrap_or_default().starts_with(words) && standing.is_critical == is_critical,
+            report.trouble.unwrap_or_default().starts_with(words) && report.is_critical == is_critical,
             "{words}"
         );
     }

@@ -21,12 +21,12 @@ use crate::etcd::test_server::{self, Binaries, Pki, Server, eventually};
 use crate::etcd::{self, Client, Hash};
 use crate::history::{self, History};
 use crate::listing::{self, Depth};
+use crate::pack::Keys;
 use crate::plan::{Plan, to_revision};
 use crate::progress::Progress;
 use crate::reader::Unsound;
 use crate::rebuild::Rebuild;
 use crate::relations::s3::{Bucket, Secret};
-use crate::seal::Keys;
 use crate::selection::Selection;
 use crate::spool::Spool;
 use crate::store::Store;
@@ -259,12 +259,12 @@ impl Stage {
         revision: i64,
         then: impl AsyncFnOnce(&Rebuild<'_>, &Plan) -> Result<T>,
     ) -> Result<T> {
-        let workshop = tempfile::tempdir().unwrap();
+        let scratch_dir = tempfile::tempdir().unwrap();
         let rebuild = Rebuild {
             store: &self.store,
             keys: &Keys::load(self.settings.keys.as_ref())?,
             etcd: (&self.programs(), &self.binaries.version),
-            workshop: workshop.path(),
+            scratch_dir: scratch_dir.path(),
             progress: &Progress::default(),
         };
         then(

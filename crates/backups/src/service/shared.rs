@@ -10,11 +10,11 @@ use anyhow::{Result, ensure};
 
 use crate::duty::{Duty, Fate};
 use crate::etcd::Client;
+use crate::pack::Keys;
 use crate::paths::backups::SPOOL;
-use crate::seal::Keys;
 use crate::spool::Spool;
 use crate::store::Store;
-use crate::world::backups::{Settings, Standing};
+use crate::world::backups::{BackupReport, Settings};
 use crate::{member, remembered};
 
 /// Where the service finds and keeps its files.
@@ -140,12 +140,12 @@ impl Shared {
         outcome.ok()
     }
 
-    pub fn standing(&self) -> Standing {
+    pub fn report(&self) -> BackupReport {
         let (failures, no_key) =
             (self.failures.borrow(), self.keys().err().map(|error| format!("{error:#}")));
         let all: Vec<_> =
             failures.values().map(|(since, why)| (since.elapsed().as_secs(), why.as_str())).collect();
-        self.duty().standing(&all, no_key.as_deref())
+        self.duty().report(&all, no_key.as_deref())
     }
 
     /// Deletes the waiting segments that nobody needs.

@@ -75,7 +75,7 @@ impl Run {
         let has_hook = stage.is_living(unit) && stage.random.u32(..3) == 0;
         let machine = &mut stage.machines[unit];
         if machine.is_on && has_hook && machine.told != machine.cluster {
-            (machine.told, service.standing) = (machine.cluster, None);
+            (machine.told, service.report) = (machine.cluster, None);
             service.kill();
         }
         let supervision = if machine.is_on { machine.service } else { Supervision::Stopped };

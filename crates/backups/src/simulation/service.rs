@@ -15,7 +15,7 @@ use crate::etcd::MemberId;
 use crate::kinship::{self, Kinship};
 use crate::memory::Memory;
 use crate::names::{Drill, Point, Segment, Tip};
-use crate::world::backups::{BackupService, Settings, Standing};
+use crate::world::backups::{BackupReport, BackupService, Settings};
 use crate::{flaws, history, plan, retention};
 
 /// So many segments fill a unit's spool.
@@ -67,7 +67,7 @@ struct Snapshot {
 pub struct Service {
     unit: usize,
     pub disk: Disk,
-    pub standing: Option<Standing>,
+    pub report: Option<BackupReport>,
     pub reported_ms: u64,
     pub reported_skew_ms: i64,
     /// Since when its memory has followed this machine's clock without a break.
@@ -80,7 +80,7 @@ pub struct Service {
 impl fmt::Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let position = self.disk.memory.position.map(|(id, tip)| format!("{id} {}", tip.revision));
-        let words = self.standing.as_ref().map(ToString::to_string);
+        let words = self.report.as_ref().map(ToString::to_string);
         write!(f, "{} {position:?} spool {} {words:?}", self.process.is_some(), self.disk.spool.len())
     }
 }
@@ -112,10 +112,10 @@ impl Service {
     }
 
     pub fn report(&self, stage: &Stage) -> Option<Report> {
-        let standing = self.standing.clone()?;
-        let (is_critical, words) = (standing.is_critical, standing.trouble.clone().unwrap_or_default());
-        let is_current = (standing.log.starts_with("current") || standing.log == "off") && self.spooled() < 2;
-        let service = BackupService { standing: Some(standing), ..BackupService::default() };
+        let report = self.report.clone()?;
+        let (is_critical, words) = (report.is_critical, report.trouble.clone().unwrap_or_default());
+        let is_current = (report.log.starts_with("current") || report.log == "off") && self.spooled() < 2;
+        let service = BackupService { report: Some(report), ..BackupService::default() };
         let is_well = service.is_well(stage.wall_ms(self.unit) / 1000);
         Some(Report {
             is_well,
@@ -146,13 +146,13 @@ impl Service {
             turn.look(process);
             turn.record(process);
             turn.upload(process);
-            before = turn.chores(process);
+            before = turn.jobs(process);
             process.turns += 1;
             if process.turns % 3 == 1 {
                 turn.save(process);
                 self.remembers_ms = self.remembers_ms.min(stage.now_ms);
             }
-            self.standing = Some(process.duty.standing(&[], None));
+            self.report = Some(process.duty.report(&[], None));
             (self.reported_ms, self.reported_skew_ms) = (stage.now_ms, stage.machines[unit].skew_ms);
         }
         stage.shelves[at] = shelf;
@@ -363,7 +363,7 @@ impl<'a> Turn<'a> {
         self.end_look(process, ticket, source);
     }
 
-    fn chores(&mut self, process: &mut Process) -> Option<Shelf> {
+    fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
         let is_due = process.duty.full().is_some() || process.duty.drill(true).is_some();
         if process.snapshot.is_none() && is_due && self.reaches_store() {
             self.look_thoroughly(process);

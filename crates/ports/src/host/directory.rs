@@ -61,15 +61,15 @@ pub fn remove_if_exists(path: impl AsRef<Path>) -> Result<()> {
 /// A private directory for unfinished work, deleted with its contents when dropped. Its name is always the same,
 /// so that the next run removes what a killed one left.
 #[derive(Debug)]
-pub struct Workshop(PathBuf);
+pub struct ScratchDir(PathBuf);
 
-impl Workshop {
+impl ScratchDir {
     /// Creates it, empty.
-    pub fn open(path: impl Into<PathBuf>) -> Result<Workshop> {
-        let workshop = Workshop(path.into());
-        remove_if_exists(&workshop.0)?;
-        files::make_dir(&workshop.0, 0o700)?;
-        Ok(workshop)
+    pub fn open(path: impl Into<PathBuf>) -> Result<ScratchDir> {
+        let scratch_dir = ScratchDir(path.into());
+        remove_if_exists(&scratch_dir.0)?;
+        files::make_dir(&scratch_dir.0, 0o700)?;
+        Ok(scratch_dir)
     }
 
     /// Where it is.
@@ -78,7 +78,7 @@ impl Workshop {
     }
 }
 
-impl Drop for Workshop {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         if let Err(error) = remove_if_exists(&self.0) {
             tracing::warn!(%error, path = %self.0.display(), "could not remove a directory of unfinished work");
@@ -200,10 +200,10 @@ mod tests {
         let path = home.path().join(".incoming");
         fs::create_dir(&path).unwrap();
         fs::write(path.join("half"), "by a killed run").unwrap();
-        let workshop = Workshop::open(&path).unwrap();
-        assert!(files::list(workshop.path()).unwrap().is_empty());
-        fs::write(workshop.path().join("half"), "").unwrap();
-        drop(workshop);
+        let scratch_dir = ScratchDir::open(&path).unwrap();
+        assert!(files::list(scratch_dir.path()).unwrap().is_empty());
+        fs::write(scratch_dir.path().join("half"), "").unwrap();
+        drop(scratch_dir);
         assert!(!path.exists());
     }
 

@@ -2,11 +2,11 @@
 //! client port only that and the client CA. [`certificates`](super::certificates) covers the server CA, by which
 //! clients know the servers.
 
-pub(crate) mod gates;
+pub mod grants;
 pub(crate) mod handed;
 pub mod last_steps;
-pub mod ledger;
 pub mod people;
+pub(crate) mod port_trust;
 pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
@@ -21,13 +21,13 @@ use crate::world::World;
 /// What the operator has to know.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let steps =
-        [StepKind::MakeGeneration, StepKind::WriteGates, StepKind::WriteRevoked, StepKind::ChangeUsers];
+        [StepKind::MakeGeneration, StepKind::WritePortTrust, StepKind::WriteRevoked, StepKind::ChangeUsers];
     let failed = steps.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
-    let ledger = ledger::current(w);
+    let access = grants::current(w);
     let why = failed
-        .or_else(|| handed::note(w, &ledger))
-        .or_else(|| users::note(w, &ledger))
-        .or_else(|| requests::note(w, &ledger))
+        .or_else(|| handed::note(w, &access))
+        .or_else(|| users::note(w, &access))
+        .or_else(|| requests::note(w, &access))
         .or_else(|| why_unsigned(w))?;
     Some(Warning::Access { why })
 }

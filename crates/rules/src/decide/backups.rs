@@ -67,7 +67,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     // A status stays until the next hook, so only the regular check repeats what a start may explain.
     let lasts = |service: &&BackupService| {
         w.event == Event::UpdateStatus
-            || service.standing.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
+            || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
     };
     let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
     let waiting = || {
@@ -218,7 +218,7 @@ mod tests {
         w.host.backups = Some(BackupService {
             settings,
             state: crate::host::DaemonState { is_set_up: true, up_s: Some(1) },
-            standing: None,
+            report: None,
         });
         w
     }

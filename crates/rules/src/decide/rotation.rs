@@ -10,7 +10,7 @@
 
 use crate::etcd::Member;
 use crate::relations::ca_trust::UnitTrust;
-use crate::relations::gates::Trust;
+use crate::relations::port_trust::Trust;
 use crate::tls::Bundle;
 use crate::world::naming::called;
 use crate::world::{Peer, World};
@@ -44,10 +44,10 @@ impl Cas for Bundle {
 /// What the two ports trust.
 impl Cas for Trust {
     fn trusted(peer: &Peer) -> Option<&Trust> {
-        Some(&peer.gates.trusted)
+        Some(&peer.port_trust.trusted)
     }
     fn needed(peer: &Peer) -> Option<&Trust> {
-        peer.gates.are_known().then_some(&peer.gates.needed)
+        peer.port_trust.are_known().then_some(&peer.port_trust.needed)
     }
     fn with(&self, more: &Trust) -> Trust {
         self | more

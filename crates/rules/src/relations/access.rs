@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::Changes;
 use super::certificates::Pair;
-use super::gates::{Anchor, OF_MEMBERS};
+use super::port_trust::{Anchor, OF_MEMBERS};
 use crate::etcd::ClusterId;
 use crate::juju::Databag;
 use crate::tls::{Certificate, shows_only};
@@ -52,7 +52,7 @@ impl Authorities {
 /// The whole ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct Ledger {
+pub struct AccessList {
     /// The current generation.
     pub authorities: Option<Authorities>,
     /// Every member has trusted a member CA, so new units start with it.
@@ -195,16 +195,16 @@ impl Grant {
     }
 }
 
-impl Ledger {
+impl AccessList {
     /// From the application's databag. If only the open copy can be read, the leader creates new authorities.
-    pub fn read(bag: &Databag) -> Ledger {
+    pub fn read(bag: &Databag) -> AccessList {
         let read = |key: &str| serde_json::from_str(bag.get(key)?).ok();
         read(KEY).or_else(|| read(OPEN_KEY)).unwrap_or_default()
     }
 
     /// To the application's databag.
     pub fn write(&self) -> Changes {
-        let mut open = Ledger { authorities: None, ..self.clone() };
+        let mut open = AccessList { authorities: None, ..self.clone() };
         open.grants.values_mut().for_each(|grant| grant.key = None);
         [(KEY, self), (OPEN_KEY, &open)]
             .map(|(key, it)| (key.to_owned(), Some(serde_json::json!(it).to_string())))

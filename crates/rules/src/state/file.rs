@@ -89,7 +89,7 @@ pub enum StateFile {
     Draft,
     /// What the files for etcd's two ports were made from.
     #[strum(serialize = "gates.json")]
-    Gates,
+    PortTrust,
     /// A copy of the key that opens the sealed values of the application's databag.
     SealingKey,
     /// The last requests about secrets that Juju may refuse after their hook has ended.

@@ -21,15 +21,15 @@ pub struct BackupService {
     /// Whether it runs.
     pub state: DaemonState,
     /// Its last report.
-    pub standing: Option<Standing>,
+    pub report: Option<BackupReport>,
 }
 
 impl BackupService {
     /// What is wrong with the backups, if anything is known to be.
     pub fn trouble(&self, now_s: u64) -> Option<String> {
-        match self.standing.as_ref().filter(|standing| standing.is_fresh(now_s)) {
-            Some(standing) if standing.trouble.is_some() => Some(standing.to_string()),
-            Some(standing) if standing.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
+        match self.report.as_ref().filter(|report| report.is_fresh(now_s)) {
+            Some(report) if report.trouble.is_some() => Some(report.to_string()),
+            Some(report) if report.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
             _ => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
         }
@@ -37,8 +37,8 @@ impl BackupService {
 
     /// Whether every write that is a minute old is known to be in the store, and nothing else is wrong.
     pub fn is_well(&self, now_s: u64) -> bool {
-        let standing = self.standing.as_ref().filter(|standing| standing.is_fresh(now_s));
-        standing.and_then(|standing| standing.well_until_s).is_some_and(|until_s| now_s <= until_s)
+        let report = self.report.as_ref().filter(|report| report.is_fresh(now_s));
+        report.and_then(|report| report.well_until_s).is_some_and(|until_s| now_s <= until_s)
     }
 }
 
@@ -110,7 +110,7 @@ impl PrivateKeys {
     "{}last backup: {last_backup}; log: {log}; last drill: {last_drill}",
     trouble.as_ref().map(|trouble| format!("{trouble}; ")).unwrap_or_default()
 )]
-pub struct Standing {
+pub struct BackupReport {
     /// When it was reported (Unix time, in seconds).
     pub at_s: u64,
     /// Until when it vouches for the backups; `None` if it has trouble, or has not confirmed them yet.
@@ -133,7 +133,7 @@ pub struct Standing {
     pub figures: Figures,
 }
 
-impl Standing {
+impl BackupReport {
     /// Whether the service that has reported this still works.
     pub fn is_fresh(&self, now_s: u64) -> bool {
         now_s.abs_diff(self.at_s) < BACKUP_SERVICE_SILENT_S

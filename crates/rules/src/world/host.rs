@@ -2,14 +2,14 @@
 
 use super::backups::BackupService;
 use super::{
-    ConfigFile, Credentials, Data, DataPlace, Gates, Inherited, InstalledCertificates, Kept, Lifetime, Owner,
-    Place, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
+    ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
+    PortTrust, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
 };
 use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
 use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{Anchor, Trust};
+use crate::relations::port_trust::{Anchor, Trust};
 use crate::state::healed::Healed;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
@@ -45,7 +45,7 @@ pub struct Host {
     /// Facts about these certificates.
     pub certificates: Option<InstalledCertificates>,
     /// Who gets in at etcd's ports, and with what this unit gets in.
-    pub gates: Gates,
+    pub port_trust: PortTrust,
     /// This unit's own key and request, for an authority that signs those.
     pub request: Option<OwnRequest>,
     /// An authority created here that Juju has not stored yet.
@@ -145,11 +145,14 @@ impl Host {
     }
 
     /// Whether the files are what their record says.
-    pub fn has_whole_gates(&self) -> bool {
-        let (gates, Some(signed)) = (&self.gates, &self.credentials) else { return true };
-        let has_files = || gates.files == self.trust_files(&gates.record.trust, signed);
-        !gates.are_used()
-            || (gates.has_its_list() && gates.member.is_some() && gates.client.is_some() && has_files())
+    pub fn has_whole_port_trust(&self) -> bool {
+        let (port_trust, Some(signed)) = (&self.port_trust, &self.credentials) else { return true };
+        let has_files = || port_trust.files == self.trust_files(&port_trust.record.trust, signed);
+        !port_trust.are_used()
+            || (port_trust.has_its_list()
+                && port_trust.member.is_some()
+                && port_trust.client.is_some()
+                && has_files())
     }
 
     /// The etcd snap, if it is known to be installed.
@@ -211,7 +214,7 @@ impl Host {
     }
 
     fn client_pair(&self) -> Option<Pair> {
-        self.gates.client.clone().or_else(|| self.credentials.as_ref().map(Credentials::shared))
+        self.port_trust.client.clone().or_else(|| self.credentials.as_ref().map(Credentials::shared))
     }
 
     /// The name by which etcd's users and roles know this charm, if its certificate has one.

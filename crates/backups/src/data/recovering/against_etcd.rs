@@ -26,8 +26,8 @@ async fn pair(binaries: &Binaries, pki: &Pki, snapshot_count: u64) -> [Server; 2
 async fn recover(binaries: &Binaries, data: &Path, revision: i64) {
     let told = keep_log(data);
     assert!(told.iter().all(|line| line.starts_with("keeping ")), "{told:?}");
-    let (programs, workshop) = (binaries.etcd.parent().unwrap(), data.with_extension("private"));
-    let left = leave_alone(programs, data, &workshop, revision, PATIENCE).await;
+    let (programs, scratch_dir) = (binaries.etcd.parent().unwrap(), data.with_extension("private"));
+    let left = leave_alone(programs, data, &scratch_dir, revision, PATIENCE).await;
     left.unwrap_or_else(|error| panic!("{}: {error:#}", binaries.version));
 }
 
@@ -50,8 +50,8 @@ async fn last_writes(client: &Client) -> i64 {
 
 /// Kills a recovery after each of its parts in turn.
 async fn killed_everywhere(binaries: &Binaries, data: &Path, settings: &Settings, pki: &Pki) {
-    let (programs, workshop) = (binaries.etcd.parent().unwrap(), &data.with_extension("private"));
-    let server = Private { programs, data, workshop, patience: PATIENCE };
+    let (programs, scratch_dir) = (binaries.etcd.parent().unwrap(), &data.with_extension("private"));
+    let server = Private { programs, data, scratch_dir, patience: PATIENCE };
     for parts in 0..3 {
         keep_log(data);
         let work = async |client: &Client| {

@@ -21,7 +21,7 @@ use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use self::choice::Backup;
 use self::found::{CANNOT_UNPACK, Candidate, Digest, Directory, Found, Wrapping, check_size};
 use crate::etcd;
-use crate::host::directory::Workshop;
+use crate::host::directory::ScratchDir;
 
 /// A database that can be restored.
 #[derive(Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ pub fn extract(source: &Path, folder: &Path, limit: u64, may_lack_digest: bool) 
         file.metadata().context(CANNOT_READ)?.is_file(),
         "the snapshot resource is not a file; attach an archive from the snapshot action"
     );
-    let copies = Workshop::open(folder.join("found")).context(CANNOT_UNPACK)?;
+    let copies = ScratchDir::open(folder.join("found")).context(CANNOT_UNPACK)?;
     let mut found = Found::new(copies.path(), limit);
     let patience = etcd::patience(i64::try_from(limit).unwrap_or(LARGEST).min(LARGEST));
     let searched = search::search(file, Instant::now() + patience, &mut found);

@@ -14,7 +14,7 @@ use crate::state::restore::Journal;
 
 /// Name of the directory in which a restore works: beside the member's data, so that a rename is enough. The
 /// run removes it. If it is killed, the next restore does, or an operator.
-pub const WORKSHOP: &str = "restore.new";
+pub const SCRATCH_DIR: &str = "restore.new";
 
 /// The member's directory, beside what is kept.
 fn member(kept: &Path) -> PathBuf {

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result};
 
 use crate::data::private::{self, Private};
 use crate::etcd::{self, Client, UserChange, Users};
-use crate::host::directory::{self, Workshop};
+use crate::host::directory::{self, ScratchDir};
 use crate::options::OWN_KEYS;
 use crate::process::Run;
 
@@ -85,8 +85,8 @@ pub async fn on_scratch<T>(
     data: &Path,
     work: impl AsyncFnOnce(&Client) -> Result<T>,
 ) -> Result<T> {
-    let home = Workshop::open(data).with_context(|| format!("cannot create {}", data.display()))?;
-    let (data, workshop) = (&home.path().join("data"), &home.path().join("private"));
+    let home = ScratchDir::open(data).with_context(|| format!("cannot create {}", data.display()))?;
+    let (data, scratch_dir) = (&home.path().join("data"), &home.path().join("private"));
     let peer_url = &etcd::loopback(1);
     let member = Member {
         programs,
@@ -99,7 +99,7 @@ pub async fn on_scratch<T>(
         patience,
     };
     run_tool(&member, database, data, 0).await?;
-    Private { programs, data, workshop, patience }.during(etcd::Purpose::Check, work).await
+    Private { programs, data, scratch_dir, patience }.during(etcd::Purpose::Check, work).await
 }
 
 /// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.
@@ -146,8 +146,8 @@ impl Member<'_> {
         data: &Path,
         work: impl AsyncFnOnce(&Client) -> Result<T>,
     ) -> Result<T> {
-        let workshop = &data.with_extension("private");
-        Private { programs: self.programs, data, workshop, patience: self.patience }.run(work).await
+        let scratch_dir = &data.with_extension("private");
+        Private { programs: self.programs, data, scratch_dir, patience: self.patience }.run(work).await
     }
 
     /// Disarms all alarms of the private server on `data`, lets the charm in, and confines its clients.

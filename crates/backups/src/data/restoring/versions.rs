@@ -85,14 +85,14 @@ mod tests {
                     .unwrap();
                 drop(server);
                 for by in &binaries {
-                    let workshop = home.path().join(format!("{}-{}", of.version, by.version));
-                    std::fs::create_dir(&workshop).unwrap();
-                    let content = archive::extract(&saved.path, &workshop, 1 << 30, false).unwrap();
+                    let scratch_dir = home.path().join(format!("{}-{}", of.version, by.version));
+                    std::fs::create_dir(&scratch_dir).unwrap();
+                    let content = archive::extract(&saved.path, &scratch_dir, 1 << 30, false).unwrap();
                     assert!(matches!(content, Content::Database(_)));
-                    let database = workshop.join(archive::DATABASE);
+                    let database = scratch_dir.join(archive::DATABASE);
                     match check(&database, Some(&by.version)) {
                         Ok(()) => {
-                            let data = workshop.join("data");
+                            let data = scratch_dir.join("data");
                             let server = serves(by, &pki, &database, &data).await;
                             if of.version == by.version {
                                 adopts(&by.version, &data.join("member")).await;

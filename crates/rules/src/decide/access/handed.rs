@@ -7,9 +7,9 @@ use super::trust;
 use crate::decide::certificates::client_certificates;
 use crate::decide::delay::Delay;
 use crate::relations::Endpoint;
-use crate::relations::access::{Holder, Ledger, earlier};
+use crate::relations::access::{AccessList, Holder, earlier};
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
+use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::times;
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
@@ -43,37 +43,38 @@ fn published(w: &World, one: &Related) -> Option<Certificate> {
     Certificate::leaf(&client_certificates::published(w, one)?.certificate)
 }
 
-fn source(w: &World, ledger: &Ledger, one: &Related) -> Source {
-    let gates = &w.host.gates;
-    if !gates.are_used() {
-        return if ledger.is_in_use { Source::Unchanged } else { Source::ServerCa };
+fn source(w: &World, access: &AccessList, one: &Related) -> Source {
+    let port_trust = &w.host.port_trust;
+    if !port_trust.are_used() {
+        return if access.is_in_use { Source::Unchanged } else { Source::ServerCa };
     }
     let is_of_server_ca = published(w, one).map(|leaf| generation(&leaf).is_none());
-    if ledger.authorities.is_some() && !holder(one.endpoint).is_some_and(|holder| ledger.issues_for(holder)) {
+    if access.authorities.is_some() && !holder(one.endpoint).is_some_and(|holder| access.issues_for(holder)) {
         let server_ca = Anchor::ServerCaForClients;
-        let mut others = w.peers.existing().map(|(_, peer)| &peer.gates).filter(|gates| gates.are_known());
-        let is_trusted =
-            trust::here(w).contains(&server_ca) && others.all(|gates| gates.trusted.contains(&server_ca));
+        let mut others =
+            w.peers.existing().map(|(_, peer)| &peer.port_trust).filter(|port_trust| port_trust.are_known());
+        let is_trusted = trust::here(w).contains(&server_ca)
+            && others.all(|port_trust| port_trust.trusted.contains(&server_ca));
         return if is_trusted || is_of_server_ca == Some(true) {
             Source::ServerCa
         } else {
             Source::Unchanged
         };
     }
-    let grant = ledger.grants.get(&one.relation.tag());
+    let grant = access.grants.get(&one.relation.tag());
     let is_usable = |leaf: Certificate| leaf.is_valid(tls::seconds(w.now_s)) && trust::is_admitted(w, &leaf);
     if let Some(pair) =
         grant.filter(|grant| grant.leaf().is_some_and(is_usable)).and_then(|grant| grant.pair())
     {
         return Source::Own(pair);
     }
-    let has_moved = gates.member.as_ref().is_some_and(|own| generation(own).is_some());
+    let has_moved = port_trust.member.as_ref().is_some_and(|own| generation(own).is_some());
     if is_of_server_ca.unwrap_or(!has_moved) { Source::ServerCa } else { Source::Unchanged }
 }
 
 /// The pair for this relation, and the CAs by which it knows the servers. A proxy also asks the peer port.
 pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
-    let pair = match source(w, &w.peers.ledger, one) {
+    let pair = match source(w, &w.peers.access, one) {
         Source::Own(pair) => pair,
         Source::ServerCa => client_certificates::pair(w, one)?,
         Source::Unchanged => client_certificates::published(w, one)?,
@@ -82,7 +83,7 @@ pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
     if one.endpoint == Endpoint::Proxy
         && Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_some())
     {
-        for anchor in &w.host.gates.record.trust {
+        for anchor in &w.host.port_trust.record.trust {
             if let Anchor::Own { members, .. } = anchor {
                 ca = format!("{}\n{members}", ca.trim_end());
             }
@@ -92,10 +93,10 @@ pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
 }
 
 /// What the pairs come from that clients have once this hook has ended, if it `publishes`.
-fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
+fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
     let mut all = Trust::new();
     for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
-        let leaf = match if publishes { source(w, ledger, one) } else { Source::Unchanged } {
+        let leaf = match if publishes { source(w, access, one) } else { Source::Unchanged } {
             Source::Own(pair) => Certificate::leaf(&pair.certificate),
             Source::ServerCa => None,
             Source::Unchanged if published(w, one).is_none() => continue,
@@ -103,7 +104,7 @@ fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
         };
         match leaf.filter(|leaf| generation(leaf).is_some()) {
             Some(leaf) => {
-                all.extend(w.host.gates.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned())
+                all.extend(w.host.port_trust.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned())
             }
             None if one.endpoint == Endpoint::Proxy => all.extend(Anchor::SERVER_CA),
             None => all.extend([Anchor::ServerCaForClients]),
@@ -113,56 +114,56 @@ fn anchors(w: &World, ledger: &Ledger, publishes: bool) -> Trust {
 }
 
 /// The same with what they may still be using, and since when they have had something else.
-pub(super) fn lately(w: &World, ledger: &Ledger) -> (Trust, Option<Delay>) {
-    let (before, now) = (UnitGates::read(&w.peers.own), anchors(w, ledger, w.members().is_some()));
+pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
+    let (before, now) = (UnitPortTrust::read(&w.peers.own), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
-    let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, ledger, false) };
+    let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
     if w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::takes_credentials)) {
-        let unknown = w.host.gates.record.trust.iter().filter(|_| !before.are_known());
+        let unknown = w.host.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
     // Those that the ledger keeps trusted anyway need no time.
-    let goal = trust::goal(w, ledger).map(|goal| goal.anchor());
+    let goal = trust::goal(w, access).map(|goal| goal.anchor());
     let stays = |it: &Anchor| {
-        Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !ledger.has_own_clients)
+        Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.has_own_clients)
     };
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
     }
     // The time begins anew whenever this hook takes something from a client.
-    let takes_nothing = anchors(w, ledger, false).difference(&now).all(stays);
+    let takes_nothing = anchors(w, access, false).difference(&now).all(stays);
     let delay = Delay::recorded(w, before.told_s).filter(|_| takes_nothing).unwrap_or(Delay::from_now(w));
     if delay.is_over(w) { (now, None) } else { (all, Some(delay)) }
 }
 
 /// The relations with an earlier grant to which this unit hands the new grant's pair, once this hook has ended.
 pub(super) fn replaced(w: &World) -> BTreeSet<String> {
-    let ledger = &w.peers.ledger;
-    let has_new = |one: &&Related| match source(w, ledger, one) {
+    let access = &w.peers.access;
+    let has_new = |one: &&Related| match source(w, access, one) {
         Source::Own(pair) => w.members().is_some() || client_certificates::published(w, one) == Some(pair),
         Source::ServerCa | Source::Unchanged => false,
     };
-    let renamed = w.related.iter().filter(|one| ledger.grants.contains_key(&earlier(&one.relation.tag())));
+    let renamed = w.related.iter().filter(|one| access.grants.contains_key(&earlier(&one.relation.tag())));
     renamed.filter(has_new).map(|one| one.relation.tag()).collect()
 }
 
 /// Whether a proxy may not know this generation's CA yet, and so would refuse members that use it.
-pub(super) fn holds_members(w: &World, ledger: &Ledger, goal: &Anchor) -> bool {
+pub(super) fn holds_members(w: &World, access: &AccessList, goal: &Anchor) -> bool {
     let endpoints =
         w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
     let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::ServerCaForClients;
     endpoints.into_iter().any(|endpoint| endpoint == Endpoint::Proxy)
-        && lately(w, ledger).0.iter().any(is_earlier)
+        && lately(w, access).0.iter().any(is_earlier)
 }
 
 /// When the clients' time ends (Unix time, in seconds).
-pub(super) fn until_s(w: &World, ledger: &Ledger) -> Option<u64> {
-    let earlier = ledger.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
-    let own = lately(w, ledger).1.filter(|_| w.host.gates.are_used());
+pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
+    let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
+    let own = lately(w, access).1.filter(|_| w.host.port_trust.are_used());
     earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 
-pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
-    let until = times::deadline(until_s(w, ledger)?);
+pub(super) fn note(w: &World, access: &AccessList) -> Option<String> {
+    let until = times::deadline(until_s(w, access)?);
     Some(format!("related applications have until {until} to load their new certificates"))
 }

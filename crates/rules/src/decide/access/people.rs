@@ -1,9 +1,9 @@
 //! What the actions for people's credentials may do.
 
-use super::{ledger, requests, trust, users};
-use crate::relations::access::{Grant, Holder, Ledger};
+use super::{grants, requests, trust, users};
+use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{Anchor, generation};
+use crate::relations::port_trust::{Anchor, generation};
 use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 use crate::world::World;
 
@@ -15,11 +15,11 @@ const NOT_YET: &str =
 
 /// The pair for whoever is not named. It is never the charm's own.
 pub fn shared(w: &World) -> Result<Pair, String> {
-    let ledger = &w.peers.ledger;
+    let access = &w.peers.access;
     let is_trusted =
         |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| trust::is_admitted(w, &it));
-    let pair = if ledger.has_own_clients {
-        ledger.grants.get(ledger::SHARED).and_then(|grant| grant.pair()).filter(is_trusted)
+    let pair = if access.has_own_clients {
+        access.grants.get(grants::SHARED).and_then(|grant| grant.pair()).filter(is_trusted)
     } else {
         let is_of_server_ca =
             |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_none());
@@ -37,15 +37,15 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(format!("days: {days}; accepted: 1 to {DAYS_MAX}"));
     }
-    let (ledger, key) = (&w.peers.ledger, key(name));
-    if let Some(why) = requests::why_name_is_taken(w, ledger, &key, name) {
+    let (access, key) = (&w.peers.access, key(name));
+    if let Some(why) = requests::why_name_is_taken(w, access, &key, name) {
         return Err(format!("name: {why}; choose another"));
     }
     // They would share an entry of client_prefixes.
-    if !ledger.grants.contains_key(&key) && w.related.iter().any(|one| one.application == name) {
+    if !access.grants.contains_key(&key) && w.related.iter().any(|one| one.application == name) {
         return Err(format!("name: {name} is a related application; choose another"));
     }
-    let own = trust::goal(w, ledger).filter(|own| trust::is_everywhere(w, &own.anchor())).ok_or(NOT_YET)?;
+    let own = trust::goal(w, access).filter(|own| trust::is_everywhere(w, &own.anchor())).ok_or(NOT_YET)?;
     Ok((own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
 
@@ -54,9 +54,9 @@ fn key(name: &str) -> String {
 }
 
 /// The ledger once this person has this certificate too. It shows the one that lasts longest.
-pub fn with_certificate(w: &World, name: &str, certificate: &str) -> Ledger {
-    let mut ledger = w.peers.ledger.clone();
-    let grant = ledger.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
+pub fn with_certificate(w: &World, name: &str, certificate: &str) -> AccessList {
+    let mut access = w.peers.access.clone();
+    let grant = access.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
     let mut all: Vec<String> = grant.longest.values().chain(&grant.certificate).cloned().collect();
     all.push(certificate.to_owned());
     all.sort_by_cached_key(|pem| Certificate::leaf(pem).map(|leaf| leaf.not_after_s));
@@ -65,7 +65,7 @@ pub fn with_certificate(w: &World, name: &str, certificate: &str) -> Ledger {
         grant.longest.insert(issuer.unwrap_or_default(), pem.clone());
         grant.renew(pem, None);
     }
-    ledger
+    access
 }
 
 /// A person's first grant. Her user is confined from its creation on, so no member has to restart for that.
@@ -78,11 +78,11 @@ fn first_grant(w: &World, name: &str) -> Grant {
 
 /// The ledger without the grant that `list-clients` shows by this name, provided that the members then refuse every
 /// pair that its holder was given.
-pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
+pub fn revoke(w: &World, name: &str) -> Result<AccessList, String> {
     if name.is_empty() {
         return Err("name: needed; the action list-clients shows the names".to_owned());
     }
-    let mut all = w.peers.ledger.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
+    let mut all = w.peers.access.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
     let Some((key, grant)) = all.find(|(key, grant)| grant.handle(key) == name) else {
         return Err(format!("name: there is no client {name:?}; the action list-clients shows their names"));
     };
@@ -91,7 +91,7 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
             "name: {name} has no certificate of this application's; remove its relation instead"
         ));
     }
-    let is_open = !ledger::current(w).has_own_clients
+    let is_open = !grants::current(w).has_own_clients
         || !trust::has_left(w, &Anchor::ServerCaForClients)
         || (grant.holder == Holder::Proxy && !trust::has_left(w, &Anchor::ServerCaForMembers));
     if is_open && grant.holder != Holder::Person {
@@ -100,10 +100,10 @@ pub fn revoke(w: &World, name: &str) -> Result<Ledger, String> {
         ));
     }
     // To write a ledger without its keys would destroy them.
-    if w.peers.ledger.authorities.is_none() {
+    if w.peers.access.authorities.is_none() {
         return Err(NOT_YET.to_owned());
     }
-    let mut ledger = w.peers.ledger.clone();
-    ledger.end(key);
-    Ok(ledger)
+    let mut access = w.peers.access.clone();
+    access.end(key);
+    Ok(access)
 }

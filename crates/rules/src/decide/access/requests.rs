@@ -7,10 +7,10 @@ use super::handed::knows_its_relations;
 use super::{trust, users};
 use crate::etcd::ROOT;
 use crate::options::{ALL, OWN_KEYS, overlap};
-use crate::relations::access::{Grant, Holder, Ledger, earlier, successor};
+use crate::relations::access::{AccessList, Grant, Holder, earlier, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
-use crate::relations::gates::Anchor;
+use crate::relations::port_trust::Anchor;
 use crate::relations::{Endpoint, PLAIN, is_plain};
 use crate::times;
 use crate::tls::{self, Certificate};
@@ -48,14 +48,19 @@ fn wishes(one: &Related) -> Result<Vec<Wish>, String> {
 }
 
 /// Why nobody may choose this name: it is, or may one day be, somebody else's user. `key`: that of the own grant.
-pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &str) -> Option<String> {
+pub(crate) fn why_name_is_taken(
+    w: &World,
+    access_list: &AccessList,
+    key: &str,
+    name: &str,
+) -> Option<String> {
     let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let is_of_relation =
         ["-db-", "-proxy-", "-prometheus-"].iter().any(|end| format!("-{stem}").ends_with(end));
     let is_of_unit = stem == "member " || stem == format!("{}-", w.unit.application());
     let is_reserved =
         ["", ROOT, SHARED_NAME].contains(&name) || (stem != name && (is_of_relation || is_of_unit));
-    let is_granted = ledger.grants.iter().any(|(other, grant)| other != key && grant.name == name);
+    let is_granted = access_list.grants.iter().any(|(other, grant)| other != key && grant.name == name);
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
@@ -63,7 +68,7 @@ pub(crate) fn why_name_is_taken(w: &World, ledger: &Ledger, key: &str, name: &st
 /// `is_granted` stays, whoever is given the same keys later.
 fn why_prefix_is_refused(
     w: &World,
-    ledger: &Ledger,
+    access_list: &AccessList,
     one: &Related,
     prefix: &str,
     is_granted: bool,
@@ -77,7 +82,7 @@ fn why_prefix_is_refused(
     if own.is_some() {
         return overlap(prefix, OWN_KEYS).then(|| format!("the prefix {prefix:?} overlaps {OWN_KEYS}"));
     }
-    let others = ledger.grants.values().filter(|grant| grant.owner != one.application && !is_granted);
+    let others = access_list.grants.values().filter(|grant| grant.owner != one.application && !is_granted);
     let asked = others
         .filter_map(|it| it.prefix.as_deref())
         .filter(|other| *other != prefix || !other.starts_with(SHARED));
@@ -92,7 +97,7 @@ fn why_prefix_is_refused(
     Some(format!("the prefix {prefix:?} overlaps {other}; allow it in client_prefixes if that is meant"))
 }
 
-fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
+fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> Verdict {
     let Ok(options) = &w.options else { return Verdict::Unknown(None) };
     if !options.access.by_role {
         return Verdict::Refused("the endpoint etcd-client needs client_access=by_role".to_owned());
@@ -115,16 +120,16 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
     if !is_plain(&name) || !is_plain(&wish.resource) {
         return Verdict::Refused(format!("its common name and its prefix must {PLAIN}"));
     }
-    let before = ledger.grants.get(&key);
+    let before = access_list.grants.get(&key);
     let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
-    if before.is_none() && is_full(ledger) {
+    if before.is_none() && is_full(access_list) {
         return Verdict::Refused(format!("{GRANTS_MAX} requests are granted already, which is the limit"));
     }
     let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
-    let why = why_name_is_taken(w, ledger, &key, &name);
+    let why = why_name_is_taken(w, access_list, &key, &name);
     // What an entry of `client_prefixes` has allowed is judged anew once that is gone.
     let stays = is_same && before.is_some_and(|it| !it.is_allowed);
-    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, ledger, one, &wish.resource, stays)) {
+    if let Some(why) = why.or_else(|| why_prefix_is_refused(w, access_list, one, &wish.resource, stays)) {
         return Verdict::Refused(why);
     }
     match w.etcd.users.known().filter(|users| users.is_on) {
@@ -142,8 +147,8 @@ fn verdict(w: &World, ledger: &Ledger, one: &Related, wish: &Wish) -> Verdict {
     }
 }
 
-fn is_full(ledger: &Ledger) -> bool {
-    ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient).count() >= GRANTS_MAX
+fn is_full(access_list: &AccessList) -> bool {
+    access_list.grants.values().filter(|grant| grant.holder == Holder::EtcdClient).count() >= GRANTS_MAX
 }
 
 /// A time in the future was recorded by a clock that has been corrected since.
@@ -153,7 +158,7 @@ fn is_recent(w: &World, at_s: u64) -> bool {
 
 /// Until when this relation's changes wait, if earlier hooks have taken too many (Unix time, in seconds).
 fn held_until_s(w: &World, one: &Related) -> Option<u64> {
-    let all = w.peers.ledger.changed_s.get(&one.relation.tag())?;
+    let all = w.peers.access.changed_s.get(&one.relation.tag())?;
     let recent: Vec<&u64> = all.iter().filter(|at_s| is_recent(w, **at_s)).collect();
     (recent.len() >= CHANGES_MAX).then(|| recent[recent.len() - CHANGES_MAX] + HOUR_S)
 }
@@ -164,15 +169,15 @@ pub(super) fn due_s(w: &World) -> Option<u64> {
 }
 
 /// Brings the grants for requests up to date.
-pub(super) fn record(w: &World, ledger: &mut Ledger) {
+pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let mut unknown: Vec<String> = w.unread.iter().map(|one| format!("{}/", one.relation.tag())).collect();
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for one in askers(w) {
         let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
         for wish in wishes.unwrap_or_default() {
             let key = key(one, &wish);
-            match verdict(w, ledger, one, &wish) {
-                Verdict::Granted(leaf) => grant(w, ledger, &key, (one, &wish), &leaf),
+            match verdict(w, access_list, one, &wish) {
+                Verdict::Granted(leaf) => grant(w, access_list, &key, (one, &wish), &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
                 Verdict::Unknown(_) => {}
             }
@@ -184,50 +189,58 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
     let has_ended =
         |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && knows_its_relations(w));
-    let all =
-        ledger.grants.iter().filter(|(key, it)| it.holder == Holder::EtcdClient && successor(key).is_none());
+    let all = access_list
+        .grants
+        .iter()
+        .filter(|(key, it)| it.holder == Holder::EtcdClient && successor(key).is_none());
     let ended: Vec<String> = all.map(|(key, _)| key).filter(has_ended).cloned().collect();
-    ended.iter().for_each(|key| ledger.end(key));
-    count_changes(w, ledger);
+    ended.iter().for_each(|key| access_list.end(key));
+    count_changes(w, access_list);
 }
 
 /// Notes the relations whose grants this hook changes. An end is never held up, but it counts.
-fn count_changes(w: &World, ledger: &mut Ledger) {
-    let of = |ledger: &Ledger, tag: &str| -> Vec<(Option<String>, Option<String>)> {
-        let own = ledger.grants.iter().filter(|(key, _)| key.split('/').next() == Some(tag));
+fn count_changes(w: &World, access_list: &mut AccessList) {
+    let of = |access_list: &AccessList, tag: &str| -> Vec<(Option<String>, Option<String>)> {
+        let own = access_list.grants.iter().filter(|(key, _)| key.split('/').next() == Some(tag));
         own.map(|(_, grant)| (grant.certificate.clone(), grant.prefix.clone())).collect()
     };
     for tag in askers(w).map(|one| one.relation.tag()) {
-        if of(ledger, &tag) != of(&w.peers.ledger, &tag) {
-            ledger.changed_s.entry(tag).or_default().push(w.now_s);
+        if of(access_list, &tag) != of(&w.peers.access, &tag) {
+            access_list.changed_s.entry(tag).or_default().push(w.now_s);
         }
     }
-    ledger.changed_s.values_mut().for_each(|all| all.retain(|at_s| is_recent(w, *at_s)));
-    ledger.changed_s.retain(|_, all| !all.is_empty());
+    access_list.changed_s.values_mut().for_each(|all| all.retain(|at_s| is_recent(w, *at_s)));
+    access_list.changed_s.retain(|_, all| !all.is_empty());
 }
 
 /// A request keeps its secrets when its name changes. A certificate that is only renewed stays trusted for a while,
 /// since the consumer's units do not all load the new one at once.
-fn grant(w: &World, ledger: &mut Ledger, key: &str, (one, wish): (&Related, &Wish), leaf: &Certificate) {
+fn grant(
+    w: &World,
+    access_list: &mut AccessList,
+    key: &str,
+    (one, wish): (&Related, &Wish),
+    leaf: &Certificate,
+) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
-    let answer = ledger.grants.get(key).and_then(|grant| grant.answer.clone());
-    match ledger.grants.get(key) {
-        Some(before) if before.name != name => ledger.end(key),
-        Some(before) if before.prefix.as_ref() != Some(&wish.resource) => ledger.end(&earlier(key)),
-        Some(before) if before.certificate != Some(leaf.to_pem()) && !is_full(ledger) => {
-            ledger.keep_earlier(key, Holder::EtcdClient)
+    let answer = access_list.grants.get(key).and_then(|grant| grant.answer.clone());
+    match access_list.grants.get(key) {
+        Some(before) if before.name != name => access_list.end(key),
+        Some(before) if before.prefix.as_ref() != Some(&wish.resource) => access_list.end(&earlier(key)),
+        Some(before) if before.certificate != Some(leaf.to_pem()) && !is_full(access_list) => {
+            access_list.keep_earlier(key, Holder::EtcdClient)
         }
         _ => {}
     }
     let new = || Grant { answer, ..Grant::new(Holder::EtcdClient, name, &one.application) };
-    let grant = ledger.grants.entry(key.to_owned()).or_insert_with(new);
+    let grant = access_list.grants.entry(key.to_owned()).or_insert_with(new);
     grant.prefix = Some(wish.resource.clone());
     grant.renew(leaf.to_pem(), None);
     grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
 }
 
 /// The requests of this relation that have an answer or can be given one, each with the key of its grant.
-pub fn answerable(w: &World, ledger: &Ledger, one: &Related) -> Option<Vec<(Wish, String)>> {
+pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<Vec<(Wish, String)>> {
     let gets_in = |grant: &Grant| {
         let is_trusted = |pem: &String| trust::is_everywhere(w, &Anchor::Single(pem.clone()));
         grant.answer.is_some()
@@ -235,16 +248,16 @@ pub fn answerable(w: &World, ledger: &Ledger, one: &Related) -> Option<Vec<(Wish
     };
     let all = wishes(one).ok()?.into_iter().map(|wish| (key(one, &wish), wish));
     Some(
-        all.filter(|(key, _)| ledger.grants.get(key).is_some_and(gets_in))
+        all.filter(|(key, _)| access_list.grants.get(key).is_some_and(gets_in))
             .map(|(key, wish)| (wish, key))
             .collect(),
     )
 }
 
 /// Which request is not granted, and why.
-pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
+pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
     askers(w).filter(|_| w.leads()).find_map(|one| {
-        let why = |wish: Wish| match verdict(w, ledger, one, &wish) {
+        let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
             Verdict::Granted(_) => None,
             Verdict::Refused(why) => Some(why),
             Verdict::Unknown(why) => why,

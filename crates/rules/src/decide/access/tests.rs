@@ -4,13 +4,13 @@ mod clients;
 
 use std::collections::BTreeSet;
 
-use super::{gates, ledger, people};
+use super::{grants, people, port_trust};
 use crate::decide::Next;
 use crate::decide::rig::access::{Cluster, server_ca, signed};
 use crate::decide::rig::check::enforce;
 use crate::decide::rig::worlds::consumer;
 use crate::juju::Databag;
-use crate::relations::access::Ledger;
+use crate::relations::access::AccessList;
 use crate::step::Step;
 use crate::tls::Certificate;
 use crate::world::*;
@@ -86,22 +86,22 @@ fn a_removed_relation_is_refused_for_good_and_an_unreadable_one_is_not() {
     cluster.application.clear();
     cluster.hook(1);
     cluster.wait(0);
-    assert_eq!((cluster.admitting(1, &given), cluster.world(0).peers.ledger.has_own_clients), (0, true));
+    assert_eq!((cluster.admitting(1, &given), cluster.world(0).peers.access.has_own_clients), (0, true));
 }
 
 #[test]
 fn a_new_unit_starts_with_what_the_cluster_uses() {
     let mut cluster = Cluster::own(3);
     let mut w = cluster.world(2).clone();
-    let used = w.host.gates.record.trust.clone();
-    (w.host.gates, w.host.data, w.host.service) = (Gates::default(), Data::Empty, Service::Stopped);
+    let used = w.host.port_trust.record.trust.clone();
+    (w.host.port_trust, w.host.data, w.host.service) = (PortTrust::default(), Data::Empty, Service::Stopped);
     w.peers.own.clear();
     w.related.clear();
-    let Some(Next::Do(Step::WriteGates(change))) = gates::next(&w) else { panic!() };
-    let own = Identity::Own(w.peers.ledger.authorities.clone().unwrap());
+    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
+    let own = Identity::Own(w.peers.access.authorities.clone().unwrap());
     assert_eq!((&change.record.trust, change.identity), (&used, Some(own)));
-    w.host.gates.record = change.record;
-    assert_eq!(gates::mend(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
+    w.host.port_trust.record = change.record;
+    assert_eq!(port_trust::mend(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
 }
 
 #[test]
@@ -187,10 +187,10 @@ fn a_renewed_certificate_of_a_consumer_leaves_the_one_before_its_time() {
 fn the_server_certificate_is_trusted_only_for_the_gateway_of_3_4() {
     let mut w = Cluster::own(1).world(0).clone();
     let server = w.host.credentials.as_ref().unwrap().server_certificate.clone();
-    assert!(w.host.gates.files[1].contains(&server));
+    assert!(w.host.port_trust.files[1].contains(&server));
     w.host.snap =
         Reading::Known(Some(crate::host::Installed { revision: "x2".into(), version: "3.5.21".into() }));
-    let Some(Next::Do(Step::WriteGates(change))) = gates::next(&w) else { panic!() };
+    let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
     assert!(change.restart && !change.files[1].contains(&server));
 }
 
@@ -198,10 +198,10 @@ fn the_server_certificate_is_trusted_only_for_the_gateway_of_3_4() {
 fn revocations_and_grants_outlast_the_loss_of_the_keys() {
     let mut cluster = Cluster::own(1);
     cluster.revoke(0).unwrap();
-    let before = Ledger::read(&cluster.application);
+    let before = AccessList::read(&cluster.application);
     cluster.lose_secret();
     let w = cluster.world(0);
-    assert!(!before.revoked.is_empty() && w.peers.ledger.revoked == before.revoked);
-    assert!(w.peers.ledger.authorities.is_none() && w.peers.ledger.grants.keys().eq(before.grants.keys()));
+    assert!(!before.revoked.is_empty() && w.peers.access.revoked == before.revoked);
+    assert!(w.peers.access.authorities.is_none() && w.peers.access.grants.keys().eq(before.grants.keys()));
     assert!(people::revoke(w, "client").is_err());
 }

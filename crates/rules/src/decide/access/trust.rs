@@ -1,40 +1,40 @@
 //! Who trusts what right now, as far as is certain.
 
 use crate::decide::rotation::{who_does_not, who_does_not_trust};
-use crate::paths::gates::MEMBER;
-use crate::relations::access::{Authorities, Ledger};
-use crate::relations::gates::{Anchor, Trust, UnitGates};
+use crate::paths::port_trust::MEMBER;
+use crate::relations::access::{AccessList, Authorities};
+use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust};
 use crate::tls::Certificate;
 use crate::world::renewal::PairState;
 use crate::world::{Peer, World};
 
 /// The generation that everybody is to use. One that is not valid by this unit's clock would lock it out.
-pub(crate) fn goal<'a>(w: &World, ledger: &'a Ledger) -> Option<&'a Authorities> {
-    ledger.authorities.as_ref().filter(|own| PairState::of(&own.members.certificate, w.now_s).is_valid())
+pub(crate) fn goal<'a>(w: &World, access: &'a AccessList) -> Option<&'a Authorities> {
+    access.authorities.as_ref().filter(|own| PairState::of(&own.members.certificate, w.now_s).is_valid())
 }
 
 /// What this unit's server trusts and will go on trusting. One that has not been restarted yet trusts what it did
 /// before.
 pub(crate) fn here(w: &World) -> Trust {
-    let (host, written) = (&w.host, &w.host.gates.record.trust);
+    let (host, written) = (&w.host, &w.host.port_trust.record.trust);
     let names_them = host.config_text().map_or(host.service.is_stopped(), |text| text.contains(MEMBER));
     if names_them && (host.restart_due.is_none() || host.service.is_stopped()) {
         return written.clone();
     }
-    let before = Some(UnitGates::read(&w.peers.own)).filter(UnitGates::are_known);
+    let before = Some(UnitPortTrust::read(&w.peers.own)).filter(UnitPortTrust::are_known);
     written & &before.map_or(Anchor::SERVER_CA.into(), |before| before.trusted)
 }
 
 /// Whether a quorum has confirmed the members, and each is known to trust this. Units use a generation only from
 /// then on, so the one that this unit uses stays trusted while a member is missing.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
-    let is_used = w.host.gates.member.as_ref().is_some_and(|own| anchor.has_issued(own));
+    let is_used = w.host.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used || (here(w).contains(anchor) && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
 }
 
 /// Whether every member admits this certificate from a member CA or a client CA.
 pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
-    w.host.gates.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
+    w.host.port_trust.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
 pub(super) fn has_singles(trust: &Trust) -> bool {
@@ -43,31 +43,32 @@ pub(super) fn has_singles(trust: &Trust) -> bool {
 
 /// Whether it is certain that no running server trusts a single certificate.
 pub(crate) fn has_no_singles(w: &World) -> bool {
-    let has_dropped =
-        |gates: &UnitGates| gates.are_known() && !gates.is_restart_due && !has_singles(&gates.trusted);
-    let here = !has_singles(&w.host.gates.record.trust) && w.host.restart_due.is_none();
-    here && who_does_not(w, |peer| has_dropped(&peer.gates)).is_none()
+    let has_dropped = |port_trust: &UnitPortTrust| {
+        port_trust.are_known() && !port_trust.is_restart_due && !has_singles(&port_trust.trusted)
+    };
+    let here = !has_singles(&w.host.port_trust.record.trust) && w.host.restart_due.is_none();
+    here && who_does_not(w, |peer| has_dropped(&peer.port_trust)).is_none()
 }
 
 /// At which ports this unit's server trusts the server CA although its files no longer do.
 pub(super) fn dropping(w: &World) -> Trust {
-    let before = UnitGates::read(&w.peers.own);
+    let before = UnitPortTrust::read(&w.peers.own);
     let is_loaded = |port: &Anchor| before.trusted.contains(port) || before.dropping.contains(port);
     let is_due = w.host.restart_due.is_some() && !w.host.service.is_stopped();
     Anchor::SERVER_CA
         .into_iter()
-        .filter(|port| is_due && is_loaded(port) && !w.host.gates.admits(port))
+        .filter(|port| is_due && is_loaded(port) && !w.host.port_trust.admits(port))
         .collect()
 }
 
 /// Whether no member trusts the server CA at this port, or has to.
 pub(crate) fn has_left(w: &World, port: &Anchor) -> bool {
     let may_trust = |peer: &Peer| {
-        let UnitGates { trusted, dropping, needed, .. } = &peer.gates;
+        let UnitPortTrust { trusted, dropping, needed, .. } = &peer.port_trust;
         [trusted, dropping, needed].iter().any(|it| it.contains(port))
             || (peer.may_be_member() && needed.is_empty())
     };
-    !w.host.gates.admits(port)
+    !w.host.port_trust.admits(port)
         && !dropping(w).contains(port)
         && !w.peers.existing().any(|(_, peer)| may_trust(peer))
 }

@@ -10,9 +10,9 @@ use super::trust;
 use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::{ALL, Access};
-use crate::relations::access::{Grant, Holder, Ledger, successor};
+use crate::relations::access::{AccessList, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
-use crate::relations::gates::{Anchor, UnitGates};
+use crate::relations::port_trust::{Anchor, UnitPortTrust};
 use crate::step::Step;
 use crate::world::World;
 
@@ -49,11 +49,11 @@ pub(super) fn is_operators(users: &Users, name: &str) -> bool {
         && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
-pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
+pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
-        _ if ledger.grants.is_empty() => Vec::new(),
-        true => enforce(w, ledger, users),
+        _ if access_list.grants.is_empty() => Vec::new(),
+        true => enforce(w, access_list, users),
         // A single certificate without a user could do everything.
         false if users.roles.is_empty() || trust::has_no_singles(w) => vec![take_back(users)],
         false => Vec::new(),
@@ -64,10 +64,10 @@ pub(crate) fn next(w: &World, ledger: &Ledger) -> Option<Next> {
 
 /// What restored data with these users needs before any client can reach it; `None` if no data needs anything.
 pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
-    let ledger = &w.peers.ledger;
-    let is_enforced = ledger.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
+    let access_list = &w.peers.access;
+    let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
-    (by_role || is_enforced).then_some(move |users: &Users| enforce(w, ledger, users))
+    (by_role || is_enforced).then_some(move |users: &Users| enforce(w, access_list, users))
 }
 
 /// The prefixes that a grant is to have. While the options are invalid, those are the ones that it last had.
@@ -80,14 +80,14 @@ fn wanted(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
 }
 
 fn trusts_singles(w: &World) -> bool {
-    trust::has_singles(&w.host.gates.record.trust)
-        || trust::has_singles(&UnitGates::read(&w.peers.own).trusted)
+    trust::has_singles(&w.host.port_trust.record.trust)
+        || trust::has_singles(&UnitPortTrust::read(&w.peers.own).trusted)
 }
 
 /// Whoever can get a certificate from the server CA can be any user, so users and roles are turned on only once that is
 /// no longer trusted, or if a single certificate is.
-fn enforce(w: &World, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
-    let mut all = keep(w, ledger, users);
+fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+    let mut all = keep(w, access_list, users);
     if !users.is_on && (trust::has_left(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
         last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
@@ -102,8 +102,9 @@ fn enforce(w: &World, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
 }
 
 /// The changes for each user, which depend on no other's. An earlier grant shares the user of a current one.
-fn keep(w: &World, ledger: &Ledger, users: &Users) -> Vec<Vec<UserChange>> {
-    let current = ledger.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
+fn keep(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+    let current =
+        access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
     let wanted: BTreeMap<&str, _> = current
         .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
         .map(|it| (it.name.as_str(), wanted(w, it)))
@@ -177,12 +178,12 @@ fn take_back(users: &Users) -> Vec<UserChange> {
 
 /// Notes in the ledger what etcd enforces. A watch goes on after its user has lost the right to it, so whenever a
 /// client that may have one is confined anew, the members restart.
-pub(super) fn record(w: &World, ledger: &mut Ledger) {
+pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let (Ok(options), Some(users)) = (&w.options, w.etcd.users.known()) else { return };
     let (access, Some(cluster)) = (&options.access, w.cluster()) else { return };
     let is_enforced = access.by_role && users.is_on;
     let mut narrows = false;
-    for (key, grant) in ledger.grants.iter_mut().filter(|(key, _)| successor(key).is_none()) {
+    for (key, grant) in access_list.grants.iter_mut().filter(|(key, _)| successor(key).is_none()) {
         let now = prefixes(access, grant).filter(|_| is_enforced && !is_operators(users, &grant.name));
         if now.is_some() && !keep_user(users, &grant.name, now.as_ref()).is_empty() {
             continue;
@@ -193,17 +194,17 @@ pub(super) fn record(w: &World, ledger: &mut Ledger) {
         });
         let is_known = w
             .peers
-            .ledger
+            .access
             .grants
             .get(key)
             .is_some_and(|before| before.certificate.is_some() && before.name == grant.name);
         narrows |= is_less && is_known && grant.holder != Holder::Prometheus;
         grant.confined = now.map(|now| (cluster, now));
     }
-    ledger.epoch += u64::from(narrows);
+    access_list.epoch += u64::from(narrows);
 }
 
-pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
+pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
     let access = &w.options.as_ref().ok().filter(|options| options.access.by_role && w.leads())?.access;
     let Some(users) = w.etcd.users.known() else {
         return w.etcd.users.why_unknown().map(|why| format!("etcd's users cannot be read: {why}"));
@@ -212,7 +213,7 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
         return Some("users and roles stay off until no member trusts the server CA for clients".to_owned());
     }
     let is_unknown = |name: &&String| {
-        !ledger
+        !access_list
             .grants
             .values()
             .any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
@@ -223,14 +224,16 @@ pub(super) fn note(w: &World, ledger: &Ledger) -> Option<String> {
             "client_prefixes confines nobody by the name {name}: it takes related applications and people"
         ));
     }
-    let mut named = ledger.grants.values().filter(|it| it.holder != Holder::Unit);
+    let mut named = access_list.grants.values().filter(|it| it.holder != Holder::Unit);
     if let Some(Grant { name, .. }) =
         named.find(|it| users.users.get(&it.name).is_some_and(BTreeSet::is_empty))
     {
         return Some(format!("{name} gets no keys, since that user has no role: etcdctl user delete {name}"));
     }
-    let mut confined =
-        ledger.grants.values().filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
+    let mut confined = access_list
+        .grants
+        .values()
+        .filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
     let name = &confined.find(|grant| is_operators(users, &grant.name))?.name;
     Some(format!("{name} is not confined, since that user is not the charm's: etcdctl user delete {name}"))
 }

@@ -10,7 +10,7 @@ use crate::decide::rotation::{
 use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
-use crate::relations::gates::Anchor;
+use crate::relations::port_trust::Anchor;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
 use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
@@ -209,7 +209,8 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
     // Once both ports have left the server CA, only clients read this file.
-    let restart = !w.host.service.is_stopped() && Anchor::SERVER_CA.iter().any(|it| w.host.gates.admits(it));
+    let restart =
+        !w.host.service.is_stopped() && Anchor::SERVER_CA.iter().any(|it| w.host.port_trust.admits(it));
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

@@ -8,7 +8,7 @@ use crate::decide::delay::Delay;
 use crate::decide::{Next, Waiting};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
-use crate::relations::gates::{Anchor, generation};
+use crate::relations::port_trust::{Anchor, generation};
 use crate::times;
 use crate::tls::{self, Bundle, Certificate};
 use crate::world::{InstalledCertificates, Related, World};
@@ -66,7 +66,8 @@ impl Round<'_> {
 
     /// If only the client CA signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
-        w.has_clients() && (self.load == Load::Authority || w.host.gates.admits(&Anchor::ServerCaForClients))
+        w.has_clients()
+            && (self.load == Load::Authority || w.host.port_trust.admits(&Anchor::ServerCaForClients))
     }
 
     /// Juju passes nothing on before a hook ends.

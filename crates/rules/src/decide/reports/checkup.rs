@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::etcd::{self, quota_bytes};
 use crate::relations::Endpoint;
-use crate::relations::gates::Anchor;
+use crate::relations::port_trust::Anchor;
 use crate::world::backups::Location;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
@@ -34,7 +34,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<(&'static str, Advice)> {
     let monitoring = (!w.related.iter().any(watches)).then(|| {
         format!("nothing watches etcd: juju integrate {application}:cos-agent with a collector of COS")
     });
-    let client_port = w.host.gates.admits(&Anchor::ServerCaForClients).then(|| {
+    let client_port = w.host.port_trust.admits(&Anchor::ServerCaForClients).then(|| {
         format!("anybody with a certificate of the server CA gets in: juju config {application} client_authority=own")
     });
     let plain = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http).then(|| {
@@ -124,7 +124,7 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
         .is_empty()
         .then(|| format!("they are not: juju config {application} backup_recipients=age1…"));
     let key = if settings.recipients.is_empty() || settings.keys.is_some() { "" } else { " identity=SECRET" };
-    let drilled = match service.standing.as_ref().and_then(|it| it.figures.drill) {
+    let drilled = match service.report.as_ref().and_then(|it| it.figures.drill) {
         Some((at_s, true)) if w.now_s.saturating_sub(at_s) < 14 * 86_400 => None,
         _ => Some(format!(
             "no drill has passed in the last two weeks: juju run {} verify-backup{key} --wait=30m",

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{collector, monitoring, nagios_checks};
-use crate::decide::access::{gates, handed, requests};
+use crate::decide::access::{handed, port_trust, requests};
 use crate::decide::backups;
 use crate::decide::certificates::{ca_rotation, created_pairs, related_authority};
 use crate::decide::data::ownership;
@@ -99,7 +99,7 @@ fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
         .chain([request])
         .chain(slow_restart(w))
         .chain(trust)
-        .chain(gates::own(w).map(|own| own.write()))
+        .chain(port_trust::own(w).map(|own| own.write()))
         .collect();
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))
 }
@@ -370,9 +370,9 @@ fn client_data(w: &World, one: &Related) -> Option<ClientData> {
 
 /// For the application's databag on `etcd-client`.
 fn answers(w: &World, one: &Related) -> Option<Changes> {
-    let ledger = &w.peers.ledger;
-    let secrets = |(wish, key)| Some((wish, ledger.grants.get::<String>(&key)?.answer.clone()?.secrets));
-    let granted: Vec<_> = requests::answerable(w, ledger, one)?.into_iter().filter_map(secrets).collect();
+    let access = &w.peers.access;
+    let secrets = |(wish, key)| Some((wish, access.grants.get::<String>(&key)?.answer.clone()?.secrets));
+    let granted: Vec<_> = requests::answerable(w, access, one)?.into_iter().filter_map(secrets).collect();
     let theirs = one.said_by_application.known()?;
     Some(etcd_client::publish(theirs, &granted, &client_urls(w, one)?, &oldest_version(w)?))
 }

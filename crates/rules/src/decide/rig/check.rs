@@ -14,7 +14,7 @@ use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::etcd::Version;
 use crate::relations::Endpoint;
-use crate::relations::access::Ledger;
+use crate::relations::access::AccessList;
 use crate::step::{LastStep, Removal, Step};
 use crate::world::{Data, Leadership, World};
 
@@ -29,8 +29,8 @@ pub(crate) fn enforce(w: &World, next: &Next) {
 }
 
 /// The same for the leader's last steps, given the ledger that they go into.
-pub(crate) fn enforce_last(w: &World, ledger: &Ledger, steps: &[LastStep]) {
-    if let Err(fault) = steps.iter().try_for_each(|step| access::check_last(w, ledger, step)) {
+pub(crate) fn enforce_last(w: &World, access: &AccessList, steps: &[LastStep]) {
+    if let Err(fault) = steps.iter().try_for_each(|step| access::check_last(w, access, step)) {
         panic!("{fault}\ndecided: {steps:?}\nin: {w:?}");
     }
 }
@@ -133,7 +133,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::DistrustAuthority => {
             demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
         }
-        Step::WriteGates(change) => access::check_gates(w, change),
+        Step::WritePortTrust(change) => access::check_port_trust(w, change),
         Step::ChangeUsers(changes) => access::check_users(w, &changes.concat()),
         // None of these touches data or membership, nor starts, stops or restarts a server.
         Step::InstallSnap(_)

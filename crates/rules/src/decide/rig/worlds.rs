@@ -106,7 +106,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
         backups: None,
         waiting_log_s: None,
         monitor: None,
-        gates: Gates::default(),
+        port_trust: PortTrust::default(),
         snap: Reading::Known(None),
         unready: None,
         source: Some(Source::Channel("3.4/stable".parse().unwrap())),
@@ -283,7 +283,7 @@ pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
         ingress: Some(address),
         request: None,
         unread: None,
-        gates: Default::default(),
+        port_trust: Default::default(),
         trust: UnitTrust { trusted: Some(authority()), needed: Some(authority()) },
     }
 }
@@ -321,7 +321,7 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
             host.snapd.hold = Some(Hold::Held);
             host.snapd_says = SnapdSays::nothing("it was changed since");
         }
-        Step::WriteRevoked(serials) => host.gates.revoked = Some(serials.clone()),
+        Step::WriteRevoked(serials) => host.port_trust.revoked = Some(serials.clone()),
         Step::ForgetDraft => host.draft = None,
         Step::ForgetRefusedUpgrade => host.upgrade_refused = None,
         _ => return false,

@@ -13,7 +13,7 @@ use crate::decide::{Next, wording};
 use crate::etcd::{ClientTls, ClusterState, Compaction, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
-use crate::paths::gates::{CLIENTS, MEMBER, PEERS, REVOKED};
+use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
@@ -178,7 +178,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         debug: options.debug,
         client_tls,
         peer_tls,
-        revoked: w.host.gates.are_used().then(|| REVOKED.to_owned()),
+        revoked: w.host.port_trust.are_used().then(|| REVOKED.to_owned()),
         force_new_cluster: false,
     })
 }
@@ -192,7 +192,7 @@ fn tls(w: &World, version: &Version) -> (ClientTls, ClientTls) {
         gateway: None,
         ca: file("ca.crt"),
     };
-    if !w.host.gates.are_used() {
+    if !w.host.port_trust.are_used() {
         return (signed.clone(), signed);
     }
     let gateway = version.has_gateway_certificate().then(|| MEMBER.to_owned());

@@ -12,7 +12,7 @@ fn by_role(all: &[(&str, &[&str])]) -> World {
     cluster.wait(0);
     let mut w = cluster.world(0).clone();
     w.related = vec![consumer("db:7")];
-    w.peers.ledger = ledger::current(&w);
+    w.peers.access = grants::current(&w);
     w.juju.options.as_mut().unwrap().access.by_role = true;
     let users =
         all.iter().map(|(name, roles)| (name.to_string(), roles.iter().map(ToString::to_string).collect()));
@@ -21,7 +21,7 @@ fn by_role(all: &[(&str, &[&str])]) -> World {
 }
 
 fn changes(w: &World) -> Vec<UserChange> {
-    let next = users::next(w, &ledger::current(w)).unwrap();
+    let next = users::next(w, &grants::current(w)).unwrap();
     enforce(w, &next);
     let Next::Do(Step::ChangeUsers(changes)) = next else { panic!() };
     changes.concat()
@@ -86,13 +86,13 @@ fn confine(w: &mut World, name: &str, prefix: &str) {
 fn members_restart_only_when_a_client_loses_keys() {
     let mut w = by_role(&[]);
     confine(&mut w, "alice", "/shop/orders/");
-    w.peers.ledger = people::with_certificate(&w, "alice", &signed(&server_ca(), "alice", &[]).certificate);
+    w.peers.access = people::with_certificate(&w, "alice", &signed(&server_ca(), "alice", &[]).certificate);
     for (prefix, restarts) in [("/shop/orders/", 0), ("/shop/", 0), ("/shop/carts/", 1)] {
         confine(&mut w, "alice", prefix);
-        let (all, before) = (changes(&w), w.peers.ledger.epoch);
+        let (all, before) = (changes(&w), w.peers.access.epoch);
         apply(&mut w, &all);
-        w.peers.ledger = ledger::current(&w);
-        assert_eq!(w.peers.ledger.epoch - before, restarts, "{prefix}");
+        w.peers.access = grants::current(&w);
+        assert_eq!(w.peers.access.epoch - before, restarts, "{prefix}");
     }
 }
 
@@ -103,9 +103,9 @@ fn ask(w: &mut World, said: &[(&str, &str)], pem: &str) -> String {
     w.related.truncate(1);
     w.related.push(Related { said_by_application: Reading::Known(said), ..consumer("etcd-client:9") });
     w.related[1].application = "shop".to_owned();
-    let ledger = ledger::current(w);
-    let why = requests::note(w, &ledger);
-    w.peers.ledger = ledger;
+    let access = grants::current(w);
+    let why = requests::note(w, &access);
+    w.peers.access = access;
     why.unwrap_or_default()
 }
 
@@ -125,7 +125,7 @@ fn a_granted_request_stays_when_a_person_is_given_its_keys() {
 #[test]
 fn a_consumer_causes_few_restarts_whatever_it_sends() {
     let (mut w, pem) = (by_role(&[]), signed(&server_ca(), "shop", &[]).certificate);
-    let (epoch, one) = (w.peers.ledger.epoch, r#"{"request-id":"a","secret-mtls":"secret:a","resource":"#);
+    let (epoch, one) = (w.peers.access.epoch, r#"{"request-id":"a","secret-mtls":"secret:a","resource":"#);
     let twice = format!(r#"[{one}"/shop/"}},{one}"/"}}]"#);
     assert!(ask(&mut w, &[("version", "v1"), ("requests", &twice)], &pem).contains("the same id"));
     for _ in 0..30 {
@@ -133,9 +133,9 @@ fn a_consumer_causes_few_restarts_whatever_it_sends() {
         ask(&mut w, &[("prefix", "/shop/")], &pem);
         ask(&mut w, &[("prefix", "/")], &pem);
     }
-    assert_eq!(w.peers.ledger.epoch - epoch, 3);
+    assert_eq!(w.peers.access.epoch - epoch, 3);
     assert!(ask(&mut w, &[("prefix", "/shop/")], &pem).contains("6 times in an hour"));
-    w.now_s = gates::due_s(&w).unwrap();
+    w.now_s = port_trust::due_s(&w).unwrap();
     assert_eq!(ask(&mut w, &[("prefix", "/shop/")], &pem), "");
 }
 
@@ -146,7 +146,7 @@ fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
         let (mut w, pem) =
             (leader.clone(), pem.unwrap_or_else(|| signed(&server_ca(), name, &[]).certificate));
         let why = ask(&mut w, &[("prefix", prefix)], &pem);
-        assert_eq!(w.peers.ledger.grants.contains_key("etcd-client-9/"), why.is_empty());
+        assert_eq!(w.peers.access.grants.contains_key("etcd-client-9/"), why.is_empty());
         why
     };
     for (name, prefix) in [("a\nb", "/shop/"), ("shop", "/shop/\nroot"), ("shop", &"/a".repeat(128))] {

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::client::Client;
 use super::etcd::{Server, change_user};
-use crate::decide::access::{gates, last_steps, ledger};
+use crate::decide::access::{grants, last_steps, port_trust};
 use crate::decide::certificates::ca_rotation;
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{converge_files, settled, status, three, written};
@@ -15,11 +15,11 @@ use crate::etcd::{UserChange, Users};
 use crate::issuing;
 use crate::juju::{Changes, Databag, RelationId};
 use crate::options::Options;
-use crate::relations::access::{Answer, Ledger};
+use crate::relations::access::{AccessList, Answer};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{Pair, Request};
 use crate::relations::cluster::UnitRecord;
-use crate::relations::gates::UnitGates;
+use crate::relations::port_trust::UnitPortTrust;
 use crate::step::{LastStep, Step};
 use crate::tls::{self, Certificate, Validity};
 use crate::world::*;
@@ -155,11 +155,11 @@ impl Cluster {
         let Unit { world: w, published, offer, .. } = &mut self.units[at];
         for (name, peer) in &mut w.juju.peers.units {
             let bag = &bags[name.number() as usize];
-            (peer.record, peer.trust, peer.gates) =
-                (UnitRecord::read(bag), UnitTrust::read(bag), UnitGates::read(bag));
+            (peer.record, peer.trust, peer.port_trust) =
+                (UnitRecord::read(bag), UnitTrust::read(bag), UnitPortTrust::read(bag));
         }
-        (w.juju.peers.application, w.juju.peers.ledger) =
-            (self.application.clone(), Ledger::read(&self.application));
+        (w.juju.peers.application, w.juju.peers.access) =
+            (self.application.clone(), AccessList::read(&self.application));
         w.options = Options::parse(&self.options);
         w.leadership = if at == self.leader { Leadership::Leader } else { Leadership::Follower };
         (w.authority.answer, w.attempts) = (AuthorityReply::Usable(offer.clone()), Attempts::default());
@@ -180,7 +180,7 @@ impl Cluster {
             true => (OwnServer::Answering(Box::new(status(&three()[at]))), Service::Running),
             false => (OwnServer::Down, Service::Stopped),
         };
-        let asks = w.leads() && w.host.gates.are_used();
+        let asks = w.leads() && w.host.port_trust.are_used();
         w.etcd.users =
             if asks { Reading::Known(self.users.clone()) } else { Reading::Unknown("not asked".into()) };
         w.now_s = self.now_s;
@@ -241,17 +241,17 @@ impl Cluster {
         let mut restart = false;
         match step {
             Step::MakeGeneration(server_ca) => {
-                w.host.gates.record.draft =
-                    Some(GateDraft { authorities: issuing::generation(w.now_s).unwrap(), server_ca });
+                w.host.port_trust.record.draft =
+                    Some(CaDraft { authorities: issuing::generation(w.now_s).unwrap(), server_ca });
             }
-            Step::WriteGates(change) => {
+            Step::WritePortTrust(change) => {
                 if let Some(identity) = &change.identity {
                     let [member, client] = issuing::identity(identity, w).unwrap();
-                    (w.host.gates.member, w.host.gates.client) =
+                    (w.host.port_trust.member, w.host.port_trust.client) =
                         (Certificate::leaf(&member.certificate), Some(client));
                 }
-                (restart, w.host.gates.revoked) = (change.restart, Some(change.record.revoked.clone()));
-                (w.host.gates.record, w.host.gates.files) = (change.record, change.files);
+                (restart, w.host.port_trust.revoked) = (change.restart, Some(change.record.revoked.clone()));
+                (w.host.port_trust.record, w.host.port_trust.files) = (change.record, change.files);
             }
             Step::WriteCredentials(files) => install(&mut w.host, files),
             Step::WriteTrusted { authorities: ca, restart: is_due } => {
@@ -278,24 +278,24 @@ impl Cluster {
 
     fn publish(&mut self, at: usize) {
         let Unit { world: w, published, hook, .. } = &mut self.units[at];
-        let mut ledger = ledger::current(w);
-        if w.leads() && ledger.authorities.is_some() {
-            for step in last_steps::all(w, &ledger) {
+        let mut access = grants::current(w);
+        if w.leads() && access.authorities.is_some() {
+            for step in last_steps::all(w, &access) {
                 match step {
                     LastStep::Sign { grant, name, ca } => {
                         let pair = issuing::client(&ca, &name, None).unwrap();
-                        ledger.grants.get_mut(&grant).unwrap().renew(pair.certificate, Some(pair.key));
+                        access.grants.get_mut(&grant).unwrap().renew(pair.certificate, Some(pair.key));
                     }
                     LastStep::Answer { grant, contents, .. } => {
                         let secrets = ["user", "tls"].map(|kind| format!("{grant} {kind}"));
                         let answer = Answer { secrets, digest: Answer::digest(&contents) };
-                        ledger.grants.get_mut(&grant).unwrap().answer = Some(answer);
+                        access.grants.get_mut(&grant).unwrap().answer = Some(answer);
                     }
                     LastStep::RemoveSecret(_) => {}
                 }
             }
-            self.changes += write(&mut self.application, ledger.write());
-            w.juju.peers.ledger = ledger;
+            self.changes += write(&mut self.application, access.write());
+            w.juju.peers.access = access;
         }
         for (relation, changes) in publication(w, "token").unit {
             self.changes += match relation.endpoint() {
@@ -323,7 +323,7 @@ impl Cluster {
 
     /// When the first unit wants to look again.
     pub fn due_s(&mut self) -> Option<u64> {
-        let due_s = |w: &World| gates::due_s(w).into_iter().chain(ca_rotation::continues_s(w)).min();
+        let due_s = |w: &World| port_trust::due_s(w).into_iter().chain(ca_rotation::continues_s(w)).min();
         (0..self.units.len()).filter_map(|at| due_s(self.world(at))).min()
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::etcd::{UserChange, Users};
-use crate::paths::gates::MEMBER;
+use crate::paths::port_trust::MEMBER;
 use crate::tls::Certificate;
 use crate::world::Host;
 
@@ -21,7 +21,7 @@ pub(crate) struct Server {
     /// CAs here have the same name.
     trusted: [BTreeSet<String>; 2],
     /// Its configuration names the member certificate and the revocation list.
-    pub has_gates: bool,
+    pub has_port_trust: bool,
 }
 
 pub(super) fn names(pem: &str) -> BTreeSet<String> {
@@ -31,18 +31,18 @@ pub(super) fn names(pem: &str) -> BTreeSet<String> {
 
 impl Server {
     pub fn start(host: &Host) -> Server {
-        let has_gates = host.config_text().is_some_and(|text| text.contains(MEMBER));
+        let has_port_trust = host.config_text().is_some_and(|text| text.contains(MEMBER));
         let ca = &host.credentials.as_ref().unwrap().ca;
-        let files = if has_gates { host.gates.files.each_ref() } else { [ca, ca] };
-        Server { trusted: files.map(|pem| names(pem)), has_gates }
+        let files = if has_port_trust { host.port_trust.files.each_ref() } else { [ca, ca] };
+        Server { trusted: files.map(|pem| names(pem)), has_port_trust }
     }
 
     /// Whether the handshake succeeds at the peer port (0) or the client port (1). etcd reads the revocation list each
     /// time.
     pub fn admits(&self, host: &Host, port: usize, leaf: &Certificate) -> bool {
-        let is_revoked = host.gates.revoked.as_ref().is_none_or(|all| all.contains(&leaf.serial));
+        let is_revoked = host.port_trust.revoked.as_ref().is_none_or(|all| all.contains(&leaf.serial));
         let is_trusted = [&leaf.issuer, &leaf.fingerprint].iter().any(|it| self.trusted[port].contains(*it));
-        is_trusted && !(self.has_gates && is_revoked)
+        is_trusted && !(self.has_port_trust && is_revoked)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::decide::access::{people, users};
 use crate::issuing;
 use crate::juju::Databag;
 use crate::options::Options;
-use crate::relations::access::Ledger;
+use crate::relations::access::AccessList;
 use crate::tls::Certificate;
 
 /// Each with its endpoint. `shop` behaves well, and `rogue` sends anything.
@@ -156,8 +156,8 @@ impl Cluster {
         let w = self.world(self.leader);
         let Ok((ca, until_s)) = people::admit(w, name, 1000) else { return };
         let pem = issuing::client(&ca, name, Some(until_s)).unwrap().certificate;
-        let ledger = people::with_certificate(w, name, &pem);
-        write(&mut self.application, ledger.write());
+        let access = people::with_certificate(w, name, &pem);
+        write(&mut self.application, access.write());
         if self.find(name).is_none() {
             self.clients.push(Client::new(name, Kind::Person));
         }
@@ -174,14 +174,14 @@ impl Cluster {
             Kind::IsHanded(relation) | Kind::Asks(relation) => relation.tag(),
         };
         let w = self.world(self.leader);
-        let ledger =
-            people::revoke(w, &w.peers.ledger.grants.get(&key).ok_or("it has no grant")?.handle(&key))?;
-        write(&mut self.application, ledger.write());
+        let access =
+            people::revoke(w, &w.peers.access.grants.get(&key).ok_or("it has no grant")?.handle(&key))?;
+        write(&mut self.application, access.write());
         let client = &mut self.clients[at];
         client.is_gone = client.kind == Kind::Person;
         client
             .lost
-            .extend(ledger.revoked.iter().chain(client.pairs.iter().map(|pair| &pair.leaf.serial)).cloned());
+            .extend(access.revoked.iter().chain(client.pairs.iter().map(|pair| &pair.leaf.serial)).cloned());
         self.revoked.extend(client.pairs.iter().map(|pair| Certificate::clone(&pair.leaf)));
         Ok(())
     }
@@ -189,7 +189,7 @@ impl Cluster {
     /// No unit can open the encrypted values any more.
     pub fn lose_secret(&mut self) {
         self.await_leader();
-        if Ledger::read(&self.application).is_in_use {
+        if AccessList::read(&self.application).is_in_use {
             self.application.retain(|_, value| !value.contains("PRIVATE KEY"));
         }
     }

@@ -12,7 +12,7 @@ use super::client::{Client, DELAY_S, Held, Kind};
 use super::cluster::Cluster;
 use super::etcd::{Rights, covers, names, rights};
 use crate::options::Options;
-use crate::relations::gates::generation;
+use crate::relations::port_trust::generation;
 use crate::tls::{self, Certificate};
 
 impl Cluster {
@@ -114,7 +114,7 @@ impl Cluster {
     fn judge_members(&mut self) {
         for at in 0..self.units.len() {
             let (host, Some(server)) = (&self.units[at].world.host, &self.units[at].server) else { continue };
-            let member = host.gates.member.clone().filter(|_| server.has_gates);
+            let member = host.port_trust.member.clone().filter(|_| server.has_port_trust);
             let member =
                 member.or_else(|| Certificate::leaf(&host.credentials.as_ref()?.server_certificate)).unwrap();
             let charm =

@@ -2,30 +2,30 @@
 
 use super::verdict::{Verdict, demand};
 use crate::etcd::UserChange;
-use crate::relations::access::{Holder, Ledger};
-use crate::relations::gates::Anchor;
+use crate::relations::access::{AccessList, Holder};
+use crate::relations::port_trust::Anchor;
 use crate::step::LastStep;
-use crate::world::{GateChange, World};
+use crate::world::{PortTrustChange, World};
 
-pub(super) fn check_gates(w: &World, change: &GateChange) -> Verdict {
+pub(super) fn check_port_trust(w: &World, change: &PortTrustChange) -> Verdict {
     let trust = &change.record.trust;
     demand(
-        w.peers.existing().all(|(_, peer)| peer.gates.needed.is_subset(trust)),
+        w.peers.existing().all(|(_, peer)| peer.port_trust.needed.is_subset(trust)),
         "another unit would be locked out",
     )?;
     demand(
         !change.record.revoked.contains(&w.unit_serial(w.unit.number())),
         "this unit would refuse itself",
     )?;
-    let is_unread = change.files != w.host.gates.files && !w.host.service.is_stopped();
+    let is_unread = change.files != w.host.port_trust.files && !w.host.service.is_stopped();
     demand(change.restart || !is_unread, "the server would never read its files")
 }
 
 pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     demand(w.leads(), "only the leader keeps the users")?;
     let users = w.etcd.users.known();
-    let others = w.peers.existing().flat_map(|(_, peer)| &peer.gates.trusted);
-    let trusted: Vec<&Anchor> = others.chain(&w.host.gates.record.trust).collect();
+    let others = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.trusted);
+    let trusted: Vec<&Anchor> = others.chain(&w.host.port_trust.record.trust).collect();
     changes.iter().try_for_each(|change| match change {
         // etcd demands that the user `root` has its role.
         UserChange::Grant(name, _) if name == "root" => Ok(()),
@@ -51,11 +51,11 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     })
 }
 
-pub(super) fn check_last(w: &World, ledger: &Ledger, step: &LastStep) -> Verdict {
+pub(super) fn check_last(w: &World, access: &AccessList, step: &LastStep) -> Verdict {
     demand(w.leads(), "only the leader signs and writes secrets")?;
     match step {
         LastStep::Sign { grant, name, ca } => {
-            let (grant, own) = (&ledger.grants[grant], ledger.authorities.as_ref());
+            let (grant, own) = (&access.grants[grant], access.authorities.as_ref());
             demand(*name == grant.name && name != "root", "this would be somebody else's user")?;
             let keeps_its_key = matches!(grant.holder, Holder::EtcdClient | Holder::Person | Holder::Unit);
             demand(!keeps_its_key, "nobody hands out a key for this holder")?;
@@ -64,12 +64,12 @@ pub(super) fn check_last(w: &World, ledger: &Ledger, step: &LastStep) -> Verdict
         }
         LastStep::Answer { grant, relation, contents } => {
             demand(grant.starts_with(&format!("{}/", relation.tag())), "another relation would read it")?;
-            let grant = &ledger.grants[grant];
+            let grant = &access.grants[grant];
             demand(grant.answer.is_some() || grant.confined.is_some(), "its user does not exist yet")?;
             demand(!format!("{contents:?}").contains("PRIVATE KEY"), "no answer has a key")
         }
         LastStep::RemoveSecret(id) => {
-            let mut answers = ledger.grants.values().filter_map(|grant| grant.answer.as_ref());
+            let mut answers = access.grants.values().filter_map(|grant| grant.answer.as_ref());
             demand(!answers.any(|answer| answer.secrets.contains(id)), "a consumer still reads it")
         }
     }

@@ -32,7 +32,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.addresses => Addresses { peer, client, peer_bind, client_bind, all, hostname }),
         texts!(&w.peers => Peers {
             relation, own, application, settings, cluster, authority, units, departing, expected, leaving,
-            exposed, ledger,
+            exposed, access,
         }),
         texts!(&w.authority => Authority {
             kind, relation, has_units, published, request, signed, refusals, created, clients, answer,
@@ -42,7 +42,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             request, draft, trusted, shell_profile, place, runs_in, kept, owner, identity, log_end, old_records,
             damage, healed, is_removed, dispensable, usual_is_newer, inherited, checks, data, restore, recovery,
             root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
-            upgrade_refused, room, roster, backups, waiting_log_s, monitor, gates,
+            upgrade_refused, room, roster, backups, waiting_log_s, monitor, port_trust,
         }),
         texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {

@@ -75,10 +75,10 @@ pub(super) const TOLD: [Twist; 34] = [
         }
     }),
     twist("the revocation list is missing", |w| {
-        w.host.gates.record.trust = crate::relations::gates::Anchor::SERVER_CA.into()
+        w.host.port_trust.record.trust = crate::relations::port_trust::Anchor::SERVER_CA.into()
     }),
     twist("the ledger has no authorities, a key is in the open, and etcd has no users", |w| {
-        w.peers.ledger.epoch = 1;
+        w.peers.access.epoch = 1;
         w.peers.exposed.insert("client-key".to_owned());
         w.etcd.users = Reading::Known(Default::default());
     }),

@@ -60,7 +60,7 @@ pub fn generation(leaf: &Certificate) -> Option<&str> {
 /// What one unit publishes. Empty until it has the files, and for units of an earlier charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct UnitGates {
+pub struct UnitPortTrust {
     /// What its running server trusts and will go on trusting; if none runs, what it will trust once started.
     pub trusted: Trust,
     /// Its server may still trust more, until a restart.
@@ -77,9 +77,9 @@ pub struct UnitGates {
     pub replaced: BTreeSet<String>,
 }
 
-impl UnitGates {
+impl UnitPortTrust {
     /// From a unit's databag. Unreadable data counts as not published: nothing is dropped or changed because of it.
-    pub fn read(bag: &Databag) -> UnitGates {
+    pub fn read(bag: &Databag) -> UnitPortTrust {
         bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 

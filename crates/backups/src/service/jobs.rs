@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result};
 use super::looking::Looks;
 use super::shared::{Shared, Task};
 use crate::drill;
-use crate::duty::Chore;
+use crate::duty::Job;
 use crate::full::Taker;
-use crate::host::directory::Workshop;
+use crate::host::directory::ScratchDir;
 use crate::listing::{self, Depth};
 use crate::names::MEMBER;
 use crate::progress::Progress;
@@ -48,11 +48,11 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
             let outcome = match due(shared, *task) {
                 None => Ok(()),
                 Some(_) if !pause.is_over() => continue,
-                Some(Chore::ReadBack) => {
+                Some(Job::ReadBack) => {
                     read(shared, looks, &mut unread).await.context("cannot read the backups back")
                 }
-                Some(Chore::Drill) => work(shared, looks, *task).await.context("cannot do a drill"),
-                Some(Chore::Full(_)) => {
+                Some(Job::Drill) => work(shared, looks, *task).await.context("cannot do a drill"),
+                Some(Job::Full(_)) => {
                     let taken = work(shared, looks, *task).await.context("cannot take a full backup");
                     // After a failure too: a store that is full would otherwise stay so.
                     shared.note(Task::Prune, prune(shared, looks).await.context("cannot delete old backups"));
@@ -68,7 +68,7 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
 }
 
 /// The chore of this task, if it is due.
-fn due(shared: &Shared, task: Task) -> Option<Chore> {
+fn due(shared: &Shared, task: Task) -> Option<Job> {
     let can_drill = task == Task::Drill && shared.keys().is_ok();
     let mut duty = shared.duty();
     match task {
@@ -82,21 +82,21 @@ fn due(shared: &Shared, task: Task) -> Option<Chore> {
 async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
     // Another unit or an action may have done it since the last look.
     looks.thoroughly().await?;
-    let Some(chore) = due(shared, task) else { return Ok(()) };
+    let Some(job) = due(shared, task) else { return Ok(()) };
     let (store, client, progress) = (&*shared.store()?, &shared.client().await?, &Progress::default());
     let (settings, work) = (&shared.settings, &shared.places.work);
     let path = work.join("service");
-    let workshop = Workshop::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
-    let workshop = workshop.path();
-    let taker = Taker { settings, store, client, work, workshop, progress, accepts_loss: false };
+    let scratch_dir = ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))?;
+    let scratch_dir = scratch_dir.path();
+    let taker = Taker { settings, store, client, work, scratch_dir, progress, accepts_loss: false };
     shared.save()?;
-    if let Chore::Full(why) = chore {
+    if let Job::Full(why) = job {
         tracing::info!("took the full backup {}: {why}", taker.take().await?.id);
         shared.duty().took_full();
     } else {
         let etcd = (&*(shared.places.programs)(), &client.status().await?.version);
         let drilled =
-            drill::run(&Rebuild { store, keys: &shared.keys()?, etcd, workshop, progress }, taker).await?;
+            drill::run(&Rebuild { store, keys: &shared.keys()?, etcd, scratch_dir, progress }, taker).await?;
         match drilled.failure {
             Some(error) => tracing::error!("the drill has failed: {error:#}"),
             None => tracing::info!("the drill has passed at revision {}", drilled.revision),

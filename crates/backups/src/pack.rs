@@ -15,7 +15,7 @@ use crate::world::backups::PrivateKeys;
 const LEVEL: i32 = 1;
 
 /// Wraps everything in `from`.
-pub(super) fn seal(from: impl Read, to: &mut impl Write, recipients: &[String]) -> Result<()> {
+pub(super) fn pack(from: impl Read, to: &mut impl Write, recipients: &[String]) -> Result<()> {
     if recipients.is_empty() {
         return Ok(compress(from, to)?);
     }

@@ -6,24 +6,24 @@
 
 use std::collections::BTreeSet;
 
-use super::{handed, ledger, requests, trust};
+use super::{grants, handed, requests, trust};
 use crate::decide::{Next, rotation};
 use crate::etcd::Permission;
-use crate::relations::access::{Authorities, Holder, Ledger};
-use crate::relations::gates::{Anchor, Trust, UnitGates, generation};
+use crate::relations::access::{AccessList, Authorities, Holder};
+use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
 use crate::tls::{self, Certificate};
-use crate::world::{Data, GateChange, GateRecord, Identity, World};
+use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Without its revocation list etcd admits nobody, not even this charm, and nothing may hold up a revocation. So this
 /// comes before any rule that can end the hook.
 pub(crate) fn mend(w: &World) -> Option<Next> {
-    let gates = &w.host.gates;
-    if !gates.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
+    let port_trust = &w.host.port_trust;
+    if !port_trust.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
         return None;
     }
-    let serials = revoked(w, &ledger::current(w));
-    let is_due = gates.revoked.as_ref() != Some(&serials);
+    let serials = revoked(w, &grants::current(w));
+    let is_due = port_trust.revoked.as_ref() != Some(&serials);
     if is_due { Next::unless_failed(w, Step::WriteRevoked(serials)) } else { None }
 }
 
@@ -31,18 +31,19 @@ pub(crate) fn mend(w: &World) -> Option<Next> {
 /// due. A server certificate that is valid shows that this unit's clock is right.
 pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     w.authority.request.as_ref().filter(|_| w.writes_for_application())?;
-    let ledger = ledger::current(w);
-    if !ledger::wants_authorities(w, &ledger) {
+    let access = grants::current(w);
+    if !grants::wants_authorities(w, &access) {
         return None;
     }
     let is_new =
         !w.was_started() && (w.host.data == Data::Empty || w.storage.is_some()) && w.host.restore.is_none();
-    let needs = w.peers.existing().flat_map(|(_, peer)| &peer.gates.needed);
-    let known: Trust = needs.chain(w.host.gates.record.trust.iter().filter(|_| !is_new)).cloned().collect();
+    let needs = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.needed);
+    let known: Trust =
+        needs.chain(w.host.port_trust.record.trust.iter().filter(|_| !is_new)).cloned().collect();
     let is_timely = server(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
     let is_well =
         w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
-    let server_ca = match (&ledger.authorities, known.is_empty()) {
+    let server_ca = match (&access.authorities, known.is_empty()) {
         (None, true) if is_new => Trust::new(),
         (None, true) if is_well => Anchor::SERVER_CA.into(),
         // They are due, or were lost with the hook that created them.
@@ -57,61 +58,65 @@ fn server(w: &World) -> Option<Certificate> {
 }
 
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let (gates, signed, server) = (&w.host.gates, w.host.credentials.as_ref()?, server(w)?);
-    let ledger = ledger::current(w);
-    if trust::goal(w, &ledger).is_none() && !gates.are_used() {
+    let (port_trust, signed, server) = (&w.host.port_trust, w.host.credentials.as_ref()?, server(w)?);
+    let access = grants::current(w);
+    if trust::goal(w, &access).is_none() && !port_trust.are_used() {
         return None;
     }
-    let identity = identity(w, &ledger, &server);
-    let trust = wanted(w, &ledger, identity.as_ref());
+    let identity = identity(w, &access, &server);
+    let trust = wanted(w, &access, identity.as_ref());
     let files = w.host.trust_files(&trust, signed);
-    let record = GateRecord {
+    let record = PortTrustRecord {
         trust,
-        revoked: revoked(w, &ledger),
-        epoch: if is_fresh(w) { ledger.epoch } else { ledger.epoch.max(gates.record.epoch) },
+        revoked: revoked(w, &access),
+        epoch: if is_fresh(w) { access.epoch } else { access.epoch.max(port_trust.record.epoch) },
         shared: Some(signed.shared()),
-        draft: gates.record.draft.clone().filter(|_| ledger::takes_draft(w)),
+        draft: port_trust.record.draft.clone().filter(|_| grants::takes_draft(w)),
     };
-    if identity.is_none() && files == gates.files && record == gates.record {
+    if identity.is_none() && files == port_trust.files && record == port_trust.record {
         return None;
     }
-    let restart =
-        (files != gates.files || record.epoch != gates.record.epoch) && !w.host.service.is_stopped();
-    Next::unless_failed(w, Step::WriteGates(Box::new(GateChange { record, files, identity, restart })))
+    let restart = (files != port_trust.files || record.epoch != port_trust.record.epoch)
+        && !w.host.service.is_stopped();
+    Next::unless_failed(
+        w,
+        Step::WritePortTrust(Box::new(PortTrustChange { record, files, identity, restart })),
+    )
 }
 
 /// This unit's member certificate, if a member CA has issued it to this very unit.
 fn own_member(w: &World) -> Option<&Certificate> {
     let is_own =
         |leaf: &&Certificate| generation(leaf).is_some() && leaf.serial == w.unit_serial(w.unit.number());
-    w.host.gates.member.as_ref().filter(is_own)
+    w.host.port_trust.member.as_ref().filter(is_own)
 }
 
 /// Nothing depends on the files yet: there are none, they are an earlier unit's, or no server has used them.
 fn is_fresh(w: &World) -> bool {
-    let is_others = w.host.gates.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
+    let is_others = w.host.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
     let is_unused = w.host.data == Data::Empty && w.host.service.is_stopped();
-    own_member(w).is_none() && (!w.host.gates.are_used() || is_others || is_unused)
+    own_member(w).is_none() && (!w.host.port_trust.are_used() || is_others || is_unused)
 }
 
 /// Other certificates for this unit, if they are due.
-fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity> {
-    let (gates, goal) = (&w.host.gates, trust::goal(w, ledger));
+fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
+    let (port_trust, goal) = (&w.host.port_trust, trust::goal(w, access));
     let may_switch = |goal: &&Authorities| {
-        trust::is_everywhere(w, &goal.anchor()) && !handed::holds_members(w, ledger, &goal.anchor())
+        trust::is_everywhere(w, &goal.anchor()) && !handed::holds_members(w, access, &goal.anchor())
     };
     let Some(own) = own_member(w) else {
-        let is_lost = gates.member.is_none() && !gates.record.trust.contains(&Anchor::ServerCaForMembers);
-        let is_free = is_fresh(w) || gates.member.is_none();
-        let starts = |_: &&Authorities| is_free && (ledger.is_in_use || (is_lost && gates.are_used()));
+        let is_lost =
+            port_trust.member.is_none() && !port_trust.record.trust.contains(&Anchor::ServerCaForMembers);
+        let is_free = is_fresh(w) || port_trust.member.is_none();
+        let starts = |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
-        let is_copy = gates.member.as_ref() == Some(server)
-            && gates.client == w.host.credentials.as_ref().map(|it| it.shared());
+        let is_copy = port_trust.member.as_ref() == Some(server)
+            && port_trust.client == w.host.credentials.as_ref().map(|it| it.shared());
         // Without the keys nothing can replace a lost certificate but the server CA's, which nobody may trust.
         let copies = !is_copy && (goal.is_some() || !is_lost);
         return own.cloned().map(Identity::Own).or(copies.then_some(Identity::Copied));
     };
-    let client = gates.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
+    let client = port_trust.client.as_ref().and_then(|pair| Certificate::leaf(&pair.certificate));
     let is_whole = client.is_some_and(|client| generation(&client) == generation(own));
     let has_names = own.names() == server.names();
     let is_due = |goal: &&Authorities| match goal.anchor().has_issued(own) {
@@ -122,18 +127,18 @@ fn identity(w: &World, ledger: &Ledger, server: &Certificate) -> Option<Identity
 }
 
 /// What this unit needs all members to trust, once it has this other identity.
-fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
-    let mut all = handed::lately(w, ledger).0;
-    all.extend(trust::goal(w, ledger).map(Authorities::anchor));
+fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
+    let mut all = handed::lately(w, access).0;
+    all.extend(trust::goal(w, access).map(Authorities::anchor));
     let is_of_server_ca = identity
-        .map_or(own_member(w).is_none() && w.host.gates.member.is_some(), |it| *it == Identity::Copied);
+        .map_or(own_member(w).is_none() && w.host.port_trust.member.is_some(), |it| *it == Identity::Copied);
     if is_of_server_ca {
         all.extend(Anchor::SERVER_CA);
     }
-    if ledger.authorities.is_some() && !ledger.has_own_clients {
+    if access.authorities.is_some() && !access.has_own_clients {
         all.insert(Anchor::ServerCaForClients);
     }
-    let people = ledger
+    let people = access
         .grants
         .values()
         .filter(|grant| grant.holder == Holder::Person)
@@ -142,23 +147,25 @@ fn needs(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
     let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
     let leaves: Vec<Certificate> = people.chain(own_member(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
-    all.extend(w.host.gates.record.trust.iter().filter(has_issued).cloned());
+    all.extend(w.host.port_trust.record.trust.iter().filter(has_issued).cloned());
     all
 }
 
 /// Something is dropped only when every member has said what it needs, and the ledger is known. A new unit may not
 /// see all the others yet, so it starts with what those that it sees trust. Single certificates follow the ledger alone.
-fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
-    let mut all = rotation::needed(w, needs(w, ledger, identity));
-    all.extend(w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.gates.trusted.clone()));
+fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
+    let mut all = rotation::needed(w, needs(w, access, identity));
+    all.extend(
+        w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.port_trust.trusted.clone()),
+    );
     let is_certain = w.own_voter().is_some() && rotation::who_needs_more(w, &all).is_none();
-    let may_drop = is_certain && identity.is_none() && trust::goal(w, ledger).is_some();
+    let may_drop = is_certain && identity.is_none() && trust::goal(w, access).is_some();
     let begins = is_fresh(w) && w.host.service.is_stopped();
     if !may_drop && !begins {
-        all.extend(w.host.gates.record.trust.iter().cloned());
+        all.extend(w.host.port_trust.record.trust.iter().cloned());
     }
-    all.retain(|anchor| !matches!(anchor, Anchor::Single(_)) || ledger.authorities.is_none());
-    let requests = ledger.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
+    all.retain(|anchor| !matches!(anchor, Anchor::Single(_)) || access.authorities.is_none());
+    let requests = access.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
     all.extend(requests.filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
     // A leader of an earlier revision may have granted one that stops etcd.
     let is_safe = |pem: &str| Certificate::leaf(pem).is_some_and(|leaf| tls::why_not_single(&leaf).is_none());
@@ -168,17 +175,17 @@ fn wanted(w: &World, ledger: &Ledger, identity: Option<&Identity>) -> Trust {
 
 /// What this unit has once refused stays refused, even if the ledger is lost. etcd compares serial numbers whoever
 /// has issued them, so those in use are never listed.
-fn revoked(w: &World, ledger: &Ledger) -> BTreeSet<String> {
-    let mut all = &ledger.revoked | &(&w.host.gates.record.revoked - &ledger.withdrawn);
-    let is_requested = |serial: &&String| ledger.grants.values().any(|grant| grant.serials.contains(*serial));
-    all.extend(ledger.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
+fn revoked(w: &World, access: &AccessList) -> BTreeSet<String> {
+    let mut all = &access.revoked | &(&w.host.port_trust.record.revoked - &access.withdrawn);
+    let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
+    all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
     if all.is_empty() {
         return all;
     }
     let signed = w.host.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
-    let issued = ledger.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);
+    let issued = access.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);
     for serial in own.chain(issued.flat_map(|grant| grant.serials.clone())) {
         all.remove(&serial);
     }
@@ -186,17 +193,17 @@ fn revoked(w: &World, ledger: &Ledger) -> BTreeSet<String> {
 }
 
 /// What this unit publishes.
-pub(crate) fn own(w: &World) -> Option<UnitGates> {
-    if !w.host.gates.are_used() {
+pub(crate) fn own(w: &World) -> Option<UnitPortTrust> {
+    if !w.host.port_trust.are_used() {
         return None;
     }
-    let ledger = ledger::current(w);
-    let (handed, delay) = handed::lately(w, &ledger);
-    Some(UnitGates {
+    let access = grants::current(w);
+    let (handed, delay) = handed::lately(w, &access);
+    Some(UnitPortTrust {
         trusted: trust::here(w),
         is_restart_due: w.host.restart_due.is_some(),
         dropping: trust::dropping(w),
-        needed: needs(w, &ledger, None),
+        needed: needs(w, &access, None),
         handed,
         told_s: delay.map(|delay| delay.since_s),
         replaced: handed::replaced(w),
@@ -205,11 +212,11 @@ pub(crate) fn own(w: &World) -> Option<UnitGates> {
 
 /// When this unit has to look again (Unix time, in seconds).
 pub(crate) fn due_s(w: &World) -> Option<u64> {
-    let ledger = ledger::current(w);
-    let ca = ledger.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));
+    let access = grants::current(w);
+    let ca = access.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));
     let renewal_s = ca.filter(|_| w.leads()).and_then(|ca| u64::try_from(ca.due_s()).ok());
     // No hook says that a departing unit is gone.
-    let departure_s = ledger::awaits_departure(w, &ledger).then_some(w.now_s);
-    let all = [renewal_s, departure_s, handed::until_s(w, &ledger), requests::due_s(w)];
+    let departure_s = grants::awaits_departure(w, &access).then_some(w.now_s);
+    let all = [renewal_s, departure_s, handed::until_s(w, &access), requests::due_s(w)];
     all.into_iter().flatten().min()
 }

@@ -1,6 +1,6 @@
 //! Who takes full backups, deletes old ones, drills and reads back, and when. Pure.
 
-use super::{Chore, Duty, Member};
+use super::{Duty, Job, Member};
 use crate::catalog::{self, Manifest, Source};
 use crate::etcd::MemberId;
 use crate::kinship::Kinship;
@@ -47,28 +47,28 @@ impl Duty {
     }
 
     /// A full backup, if this unit takes one now.
-    pub fn full(&mut self) -> Option<Chore> {
+    pub fn full(&mut self) -> Option<Job> {
         let why = self.ready().and_then(|(view, member)| self.why_full(view, member));
         self.full_due_s = why.map(|_| self.full_due_s.unwrap_or(self.now_s()));
         let rank = if self.is_in_charge() { 0 } else { self.ranks().0 + 1 };
         let turn_s = FULL_TURN_S + self.member.as_ref().map_or(0, |member| member.db_bytes / SLOWEST);
-        why.filter(|_| self.has_waited(self.full_due_s, rank * turn_s)).map(Chore::Full)
+        why.filter(|_| self.has_waited(self.full_due_s, rank * turn_s)).map(Job::Full)
     }
 
     /// A drill, if this unit does one now. The raft leader has enough to do, so its unit comes last. `has_key`: for
     /// the recipients, if there are any.
-    pub fn drill(&mut self, has_key: bool) -> Option<Chore> {
+    pub fn drill(&mut self, has_key: bool) -> Option<Job> {
         let is_due = has_key && self.ready().is_some_and(|(view, member)| self.is_drill_due(view, member));
         self.drill_due_s = is_due.then(|| self.drill_due_s.unwrap_or(self.now_s()));
-        self.has_waited(self.drill_due_s, self.ranks().1 * DRILL_TURN_S).then_some(Chore::Drill)
+        self.has_waited(self.drill_due_s, self.ranks().1 * DRILL_TURN_S).then_some(Job::Drill)
     }
 
     /// Reading back, if this unit goes on with it now.
-    pub fn reading_back(&self) -> Option<Chore> {
+    pub fn reading_back(&self) -> Option<Job> {
         let store = &self.memory.store;
         let is_due = store.read_until.is_some() || self.now_s() >= store.read_back_s;
         let is_its_turn = self.settings.log_window_s > 0 && self.is_in_charge() && self.ready().is_some();
-        (is_due && is_its_turn).then_some(Chore::ReadBack)
+        (is_due && is_its_turn).then_some(Job::ReadBack)
     }
 
     fn has_waited(&self, due_s: Option<u64>, seconds: u64) -> bool {

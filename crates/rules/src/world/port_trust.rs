@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use super::JujuFacts;
 use crate::relations::access::Authorities;
 use crate::relations::certificates::Pair;
-use crate::relations::gates::{Anchor, Trust};
+use crate::relations::port_trust::{Anchor, Trust};
 use crate::tls::{self, Certificate};
 
 /// Those files as they were found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Gates {
+pub struct PortTrust {
     /// What they were made from.
-    pub record: GateRecord,
+    pub record: PortTrustRecord,
     /// The text of what the peer port and the client port trust.
     pub files: [String; 2],
     /// The serial numbers in the revocation list; `None` if it is missing or damaged.
@@ -28,7 +28,7 @@ pub struct Gates {
 /// What the files were made from. Until it has any trust, both ports use the server CA's files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct GateRecord {
+pub struct PortTrustRecord {
     /// What the ports trust.
     pub trust: Trust,
     /// The serial numbers that they refuse.
@@ -38,13 +38,13 @@ pub struct GateRecord {
     /// The server CA's shared client pair, which is no longer in `client.crt` and `client.key`.
     pub shared: Option<Pair>,
     /// Authorities that were created here and that Juju has not stored yet.
-    pub draft: Option<GateDraft>,
+    pub draft: Option<CaDraft>,
 }
 
 /// New authorities. They are on disk before anything is signed, so that a leader that dies continues with them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct GateDraft {
+pub struct CaDraft {
     /// With their keys.
     pub authorities: Authorities,
     /// The ports that trusted the server CA when they were created.
@@ -63,9 +63,9 @@ pub enum Identity {
 
 /// The next state of the files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GateChange {
+pub struct PortTrustChange {
     /// The new record.
-    pub record: GateRecord,
+    pub record: PortTrustRecord,
     /// The text of what the two ports trust.
     pub files: [String; 2],
     /// Other certificates, if they are due.
@@ -74,7 +74,7 @@ pub struct GateChange {
     pub restart: bool,
 }
 
-impl Gates {
+impl PortTrust {
     /// Whether etcd's configuration names these files, or is to.
     pub fn are_used(&self) -> bool {
         !self.record.trust.is_empty()
