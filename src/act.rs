@@ -124,7 +124,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RestartService => restart::rolling_restart(world).await,
         Step::SwitchChannel(channel) => Ok(upgrade::follow(channel).await?),
         Step::UpgradeSnap { channel, target, minor, save_first } => {
-            upgrade::to_channel((channel, target, *minor), *save_first, world, tools).await
+            upgrade::to_channel(channel, target, *minor, *save_first, world, tools).await
         }
         Step::InstallAttached(wanted) => upgrade::roll_out(wanted, world, tools).await,
         Step::CutLog { entries } => upgrade::cut_log(*entries, world).await,
@@ -139,8 +139,8 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::AcceptRestore { journal, cluster } => Ok(journal.accept(*cluster)?),
         Step::EndRestore => Ok(Journal::remove()?),
         Step::NoteDispensable(member) => Ok(StateFile::Dispensable.write_record(member)?),
-        Step::GiveWay(member) => membership::remove((*member, Removal::GivesWay), world, tools).await,
-        Step::RemoveMember { member, reason } => membership::remove((*member, *reason), world, tools).await,
+        Step::GiveWay(member) => membership::remove(*member, Removal::GivesWay, world, tools).await,
+        Step::RemoveMember { member, reason } => membership::remove(*member, *reason, world, tools).await,
         Step::EndRecovery => Ok(Recovery::end()?),
         Step::LiftFence(number) => fence::lift(world, *number).await,
         Step::ServeAlone { recovery, revision } => {

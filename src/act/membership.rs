@@ -72,7 +72,8 @@ pub(super) async fn promote(world: &World, member: MemberId) -> Result<(), StepE
 }
 
 pub(super) async fn remove(
-    (member, reason): (MemberId, Removal),
+    member: MemberId,
+    reason: Removal,
     world: &World,
     tools: &Tools,
 ) -> Result<(), StepError> {
@@ -90,7 +91,7 @@ pub(super) async fn remove(
     }
     let client = cluster(world).await?;
     let lock = if removal_needs_lock(world, member) { take_lock(&client, world).await? } else { None };
-    let removed = remove_now((member, reason), &client, world).await;
+    let removed = remove_now(member, reason, &client, world).await;
     // An unfinished switch to another etcd still needs it.
     if lock.is_some() && world.host.pending_upgrade.is_none() {
         restart_lock::release(world).await;
@@ -110,7 +111,8 @@ async fn take_lock(client: &Client, world: &World) -> Result<Option<etcd::Lock>,
 }
 
 async fn remove_now(
-    (member, reason): (MemberId, Removal),
+    member: MemberId,
+    reason: Removal,
     client: &Client,
     world: &World,
 ) -> Result<(), StepError> {
@@ -187,7 +189,7 @@ mod tests {
         for (units, leads) in [(all, "true"), (without, "false")] {
             let fake = FakeTools::new().tool("goal-state", &format!("echo '{units}'"));
             let fake = fake.tool("is-leader", &format!("echo {leads}"));
-            let refused = remove((member, Removal::UnitGone), &w, &fake.tools()).await;
+            let refused = remove(member, Removal::UnitGone, &w, &fake.tools()).await;
             let Err(StepError::Failed(why)) = refused else { panic!("{refused:?}") };
             assert!(why.starts_with("Juju now lists its unit"), "{why}");
         }

@@ -78,8 +78,8 @@ fn note(removed: Result<()>, world: &World) -> Result<()> {
 /// gone.
 async fn remove_sheltered() -> Result<Result<()>, StepError> {
     host::etcd_service().stop().await.context("cannot stop etcd's service")?;
-    let places = (Path::new(REVISIONS), Path::new(SHELTER));
-    let removed = exchange(places, Path::new("/"), &Snap::new("etcd")).await?;
+    let removed =
+        exchange(Path::new(REVISIONS), Path::new(SHELTER), Path::new("/"), &Snap::new("etcd")).await?;
     Ok(removed.and_then(|()| remove_rules()))
 }
 
@@ -101,11 +101,7 @@ fn beside(user: &Path) -> PathBuf {
 /// The files come back only after snapd has finished: it continues even if this program is killed or gives
 /// up, and deletes what it finds in their place. Those of the service come last, since their shelter shows a
 /// later run that something is left to do. `root`: where the users' directories are.
-async fn exchange(
-    (home, shelter): (&Path, &Path),
-    root: &Path,
-    snap: &Snap,
-) -> Result<Result<()>, StepError> {
+async fn exchange(home: &Path, shelter: &Path, root: &Path, snap: &Snap) -> Result<Result<()>, StepError> {
     let removed = remove_snap(home, shelter, root, snap).await;
     replace_etcd::await_change(snap).await?;
     return_to_users(root);
@@ -253,7 +249,7 @@ mod tests {
             snapd.program(&format!("[ \"$1\" = changes ] && printf '{table}'"));
         };
         reports("Doing");
-        let exchanged = async || exchange((&place, &shelter), home.path(), &snapd.snap()).await;
+        let exchanged = async || exchange(&place, &shelter, home.path(), &snapd.snap()).await;
         assert!(matches!(exchanged().await, Err(StepError::Retry(_))));
         assert_eq!((read(&shelter, "2/member/file").as_str(), place.exists()), ("data", false));
         reports("Error");
@@ -279,7 +275,7 @@ mod tests {
             "case $1 in changes) printf 'ID Status\\n7 Done\\n';; *) rm -r '{root}'/*/snap/etcd '{root}'/home/*/snap/etcd;; esac || true"
         ));
         let places = (at("etcd"), at(".etcd"));
-        exchange((&places.0, &places.1), home.path(), &snapd.snap()).await.unwrap().unwrap();
+        exchange(&places.0, &places.1, home.path(), &snapd.snap()).await.unwrap().unwrap();
         discard_below(home.path(), &snapd.snap()).await.unwrap();
         for user in ["root", "home/ubuntu"] {
             assert_eq!(read(&at(user), "snap/etcd/common/backup.db"), user);

@@ -38,7 +38,9 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// Refreshes the snap while the others are healthy, under the restart lock and after transferring raft
 /// leadership, then waits until its server serves again. `save_first`: saves a snapshot first.
 pub(super) async fn to_channel(
-    (channel, target, minor): (&Channel, &Installation, Minor),
+    channel: &Channel,
+    target: &Installation,
+    minor: Minor,
     save_first: bool,
     world: &World,
     tools: &Tools,

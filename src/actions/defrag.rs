@@ -34,7 +34,7 @@ pub(super) async fn roll(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools
     let outcome = async {
         // A member that serves nothing is as good as down.
         let lock = cluster.take(ClusterLock::Restart, &exclusive.unit).await?;
-        let outcome = each(cluster, exclusive, tools, (&mut results, &mut lines)).await;
+        let outcome = each(cluster, exclusive, tools, &mut results, &mut lines).await;
         release(lock).await;
         outcome
     }
@@ -47,7 +47,8 @@ async fn each(
     cluster: &Cluster,
     exclusive: &Exclusive,
     tools: &Tools,
-    (results, lines): (&mut Results, &mut Vec<String>),
+    results: &mut Results,
+    lines: &mut Vec<String>,
 ) -> Result<()> {
     let mut heir = None;
     let surveyed = all_well(cluster).await?;
@@ -55,8 +56,9 @@ async fn each(
         bail!("{why}");
     }
     for id in order(&surveyed) {
-        let lock = lock_database(cluster, find(&surveyed, id)?).await?;
-        let done = in_turn(cluster, exclusive, tools, (id, heir)).await;
+        let (member, status) = find(&surveyed, id)?;
+        let lock = lock_database(cluster, member, status).await?;
+        let done = in_turn(cluster, exclusive, tools, id, heir).await;
         release(lock).await;
         let Defragmented { name, endpoint, before, after } = done?;
         results.insert(format!("members.{name}.before-bytes"), before.to_string());
@@ -80,7 +82,8 @@ async fn in_turn(
     cluster: &Cluster,
     exclusive: &Exclusive,
     tools: &Tools,
-    (id, heir): (MemberId, Option<MemberId>),
+    id: MemberId,
+    heir: Option<MemberId>,
 ) -> Result<Defragmented> {
     exclusive.check(cluster).await?;
     // Checked again before each member: a minute-old answer protects nobody.
@@ -109,10 +112,7 @@ fn find(surveyed: &[Surveyed], id: MemberId) -> Result<(&Member, &MemberStatus)>
 }
 
 /// Waits for a snapshot of this member to end. A full database grants no lock, but has no writes to hold up.
-async fn lock_database(
-    cluster: &Cluster,
-    (member, status): (&Member, &MemberStatus),
-) -> Result<Option<Lock>> {
+async fn lock_database(cluster: &Cluster, member: &Member, status: &MemberStatus) -> Result<Option<Lock>> {
     let name = name(member);
     match cluster.client.lock_database(status).await {
         Ok(Some(lock)) => Ok(Some(lock)),

@@ -63,7 +63,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
         }
     };
     let revision = plan.premises.revision;
-    let kept = rebuild((&world, &heard), plan, &facts, tools).await;
+    let kept = rebuild(&world, &heard, plan, &facts, tools).await;
     tell_others(&kept, Recovery::read().unwrap_or_default().as_ref(), &world, tools).await?;
     if let Ok(kept) = &kept {
         results.extend(done(&world));
@@ -74,12 +74,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
 }
 
 /// Returns where the previous data is kept.
-async fn rebuild(
-    (world, heard): (&World, &Heard),
-    plan: Plan,
-    facts: &Facts,
-    tools: &Tools,
-) -> Result<PathBuf> {
+async fn rebuild(world: &World, heard: &Heard, plan: Plan, facts: &Facts, tools: &Tools) -> Result<PathBuf> {
     let rebuild = Rebuild::prepare(&world.host, tools)?;
     let mut recovery = rebuild.begin(plan.mark, plan.premises.clone()).await?;
     rebuild.serve_alone(&mut recovery, plan.premises.revision).await?;

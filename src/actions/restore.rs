@@ -99,13 +99,13 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     let world = call.look_again().await?.world;
     let kept = snapshot::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
     let Swap { journal, fence } =
-        restore_plan::swap(&world, &observe::heard(&world).await, &plan, (kept, token))
+        restore_plan::swap(&world, &observe::heard(&world).await, &plan, kept, token)
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
     let journal = Journal { recipients: attached.recipients(), ..journal };
     journal.write()?;
     let exchanged = async {
         let exposed = set_fence(&world, fence, tools).await?;
-        exchange(&world, &journal, (&plan.config, &data), bytes, tools).await.map(|()| exposed)
+        exchange(&world, &journal, &plan.config, &data, bytes, tools).await.map(|()| exposed)
     };
     let exchanged = exchanged.await;
     let mut results = attached.results(&plan, built.admitted.as_deref());
@@ -263,12 +263,13 @@ async fn drop_restart_lock(world: &World) {
 async fn exchange(
     world: &World,
     journal: &Journal,
-    new: (&str, &Path),
+    config: &str,
+    restored: &Path,
     bytes: u64,
     tools: &Tools,
 ) -> Result<()> {
     tools.progress("swapping the data and starting etcd on it").await;
-    let error = match put_into_service(world, journal, new, bytes).await {
+    let error = match put_into_service(world, journal, config, restored, bytes).await {
         Ok(cluster) => return journal.accept(cluster),
         Err(error) => error,
     };
@@ -286,7 +287,8 @@ async fn exchange(
 async fn put_into_service(
     world: &World,
     journal: &Journal,
-    (config, restored): (&str, &Path),
+    config: &str,
+    restored: &Path,
     bytes: u64,
 ) -> Result<ClusterId> {
     swap::stop().await?;

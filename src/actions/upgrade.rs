@@ -89,7 +89,7 @@ async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Res
     let up_to_date = format!(
         "all units run the attached etcd {version}; to install another build of it, run install on each unit"
     );
-    let mut results = plan(world, own, (&version, &offered), up_to_date);
+    let mut results = plan(world, own, &version, &offered, up_to_date);
     results.insert("offered.version".to_owned(), offered);
     results.extend(first.map(|first| ("first".to_owned(), first)));
     Ok(Request { text: wanted.to_string(), version, results })
@@ -121,7 +121,7 @@ async fn to_offer(world: &World, tools: &Tools) -> Result<Request> {
     let own = wanted.concerns(channel, installed).then_some(installed);
     let offered = format!("{version} (revision {revision})");
     let up_to_date = format!("all units are up to date with {channel}: etcd {offered}");
-    let mut results = plan(world, own, (&version, &offered), up_to_date);
+    let mut results = plan(world, own, &version, &offered, up_to_date);
     results.extend([
         ("channel".to_owned(), channel.to_string()),
         ("offered.version".to_owned(), version.to_string()),
@@ -156,7 +156,8 @@ fn followed(world: &World) -> Result<(&Channel, &Installed)> {
 fn plan(
     world: &World,
     own: Option<&Installed>,
-    (version, offered): (&Version, &str),
+    version: &Version,
+    offered: &str,
     up_to_date: String,
 ) -> Results {
     let own = own.map(|installed| (&world.unit, installed.version.clone()));
@@ -197,8 +198,10 @@ mod tests {
     #[test]
     fn units_with_a_newer_version_are_not_called_up_to_date() {
         let output = |version: &str| {
-            let offered = (&version.parse().unwrap(), version);
-            plan(&settled(0, &three()), None, offered, "all are up to date".into()).remove("output").unwrap()
+            let offered = version.parse().unwrap();
+            plan(&settled(0, &three()), None, &offered, version, "all are up to date".into())
+                .remove("output")
+                .unwrap()
         };
         assert_eq!(output("3.4.23"), "all are up to date");
         assert_eq!(output("3.4.9"), "nothing to upgrade: some units run a newer etcd than 3.4.9");

@@ -31,7 +31,8 @@ const PATIENCE: Duration = Duration::from_secs(45);
 /// there. `begun` is called as soon as its content is settled.
 async fn save<T>(
     client: &Client,
-    (path, copies): (&Path, u64),
+    path: &Path,
+    copies: u64,
     progress: &Progress,
     begun: impl FnOnce() -> T,
 ) -> Result<(SnapshotSummary, T)> {
@@ -64,7 +65,7 @@ impl Taker<'_> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
         let (path, time) = (scratch_dir.join("full.db"), || remembered::time(self.work).latest_ms);
-        let (snapshot, at_ms) = while_locked(client, save(client, (&path, 2), progress, time)).await?;
+        let (snapshot, at_ms) = while_locked(client, save(client, &path, 2, progress, time)).await?;
         let id =
             Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
 
@@ -76,7 +77,7 @@ impl Taker<'_> {
         let name = format!("{}/{}", settings.source, full.object());
         let sent = store.upload(&name, packed, |done| progress.bytes("uploading", done, bytes)).await?;
         let reading = |done| progress.bytes("reading the backup back", done, bytes);
-        let read = store.download(&name, (&mut io::sink(), bytes), reading).await?;
+        let read = store.download(&name, &mut io::sink(), bytes, reading).await?;
         ensure!(read == sent, "the store returns {name} different from how it was written");
         let manifest = Manifest {
             format: FORMAT,

@@ -57,7 +57,7 @@ pub(super) async fn check(store: &Store, source: &str, object: Object) -> Result
                     listing::manifest(store, source, &full).await?.ok().and_then(|it| it.crc32c)
                 }
             };
-            if Some(store.download(&name, (&mut io::sink(), bytes), drop).await?) == sum {
+            if Some(store.download(&name, &mut io::sink(), bytes, drop).await?) == sum {
                 return Ok(false);
             }
         }

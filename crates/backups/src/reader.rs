@@ -97,7 +97,7 @@ impl Reader<'_> {
             room::check(self.scratch_dir, STEP)?;
             let (mut file, name) =
                 (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
-            self.store.download(&name, (&mut file, segment::BYTES_MAX), drop).await
+            self.store.download(&name, &mut file, segment::BYTES_MAX, drop).await
         };
         let (mut downloads, mut done) = (stream::iter(segments).map(download).buffer_unordered(AT_ONCE), 0);
         while downloads.try_next().await?.is_some() {

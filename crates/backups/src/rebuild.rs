@@ -113,7 +113,7 @@ impl Rebuild<'_> {
         let bytes = self.database().metadata()?.len();
         room::check(self.scratch_dir, bytes)?;
         let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.scratch_dir.join("scratch"));
-        v3::on_scratch((self.etcd.0, patience), &self.database(), &data, work).await
+        v3::on_scratch(self.etcd.0, patience, &self.database(), &data, work).await
     }
 
     /// Puts the plan's full backup into the workshop, and checks it.
@@ -130,7 +130,7 @@ impl Rebuild<'_> {
         room::check(self.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
         let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.scratch_dir)?);
         let downloading = |done| self.progress.bytes("downloading the full backup", done, bytes);
-        self.store.download(&name, (&mut object, bytes), downloading).await?;
+        self.store.download(&name, &mut object, bytes, downloading).await?;
 
         self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
         let (mut object, keys, path) = (object.into_inner()?, self.keys.clone(), self.database());

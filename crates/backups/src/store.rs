@@ -169,7 +169,8 @@ impl Store {
     pub async fn download(
         &self,
         name: &str,
-        (to, limit): (&mut dyn std::io::Write, u64),
+        to: &mut dyn std::io::Write,
+        limit: u64,
         progress: impl Fn(u64),
     ) -> Result<u32> {
         let (mut bytes, mut sum) = (0, 0);

@@ -39,7 +39,7 @@ fn create(name: &str, validity: Validity) -> Result<Pair> {
 
 fn sign(ca: &Pair, name: &str, sans: &[String], validity: Validity, serial: Option<&str>) -> Result<Pair> {
     let (request, authority) = (Request::new(name, sans)?, Authority::from_pem(&ca.certificate, &ca.key)?);
-    let signed = authority.sign(&request.csr_pem, (name, sans), validity, serial);
+    let signed = authority.sign(&request.csr_pem, name, sans, validity, serial);
     Ok(Pair { certificate: signed.with_context(|| format!("cannot sign for {name}"))?, key: request.key_pem })
 }
 

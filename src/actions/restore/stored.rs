@@ -190,7 +190,7 @@ impl StoredState {
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
         let given_up = match living {
             Some(living) => {
-                telling(given_up(&rebuild, &source, (&plan, living), counts), &progress, tools).await
+                telling(given_up(&rebuild, &source, &plan, living, counts), &progress, tools).await
             }
             None => None,
         };
@@ -247,7 +247,8 @@ fn installed(world: &World) -> Result<etcd::Version> {
 async fn given_up(
     rebuild: &Rebuild<'_>,
     source: &Source,
-    (plan, living): (&Plan, Living),
+    plan: &Plan,
+    living: Living,
     is_counted: bool,
 ) -> Option<String> {
     let is_ancestor = |history: &History<'_>| {

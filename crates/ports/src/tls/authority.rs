@@ -61,19 +61,20 @@ impl Authority {
         sans: &[String],
         validity: Validity,
     ) -> Result<String> {
-        self.sign(csr_pem, (common_name, sans), validity, None)
+        self.sign(csr_pem, common_name, sans, validity, None)
     }
 
     /// A certificate for a client.
     pub fn sign_client(&self, csr_pem: &str, common_name: &str, validity: Validity) -> Result<String> {
-        self.sign(csr_pem, (common_name, &[]), validity, None)
+        self.sign(csr_pem, common_name, &[], validity, None)
     }
 
     /// The same for a member if there are `sans`, otherwise for a client; with this serial number, if one is given.
     pub fn sign(
         &self,
         csr_pem: &str,
-        (common_name, sans): (&str, &[String]),
+        common_name: &str,
+        sans: &[String],
         validity: Validity,
         serial: Option<&str>,
     ) -> Result<String> {

@@ -80,7 +80,8 @@ pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<
 /// Does the `work` on a scratch etcd that starts with exactly this database. `data`: a directory for it, which is
 /// removed afterwards.
 pub async fn on_scratch<T>(
-    (programs, patience): (&Path, Duration),
+    programs: &Path,
+    patience: Duration,
     database: &Path,
     data: &Path,
     work: impl AsyncFnOnce(&Client) -> Result<T>,

@@ -177,7 +177,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
         for wish in wishes.unwrap_or_default() {
             let key = key(one, &wish);
             match verdict(w, access_list, one, &wish) {
-                Verdict::Granted(leaf) => grant(w, access_list, &key, (one, &wish), &leaf),
+                Verdict::Granted(leaf) => grant(w, access_list, &key, one, &wish, &leaf),
                 Verdict::Refused(_) => refused.extend([key.clone()]),
                 Verdict::Unknown(_) => {}
             }
@@ -215,13 +215,7 @@ fn count_changes(w: &World, access_list: &mut AccessList) {
 
 /// A request keeps its secrets when its name changes. A certificate that is only renewed stays trusted for a while,
 /// since the consumer's units do not all load the new one at once.
-fn grant(
-    w: &World,
-    access_list: &mut AccessList,
-    key: &str,
-    (one, wish): (&Related, &Wish),
-    leaf: &Certificate,
-) {
+fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish: &Wish, leaf: &Certificate) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = access_list.grants.get(key).and_then(|grant| grant.answer.clone());
     match access_list.grants.get(key) {

@@ -206,12 +206,7 @@ pub fn unfenced(why: &str) -> String {
 
 /// The second look, in the world as it is once the data is built. `kept` is a free name for the previous data,
 /// and `token` the one that the data was built with.
-pub fn swap(
-    w: &World,
-    heard: &Heard,
-    built: &Plan,
-    (kept, token): (PathBuf, String),
-) -> Result<Swap, String> {
+pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String) -> Result<Swap, String> {
     if let Some(why) = why_not(w) {
         return Err(why);
     }

@@ -21,7 +21,7 @@ fn planned(w: &World) -> Result<Plan, String> {
 }
 
 fn swapped(w: &World, built: &Plan) -> Result<Swap, String> {
-    swap(w, &Heard::default(), built, ("member.before-restore-1".into(), "t".to_owned()))
+    swap(w, &Heard::default(), built, "member.before-restore-1".into(), "t".to_owned())
 }
 
 fn without_quorum(w: &mut World) {
@@ -87,7 +87,7 @@ fn what_has_changed_while_the_data_was_built_counts() {
     let told = swapped(&w, &planned(&leader(&three())).unwrap()).unwrap_err();
     assert!(told.starts_with("the old cluster can no longer be fenced (no quorum"), "{told}");
     let ahead = Heard { revision: built.revision, ..Heard::default() };
-    let told = swap(&w, &ahead, &built, ("member.1".into(), "t".to_owned())).unwrap_err();
+    let told = swap(&w, &ahead, &built, "member.1".into(), "t".to_owned()).unwrap_err();
     assert!(told.starts_with("the cluster has meanwhile reached revision"), "{told}");
     w.juju.peers.leaving.insert(w.juju.unit.clone());
     assert!(swapped(&w, &built).unwrap_err().starts_with("this unit is being removed"));

@@ -73,7 +73,7 @@ pub(crate) fn server_ca() -> tls::Authority {
 
 pub(crate) fn signed(ca: &tls::Authority, name: &str, sans: &[String]) -> Pair {
     let request = tls::Request::new(name, sans).unwrap();
-    Pair { certificate: ca.sign(&request.csr_pem, (name, sans), ALWAYS, None).unwrap(), key: request.key_pem }
+    Pair { certificate: ca.sign(&request.csr_pem, name, sans, ALWAYS, None).unwrap(), key: request.key_pem }
 }
 
 /// What a new server CA gives each of three units.

@@ -24,8 +24,9 @@ impl Model {
                 let w = self.look(number)?;
                 let kept =
                     PathBuf::from(format!("{}/member.before-restore-{}", w.host.place.data, self.now_s));
-                let names = (kept, format!("restored-{}", self.now_s));
-                let Swap { journal, fence } = restore_plan::swap(&w, &heard(self, &w), &plan, names).ok()?;
+                let token = format!("restored-{}", self.now_s);
+                let Swap { journal, fence } =
+                    restore_plan::swap(&w, &heard(self, &w), &plan, kept, token).ok()?;
                 self.set_journal(number, Some(journal));
                 Restore::Fence(plan, fence)
             }
