@@ -1,4 +1,4 @@
-//! What the charm does with data: save it in snapshots ([`backup`]), restore it ([`restoring`]), make a
+//! What the charm does with data: save it in snapshots ([`snapshot`]), restore it ([`restoring`]), make a
 //! survivor's the only copy ([`recovering`]), and pack it for an operator ([`archive`]).
 
 pub mod archive;

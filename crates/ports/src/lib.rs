@@ -12,6 +12,7 @@
         unused_imports,
         clippy::disallowed_methods,
         clippy::expect_used,
+        clippy::new_without_default,
         clippy::panic,
         clippy::unwrap_used,
         reason = "make lint also checks the crate without its tests and their helpers"

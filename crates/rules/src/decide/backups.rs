@@ -1,5 +1,5 @@
 //! Whether this unit runs the backup service, and with which settings. What the service does is decided in
-//! [`crate::backups`].
+//! the crate `backups`.
 //!
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
 

@@ -7,8 +7,6 @@ use crate::etcd::Version;
 use crate::host::Installed;
 use crate::times::DAY_S;
 
-/// Time between two checks, in seconds.
-
 /// One check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreCheck {
