@@ -1,8 +1,8 @@
 //! Which revision the cluster had at a time. Pure.
 //!
-//! etcd records no times, so the log says for each revision between which two it happened. Invariant: the answer had
-//! happened by that time, and the next revision had not [`DOUBT_MS`] before it. Otherwise, and wherever the times
-//! contradict the order of the revisions, the time is refused.
+//! etcd records no times, so the change log says for each revision between which two times it happened. Invariant: the
+//! answer had happened by the wanted time, and the next revision had not [`DOUBT_MS`] before it. Otherwise, and
+//! wherever the times contradict the order of the revisions, the time is refused.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use super::names::{Link, Point, Segment, TimelineId};
 use super::plan::{self, Plan, SEE};
 use crate::times;
 
-/// How long before the wanted time the answer must still have been the last revision.
+/// The answer must still have been the last revision this many milliseconds before the wanted time.
 const DOUBT_MS: u64 = 10_000;
-/// Clocks that are right differ by less.
+/// Clocks that are right differ by less than this many milliseconds.
 const SLACK_MS: u64 = 3000;
-/// So many segments of a history are read at most. After a long lag very many span the same time.
+/// The most segments of a history that are read. After a long lag very many span the same time.
 const READ_MAX: usize = 3;
 
-/// Revisions that happened after one time, and by another.
+/// A range of revisions that all happened after the time of `first`, and by the time of `last`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stretch {
     pub first: Point,
@@ -34,9 +34,11 @@ struct Held {
     until_ms: u64,
 }
 
+/// Why a history names no revision for a time.
 enum Refusal {
-    /// Another history of the same cluster may know better.
+    /// This history does not show the revision. Another one of the same cluster may know better.
     Unknown(String),
+    /// The times contradict the order of the revisions, so a clock was wrong.
     Contradiction(String),
 }
 
@@ -52,8 +54,9 @@ pub fn to_read(histories: &[History<'_>], at_ms: u64) -> Vec<Segment> {
     all
 }
 
-/// `present`: the timeline that a member has proved to be its own, and the revision that it had after that time.
-/// `base`: the full backup to start from.
+/// The plan for the revision that the cluster had at `at_ms`, or why that time is refused. `present` is the timeline
+/// that a member has proved to be its own, with the revision that it had after that time. `base` is the full backup to
+/// start from, if one was named.
 pub fn plan(
     histories: &[History<'_>],
     at_ms: u64,
@@ -99,7 +102,7 @@ pub fn plan(
         .map_or(Err(why_not), |(_, plan)| plan)
 }
 
-/// The last revision by that time; `None` if the history had not begun.
+/// The last revision of this history by `at_ms`, or why it cannot be told; `None` if the history had not begun.
 fn revision(
     history: &History<'_>,
     at_ms: u64,
@@ -174,8 +177,8 @@ fn revision(
     })))
 }
 
-/// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1
-/// by the timeline that took over there. A backup without a log answers only for the very time in its id, which may
+/// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1 by
+/// the timeline that took over there. A backup without a change log answers only for the very time in its id, which may
 /// be late.
 fn unproved_until_ms(history: &History<'_>, revision: i64, at_ms: u64) -> Option<u64> {
     let id = Some(history.id()).filter(|id| !id.is_proved())?;

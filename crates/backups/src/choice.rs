@@ -1,4 +1,4 @@
-//! What `restore` makes of the operator's wish. Pure.
+//! Chooses what `restore` rebuilds for the target that the operator has given. Pure.
 
 use super::by_time::{self, Read};
 use super::history::History;
@@ -6,14 +6,16 @@ use super::names::{Link, Point};
 use super::plan::{self, Plan};
 use crate::etcd::ClusterId;
 
-/// How far the log is replayed.
+/// How far the change log is replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
-    /// Not at all.
+    /// Nothing is replayed: the full backup is restored as it is.
     Backup,
+    /// Up to and including this revision.
     Revision(i64),
-    /// In milliseconds since 1970.
+    /// Up to this time, in milliseconds since 1970.
     Time(u64),
+    /// Up to the last revision in the store.
     End,
 }
 
@@ -21,13 +23,14 @@ pub enum Until {
 #[derive(Debug, Clone, Copy)]
 pub struct Living {
     pub cluster: ClusterId,
-    /// Its revision when the action began.
+    /// The cluster's revision when the action began.
     pub revision: i64,
-    /// It has a quorum, and has proved the newest timeline to be its history.
+    /// The cluster has a quorum, and has proved the newest timeline to be its history.
     pub is_proved: bool,
 }
 
-/// The plan, and a warning if it may not give what was meant by the latest. `base`: the full backup that was named.
+/// The plan for this target, and a warning if its result may not be the state that the operator meant. `base` is the
+/// full backup that the operator has named, if any.
 pub fn choose(
     histories: &[History<'_>],
     until: Until,

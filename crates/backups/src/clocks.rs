@@ -5,33 +5,35 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Two clocks agree if they differ by no more. The other voters tell theirs in whole seconds.
+/// Two clocks agree if they differ by at most this many milliseconds. The other voters tell their time in whole
+/// seconds.
 const AGREED_MS: u64 = 3000;
-/// After this long a lone member believes a clock that has jumped.
+/// After this many milliseconds a member believes its clock after a jump, if no two clocks agree.
 const DOUBTED_MS: u64 = 3_600_000;
 
 /// What this machine's two clocks show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Moment {
-    /// Since it has booted.
+    /// Milliseconds since the machine has booted.
     pub up_ms: u64,
-    /// Since 1970.
+    /// Milliseconds since 1970.
     pub wall_ms: u64,
 }
 
-/// The true time is between these two, which are the same unless clocks disagree and none has a majority.
+/// The earliest and the latest that the true time can be, in milliseconds since 1970. They are the same unless clocks
+/// disagree and no two of them agree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Time {
     pub earliest_ms: u64,
     pub latest_ms: u64,
 }
 
-/// It holds until the next boot.
+/// The clocks that this unit knows, each as milliseconds ahead of its uptime. They hold until the next boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clocks {
-    /// Those of the other voters that have answered.
+    /// The clocks of the other voters that have answered.
     others: Vec<i64>,
-    /// This machine's, and the uptime at which it was last believed.
+    /// The clock that was last believed, and the uptime at which it was.
     believed: Option<(i64, u64)>,
 }
 
@@ -51,7 +53,8 @@ impl Clocks {
         self.others = others.into_iter().map(Moment::clock).collect();
     }
 
-    /// Follows this machine's clock while it does not jump.
+    /// Updates the believed clock: one that two voters agree on, or else this machine's unless it has jumped within the
+    /// last hour.
     pub fn tick(&mut self, now: Moment) {
         let is_doubted =
             |(before, since_ms)| !agree(before, now.clock()) && now.up_ms < since_ms + DOUBTED_MS;
@@ -68,6 +71,7 @@ impl Clocks {
         all().find(|clock| all().filter(|other| agree(*clock, *other)).count() > 1)
     }
 
+    /// The time of a clock that two voters agree on, or else the range of all known clocks.
     pub fn time(&self, now: Moment) -> Time {
         let believed = self.believed.map(|(clock, _)| clock).filter(|clock| !agree(*clock, now.clock()));
         let rivals = self.others.iter().copied().chain(believed);

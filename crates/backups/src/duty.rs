@@ -1,6 +1,6 @@
-//! Everything that the backup service of a unit decides. Pure: the service tells it what it has seen, and asks what
-//! to do. Here: what it makes of a look at the store. `log` has the recording, `jobs` the long work, and `report`
-//! its health.
+//! Everything that the backup service of a unit decides. Pure: the service tells `Duty` what it has seen, and asks what
+//! to do. This file draws the conclusions from a listing of the store. `log` decides who records the change log, `jobs`
+//! who does the long work, and `report` how healthy the backups are.
 //!
 //! One unit writes the newest timeline, for as long as it can. The others watch the store and their members. Once
 //! the store lacks a write, they record too, and the first in rank continues the history in a timeline of its own.
@@ -21,11 +21,11 @@ use super::view::View;
 use crate::etcd::{MemberId, Minor};
 use crate::world::backups::Settings;
 
-/// Seconds between two looks. Each costs three requests.
+/// Seconds between two listings of the store. Each listing costs three requests.
 const LOOK_EVERY_S: u64 = 15;
-/// The same while something is about to change.
+/// Seconds between two listings while something is about to change, there is no full backup, or listings fail.
 const LOOK_SOON_S: u64 = 4;
-/// A working log has every write in the store within this many seconds.
+/// A working change log has every write in the store within this many seconds.
 const STORED_WITHIN_S: u64 = 10;
 
 /// This unit's member, while it has a quorum.
@@ -38,30 +38,30 @@ pub struct Member {
     pub voters: Vec<MemberId>,
 }
 
-/// A time at which the service asked something.
+/// The time at which the service sent a read to its member, both as the service's age and since 1970.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Asked {
     lived_s: u64,
     earliest_ms: u64,
 }
 
-/// A look that has begun.
+/// The state of this unit when a listing began, against which the listing's result is judged.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ticket {
     at_s: u64,
     /// The last revision of this unit's open timeline that had gone to the store.
     sent: Option<i64>,
-    /// Segments of its other timelines were waiting.
+    /// Segments of this unit's other timelines were waiting for their upload.
     has_backlog: bool,
 }
 
-/// What a look has found.
+/// What a listing of the store has found.
 #[derive(Debug)]
 pub struct Found<'a> {
     pub source: &'a Source,
-    /// That of its [last full backup](super::view::last_full), unless it is damaged.
+    /// The manifest of the newest history's [last full backup](super::view::last_full), unless it is damaged.
     pub manifest: Option<Manifest>,
-    /// About the [`Duty::tip_to_prove`]; `None` if the member did not answer.
+    /// The member's answer about the [`Duty::tip_to_prove`]; `None` if the member did not answer.
     pub answer: Option<Answer>,
 }
 
@@ -82,16 +82,18 @@ pub enum Fate {
     Delete,
 }
 
-/// The service's long work.
+/// A piece of the service's long work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Job {
-    /// With the reason.
+    /// A full backup, with the reason why it is due.
     Full(&'static str),
+    /// A drill, which rebuilds the present revision from the store and compares it with the cluster.
     Drill,
+    /// Downloading stored objects to compare their checksums.
     ReadBack,
 }
 
-/// See the module. Seconds are those of [`Memory::lived_s`].
+/// The state from which the backup service of one unit decides. Times in seconds are those of [`Memory::lived_s`].
 #[derive(Debug)]
 pub(crate) struct Duty {
     pub settings: Settings,
@@ -100,33 +102,36 @@ pub(crate) struct Duty {
     member: Option<Member>,
     /// When the service started, or the member last failed to answer.
     absent_s: u64,
-    /// The last look that has succeeded, and when it began.
+    /// The result of the last listing that has succeeded, and when that listing began.
     view: Option<(View, u64)>,
-    /// When the last look has ended, and whether it has succeeded.
+    /// When the last listing ended, and whether it succeeded.
     looked: Option<(u64, bool)>,
-    /// Something has happened that the next look will show.
+    /// Something has happened that a listing will show, so the next one is due at once.
     is_curious: bool,
     /// When all of the store was last listed, and with how many requests.
     thorough: Option<(u64, u64)>,
     /// The store has lost all backups, and does not say so itself yet.
     is_missing: bool,
-    /// The newest history cannot be restored as far as its log has come.
+    /// The newest history cannot be restored as far as its change log has come.
     has_hole: bool,
-    /// The recorder's watch is open, and has proved the position.
+    /// The recorder's watch is open, and the member has proved to have the tip at which it started.
     is_following: bool,
-    /// The store's tip, if the member has proved it, and has been beyond it ever since.
+    /// The store's tip, if the member has proved to have it and has been at a later revision ever since.
     proved: Option<Tip>,
-    /// Since when the looks have shown that nobody brings this member's writes to the store.
+    /// Since when the listings have shown that nobody brings this member's writes to the store.
     needed_s: Option<u64>,
     /// The origins of this unit's timelines that the store lacks.
     unsent: Vec<Origin>,
-    /// Since when a full backup and a drill have been due, and when this unit last took one.
+    /// Since when a full backup has been due.
     full_due_s: Option<u64>,
+    /// Since when a drill has been due.
     drill_due_s: Option<u64>,
+    /// When this unit last took a full backup.
     taken_s: Option<u64>,
 }
 
 impl Duty {
+    /// Resumes from `memory`. The open timeline is closed if it is of another cluster, or the change log is off.
     pub fn new(settings: Settings, mut memory: Memory, boot: &str, now: Moment) -> Duty {
         memory.wake(&settings, boot, now);
         let is_other =
@@ -158,7 +163,7 @@ impl Duty {
         duty
     }
 
-    /// Called before every other method.
+    /// Advances the clocks. The service calls this before every other method.
     pub fn tick(&mut self, now: Moment) {
         self.now = now;
         self.memory.tick(now);
@@ -172,12 +177,12 @@ impl Duty {
         self.memory.lived_s()
     }
 
-    /// Called before a linearizable read.
+    /// Returns the present time, which the service takes before a linearizable read and passes to `member_answers`.
     pub fn asks(&self) -> Asked {
         Asked { lived_s: self.now_s(), earliest_ms: self.time().earliest_ms }
     }
 
-    /// That read has returned this revision.
+    /// Notes that the linearizable read that was sent at `asked` has returned `revision`.
     pub fn member_answers(&mut self, asked: Asked, member: Member, revision: i64) {
         self.proved.take_if(|tip| revision <= tip.revision);
         self.memory.lag.saw(revision, asked.lived_s, asked.earliest_ms);
@@ -192,11 +197,12 @@ impl Duty {
         (self.member, self.absent_s, self.needed_s, self.proved) = (None, self.now_s(), None, None);
     }
 
-    /// Somebody has changed the store.
+    /// Makes the next listing due at once, because somebody has changed the store.
     pub fn look_again(&mut self) {
         self.is_curious = true;
     }
 
+    /// Whether it is time to list what is new in the store.
     pub fn wants_look(&self) -> bool {
         let Some((at_s, has_succeeded)) = self.looked.filter(|_| !self.is_curious) else { return true };
         let is_standing_by = self.open_run().is_some() && !self.writes_newest();
@@ -205,7 +211,8 @@ impl Duty {
         self.now_s() >= at_s + if is_settled { LOOK_EVERY_S } else { LOOK_SOON_S }
     }
 
-    /// Whether all of the store is listed, since only that shows a lost object. It costs as much as the other looks.
+    /// Whether it is time to list all of the store, which alone shows a lost object. Such listings are spaced so that
+    /// they cost about as many requests as the quick ones.
     pub fn wants_thorough_look(&self) -> bool {
         let is_due = |(at_s, requests)| self.now_s() >= at_s + LOOK_EVERY_S * requests / 3;
         self.view.is_some() && self.thorough.is_none_or(is_due)
@@ -216,7 +223,8 @@ impl Duty {
         self.thorough = Some((self.now_s(), 1 + requests.sum::<u64>()));
     }
 
-    /// `spool`: the segments that wait on this unit.
+    /// Notes that a listing begins, and returns the ticket for `end_look`. `spool` has the segments that wait on this
+    /// unit.
     pub fn begin_look(&mut self, spool: &[Segment]) -> Ticket {
         self.is_curious = false;
         let own = self.open_run().map(|run| (run.origin.timeline, run.end));
@@ -226,13 +234,15 @@ impl Duty {
         Ticket { at_s: self.now_s(), sent: own.map(|(id, end)| waiting(id).unwrap_or(end)), has_backlog }
     }
 
-    /// The tip for whose fingerprint the member is asked, which makes it read all later revisions.
+    /// The newest timeline's tip, if the member has to be asked for its fingerprint. A tip that is already proved is
+    /// left out, since the question makes etcd read all later revisions.
     pub fn tip_to_prove(&self, source: &Source) -> Option<Tip> {
         let newest = source.timelines.last().filter(|newest| newest.id.cluster == self.settings.cluster)?;
         newest.tip().filter(|_| self.settings.log_window_s > 0 && self.known_tip(newest).is_none())
     }
 
-    /// Its tip, if that needs no proof: a recorder that runs has proved its own timeline.
+    /// The timeline's tip, if that needs no proof: this unit's recorder is writing the timeline, or the tip was proved
+    /// before.
     fn known_tip(&self, timeline: &Timeline) -> Option<Tip> {
         timeline.tip().filter(|tip| self.follows(timeline.id) || self.proved == Some(*tip))
     }
@@ -242,7 +252,8 @@ impl Duty {
         self.memory.lag.fail(self.now_s());
     }
 
-    /// `spool`: the segments that wait on this unit now. `writer`: a random number, should it found a timeline.
+    /// Draws the conclusions from a listing that has succeeded. `spool` has the segments that wait on this unit now.
+    /// `writer` is a random number for the timeline's id, in case this unit founds one.
     pub fn end_look(&mut self, ticket: Ticket, found: Found<'_>, spool: &[Segment], writer: u32) {
         let Found { source, manifest, answer } = found;
         self.check_runs(source, spool);
@@ -265,7 +276,8 @@ impl Duty {
             view.tip.map(|tip| tip.revision).max(sent) > Some(view.restorable()) && !ticket.has_backlog;
         self.weigh_lag(&view, ticket.at_s);
 
-        // The operator has seen all of the store, and this unit may have missed a late upload.
+        // The operator has accepted the flaws in all of the store. If one still seems open, this unit may have missed a
+        // late upload, so it lists everything again.
         let has_open_flaw = view.flaws.iter().any(|(_, is_accepted)| !is_accepted);
         self.thorough.take_if(|_| {
             has_open_flaw && self.view.as_ref().is_some_and(|(it, _)| it.accepted != view.accepted)
@@ -284,6 +296,7 @@ impl Duty {
         kinship::of(newest, &self.settings, self.memory.era(&self.settings), answer)
     }
 
+    /// Tells `Lag` up to which revision the store has this member's history, and notes a landmark if all is sound.
     fn weigh_lag(&mut self, view: &View, at_s: u64) {
         let window_s = self.settings.log_window_s;
         let stored = match view.kinship {
@@ -306,7 +319,8 @@ impl Duty {
         self.view.as_ref().map(|(view, _)| view)
     }
 
-    /// The view, if the store is as it says and may be written to.
+    /// The last listing's result, if the store may be written to: that listing has succeeded, and no loss of all
+    /// backups is waiting to be marked.
     fn usable_view(&self) -> Option<&View> {
         self.view()
             .filter(|_| self.looked.is_some_and(|(_, has_succeeded)| has_succeeded) && !self.is_missing)

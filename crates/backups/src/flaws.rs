@@ -1,22 +1,23 @@
-//! What cannot be restored although the log's window promises it. Pure.
+//! What cannot be restored although the change log's window promises it. Pure.
 
 use std::collections::BTreeMap;
 
 use super::history::{History, Span};
 use super::names::{Full, TimelineId};
 
-/// A hole in the log, or a drill that has failed.
+/// A hole in the change log, or a drill that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flaw {
-    /// The last revision before it, by which the operator's acceptance is recorded.
+    /// The last revision before the flaw, by which the operator's acceptance is recorded.
     pub after: i64,
-    /// The full backup after it, or the one that has failed.
+    /// The revision of the full backup after the hole, or of the one whose drill has failed.
     pub until: i64,
+    /// The flaw's description for the operator.
     pub words: String,
 }
 
-/// The flaws that end after this time. The times decide only what is reported. `first`: the earliest full backup that
-/// this unit has seen the window need.
+/// The flaws that end after `start_ms`. The times decide only what is reported. `first` is the earliest full backup
+/// that this unit has seen the window need; if the store begins later, that is a flaw too.
 pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> Vec<Flaw> {
     let has_log =
         |it: &&History<'_>| it.id().is_proved() || it.id().era.is_none() && it.segments().next().is_some();
@@ -69,7 +70,8 @@ pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> V
     flaws
 }
 
-/// What the operator accepts: every flaw, and the loss of all before the first backup, which only some units may know.
+/// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss
+/// of all before the first backup, which only some units may know of.
 pub fn accepted(histories: &[History<'_>]) -> Vec<i64> {
     let earliest = histories.iter().flat_map(History::whole_fulls).min().map(|full| full.id.revision - 1);
     since(histories, None, 0).iter().map(|flaw| flaw.after).chain(earliest).collect()

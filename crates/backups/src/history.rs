@@ -6,19 +6,19 @@
 use super::catalog::{Source, Timeline};
 use super::names::{Drill, Full, Link, Point, Segment, TimelineId};
 
-/// See the module.
+/// A timeline together with the parts of earlier timelines that it continues.
 #[derive(Debug, Clone)]
 pub struct History<'a> {
     pub source: &'a Source,
-    /// The last of its timelines, after which it is named.
+    /// The last of the history's timelines, after which it is named.
     pub timeline: &'a Timeline,
-    /// Its timelines, oldest first, each with the last of its revisions that belongs here.
+    /// The history's timelines, oldest first, each with the last of its revisions that belongs here.
     pub parts: Vec<(&'a Timeline, i64)>,
-    /// Sorted by id.
+    /// The full backups of those parts, sorted by id.
     pub fulls: Vec<Full>,
 }
 
-/// Revisions of which each can be restored.
+/// A range of revisions of which each can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     pub from: Point,
@@ -30,7 +30,7 @@ pub fn newest(source: &Source) -> Option<History<'_>> {
     source.timelines.last().map(|timeline| History::of(source, timeline))
 }
 
-/// All histories, newest first, but for those that another one contains.
+/// All histories, newest first, except those that another one contains.
 pub fn all(source: &Source) -> Vec<History<'_>> {
     let mut all: Vec<History<'_>> = Vec::new();
     for timeline in source.timelines.iter().rev() {
@@ -42,8 +42,9 @@ pub fn all(source: &Source) -> Vec<History<'_>> {
     all
 }
 
-/// Makes `known` what a new list of the application's folder says, which has timelines without their content.
-/// Returns those that have to be listed: new ones, and those of the newest history that may have grown.
+/// Updates `known` from `outline`, a new listing of the application's folder that has the timelines without their
+/// content. Returns the timelines whose content has to be listed: new ones, and those of the newest history that may
+/// have grown.
 pub(crate) fn update_outline(known: &mut Source, mut outline: Source) -> Vec<TimelineId> {
     let mut stale = Vec::new();
     for timeline in &mut outline.timelines {
@@ -65,6 +66,7 @@ pub(crate) fn update_outline(known: &mut Source, mut outline: Source) -> Vec<Tim
 }
 
 impl<'a> History<'a> {
+    /// The history that ends with `timeline`, found by following its parents for as long as each is continued.
     pub fn of(source: &'a Source, timeline: &'a Timeline) -> History<'a> {
         let parent = |&(child, last): &(&'a Timeline, i64)| {
             let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
@@ -91,11 +93,13 @@ impl<'a> History<'a> {
         self.timeline.id
     }
 
+    /// The full backups whose objects are neither missing nor damaged.
     pub fn whole_fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
         self.fulls.iter().filter(|full| full.is_whole())
     }
 
-    /// Its log in order, without damaged segments. Only a folded segment can reach beyond its part.
+    /// The history's change log in order, without damaged segments. A folded segment can reach beyond its timeline's
+    /// part, and is cut there.
     pub fn segments(&self) -> impl Iterator<Item = Segment> {
         self.parts.iter().flat_map(|&(part, last)| {
             let counts = move |segment: &&Segment| segment.first.revision <= last && !segment.is_damaged;
@@ -117,8 +121,8 @@ impl<'a> History<'a> {
         })
     }
 
-    /// Between two spans is a hole. Two may also touch: the second then begins with a full backup of a revision
-    /// that the log lacks.
+    /// The ranges of revisions that can be restored, in order. Between two spans is a hole. Two may also touch: the
+    /// second then begins with a full backup of a revision that the change log lacks.
     pub fn spans(&self) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         for Full { id, .. } in self.whole_fulls() {
@@ -136,7 +140,7 @@ impl<'a> History<'a> {
         last.map_or(0, |last| self.chain(last).last().map_or(last, |segment| segment.last.revision))
     }
 
-    /// The drills of its backups, oldest first.
+    /// The drills of this history's full backups, oldest first.
     pub fn drills(&self) -> Vec<Drill> {
         let is_own = |drill: &Drill| self.fulls.binary_search_by_key(&drill.backup, |full| full.id).is_ok();
         let mut drills: Vec<Drill> = self.source.drills.iter().copied().filter(is_own).collect();

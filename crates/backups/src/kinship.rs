@@ -16,23 +16,25 @@ pub(crate) const SUPERSEDED: &str = "this member predates a restore or recovery 
 pub struct Answer {
     /// The cluster's present revision.
     pub revision: i64,
-    /// Its fingerprint of the revision that it was asked for; `None` if it was not asked, or no longer has that.
+    /// The member's fingerprint of the revision that it was asked for; `None` if it was not asked, or no longer has
+    /// that revision.
     pub fingerprint: Option<u64>,
 }
 
+/// How the newest timeline in the store is related to the history of this unit's member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kinship {
     /// The member has the timeline's tip.
     Proved,
-    /// Nothing contradicts it, but nothing proves it either.
+    /// Nothing contradicts that the timeline is the member's history, but nothing proves it either.
     Unknown,
-    /// It is another history, which this member's replaces.
+    /// The timeline is of another history, which this member's replaces.
     Foreign,
-    /// It is that of a later restore or recovery, which has replaced this member.
+    /// The timeline is of a later restore or recovery, which has replaced this member.
     Superseded,
 }
 
-/// `era`: the latest that this unit knows to be its own.
+/// Judges the newest timeline by the member's answer. `era` is the latest that this unit knows to be its own.
 pub fn of(newest: &Timeline, settings: &Settings, era: u32, answer: Answer) -> Kinship {
     let is_same = newest.tip().zip(answer.fingerprint).map(|(tip, found)| tip.fingerprint == found);
     let is_other = newest.id.cluster != settings.cluster || answer.revision < newest.highest();
@@ -44,8 +46,8 @@ pub fn of(newest: &Timeline, settings: &Settings, era: u32, answer: Answer) -> K
     }
 }
 
-/// The timeline for a full backup of this revision, provided that the member then proves to have the tip. `None`
-/// until the log has got that far: only then is the backup known to be of the same history.
+/// The timeline for a full backup of this revision, and the tip that the member must then prove to have. `None` until
+/// the change log has got that far: only then is the backup known to be of the same history.
 pub fn home(
     source: &Source,
     memory: &Memory,
@@ -59,7 +61,8 @@ pub fn home(
     (tip.revision >= revision && newest.highest() <= tip.revision).then_some((newest.id, tip))
 }
 
-/// The timeline for a full backup that no log leads to. It has no log itself, and its revisions only ever rise.
+/// The origin of the timeline for a full backup that no change log leads to. Such a timeline has only full backups,
+/// whose revisions never fall. The newest timeline is used again if it fits.
 pub(crate) fn home_without_log(source: &Source, memory: &Memory, settings: &Settings, full: Point) -> Origin {
     let newest = source.timelines.last();
     let era = newest.and_then(|newest| newest.id.era).max(Some(memory.era(settings)));

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Beyond this many, older sightings are merged.
+/// The most sightings that are kept. Beyond that, the older ones are merged in pairs.
 const SIGHTINGS_MAX: usize = 64;
 
 /// Without a read for this many seconds, the member or the service has been away.
@@ -14,27 +14,31 @@ const AWAY_S: u64 = 60;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Sighting {
     revision: i64,
+    /// When the first of these reads was sent.
     since_s: u64,
-    /// When the last of them was sent, so that no later revision had happened.
+    /// When the last of these reads was sent. No later revision had happened by then.
     until_s: u64,
-    /// The same since 1970.
+    /// The time `until_s` in milliseconds since 1970.
     until_ms: u64,
 }
 
+/// How far the store is behind the cluster, judged from the member's answers and the listings of the store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lag {
-    /// From the last revision that the store had.
+    /// The revisions that the cluster was seen at, in order, from the last one that the store had.
     sightings: Vec<Sighting>,
-    /// Every write before then was in the store, if `is_confirmed`. Otherwise: since when that is unknown.
+    /// If `is_confirmed`, every write before this time was in the store. Otherwise, nothing has been known since this
+    /// time.
     confirmed_s: u64,
     is_confirmed: bool,
-    /// The last revision that the store had, and when it was last found to have no more.
+    /// The last revision that the store had.
     stored: i64,
+    /// When the store was last found to have no more than `stored`.
     judged_s: u64,
 }
 
 impl Lag {
-    /// A read that was sent at these two times has returned this revision.
+    /// Notes that a read has returned `revision`. It was sent at `until_s`, which is `until_ms` since 1970.
     pub fn saw(&mut self, revision: i64, until_s: u64, until_ms: u64) {
         // Nobody has seen what the store lacked while the member or the service was away, so that time does not count.
         let away_s = self.sightings.last().map_or(0, |last| until_s.saturating_sub(last.until_s));
@@ -68,9 +72,10 @@ impl Lag {
         self.sightings.iter().find(|sighting| sighting.revision > revision).map(|sighting| sighting.since_s)
     }
 
-    /// A look that began at `at_s` has found the cluster's history in the store, up to the revision `stored`.
+    /// Notes that a listing that began at `at_s` has found the cluster's history in the store, up to the revision
+    /// `stored`.
     pub fn confirm(&mut self, stored: i64, at_s: u64) {
-        // What the store had before, it is known to lack only from now on.
+        // If the store has lost revisions, it is known to lack them only from now on.
         if let Some(first) = self.sightings.first_mut().filter(|_| stored < self.stored) {
             first.since_s = at_s;
         }
@@ -85,27 +90,27 @@ impl Lag {
         }
     }
 
-    /// A look has failed, so the store counts as having no more than before.
+    /// Notes that a listing has failed, so the store counts as having no more than before.
     pub fn fail(&mut self, now_s: u64) {
         self.judged_s = now_s;
     }
 
-    /// What was confirmed says nothing about the present: the machine was off, or the store is another one.
+    /// Withdraws the last confirmation, because the machine was off, or the store or the cluster is another one.
     pub fn doubt(&mut self, now_s: u64) {
         (self.confirmed_s, self.is_confirmed) = (now_s, false);
     }
 
-    /// No write that the store lacks is older than this; `None` before the first confirmation.
+    /// The most seconds for which the store can have lacked a write; `None` before the first confirmation.
     pub fn at_most_s(&self, now_s: u64) -> Option<u64> {
         self.is_confirmed.then(|| self.unconfirmed_s(now_s))
     }
 
-    /// For how long nothing has been confirmed.
+    /// For how many seconds nothing has been confirmed.
     pub fn unconfirmed_s(&self, now_s: u64) -> u64 {
         now_s.saturating_sub(self.confirmed_s)
     }
 
-    /// The age that the oldest missing write was last seen to have.
+    /// The seconds for which the store is known to have lacked a write, as of the last listing; 0 if it lacks none.
     pub fn at_least_s(&self) -> u64 {
         self.beyond_since_s(self.stored).map_or(0, |since_s| self.judged_s.saturating_sub(since_s))
     }

@@ -1,4 +1,4 @@
-//! Backups in a store: full ones on a schedule, and a log of every change in between.
+//! Backups in a store: full ones on a schedule, and a change log with every revision in between.
 //!
 //! The [`service`] takes them, without Juju; actions use the same parts. What is in a store is described by its
 //! [`names`] alone, objects never change, and nothing that is read from a store is trusted. The rules are in the

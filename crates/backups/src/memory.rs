@@ -10,15 +10,19 @@ use super::retention::Window;
 use crate::etcd::ClusterId;
 use crate::world::backups::Settings;
 
-/// A window has at most this many landmarks, so retention deletes that part of a window late.
+/// The window of the change log has at most this many landmarks, so retention deletes up to a hundredth of a window
+/// late.
 const LANDMARKS: u64 = 100;
 
+/// The state of the backup service that is saved in a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Memory {
-    /// The machine's boot, and its uptime at the last tick.
+    /// The id of the machine's boot at the last tick.
     boot: String,
+    /// The machine's uptime at the last tick.
     up_ms: u64,
+    /// The uptime that has passed since the service first started, added up over all boots.
     lived_ms: u64,
     pub clocks: Clocks,
     /// The cluster and the era that `lag` is about.
@@ -26,12 +30,13 @@ pub struct Memory {
     pub lag: Lag,
     /// The last revision that this unit has recorded, or has found both in the store and in its member.
     pub position: Option<(TimelineId, Tip)>,
-    /// The last tip after which it could not record. The next timeline does not try again from there.
+    /// The last tip after which this unit could not record. The next timeline does not try again from there.
     pub dead_end: Option<Tip>,
-    /// This unit's timelines, until the store has all of them.
+    /// This unit's timelines, each until it is closed and the store has all of it.
     pub runs: Vec<Run>,
-    /// The greatest timeline that it has founded or accepted, and the highest number that it has seen.
+    /// The greatest timeline that this unit has founded, or has found in the store without being superseded by it.
     pub last: Option<TimelineId>,
+    /// The highest timeline number that this unit has seen.
     pub number: u32,
     pub store: KnownStore,
 }
@@ -41,32 +46,37 @@ pub struct Memory {
 #[serde(rename_all = "kebab-case")]
 pub struct Run {
     pub origin: Origin,
-    /// Its last revision. Segments beyond it were not recorded to the end, or are not needed.
+    /// The timeline's last revision. Segments beyond it were not recorded to the end, or are not needed.
     pub end: i64,
-    /// It goes to the store. Until then it only protects its revisions from a compaction.
+    /// The timeline is released for upload. Until then it only keeps its revisions safe from a compaction.
     pub is_published: bool,
-    /// The recorder continues it. Only the last can be open, and none is opened again.
+    /// The recorder continues this timeline. Only the last can be open, and none is opened again.
     pub is_open: bool,
-    /// Where it was when the service started, until a look has shown that the store has no more of it.
+    /// The timeline's last revision when the service started, until a listing has shown that the store has no more of
+    /// it.
     pub unchecked_after: Option<i64>,
 }
 
-/// What holds for one store only.
+/// What the service knows about one store. It is forgotten when the settings name another.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct KnownStore {
+    /// The store's location and this application's folder in it.
     place: String,
-    /// Its oldest full backup. Retention deletes that only once there is a later one.
+    /// The store's oldest full backup. Retention deletes that only once there is a later one.
     pub oldest: Option<Full>,
-    /// When the newest history had which last full backup; oldest first.
+    /// Each landmark is a time in lived seconds, the timeline that was then the newest, and the last full backup of its
+    /// history; oldest first. They show what the window needs without trusting a wall clock.
     landmarks: Vec<(u64, TimelineId, Full)>,
-    /// When the next round of reading back begins, and the last object of one that is under way.
+    /// When the next round of reading back begins, in lived seconds.
     pub read_back_s: u64,
+    /// The last object that was read back, while a round is under way.
     pub read_until: Option<(TimelineId, Point)>,
 }
 
 impl Memory {
-    /// Called when the service starts.
+    /// Adapts the memory when the service starts: forgets what no longer holds after a boot, or for another store,
+    /// cluster or era.
     pub fn wake(&mut self, settings: &Settings, boot: &str, now: Moment) {
         let has_booted = self.boot != boot;
         if has_booted {
@@ -98,21 +108,23 @@ impl Memory {
         self.clocks.tick(now);
     }
 
-    /// For how long the service has been there, over all boots of its machine. At least so much time has passed.
+    /// The service's age in seconds, over all boots of its machine. At least so much time has really passed.
     pub fn lived_s(&self) -> u64 {
         self.lived_ms / 1000
     }
 
-    /// The time, for an action that has read this memory from its file.
+    /// The present time, for an action that has read this memory from its file.
     pub fn time(&self, boot: &str, now: Moment) -> Time {
         if self.boot == boot { self.clocks.time(now) } else { Clocks::default().time(now) }
     }
 
-    /// Every object stays for a window, so a round that begins by then finds it.
+    /// When the round of reading back after one that begins now is due: in three quarters of the window. Every object
+    /// stays for a whole window, so that round still finds it.
     pub fn next_read_back_s(&self, settings: &Settings) -> u64 {
         self.lived_s() + settings.log_window_s * 3 / 4
     }
 
+    /// The latest era that this unit knows to be its own, from its settings or its last timeline.
     pub fn era(&self, settings: &Settings) -> u32 {
         self.last.and_then(|last| last.era).unwrap_or(0).max(settings.era)
     }
@@ -123,7 +135,8 @@ impl Memory {
         oldest.is_some_and(|oldest| !source.fulls().any(|full| *full >= oldest))
     }
 
-    /// Takes note that this is the newest timeline now, and that the last full backup of its history.
+    /// Notes that `timeline` is the newest now and `full` the last full backup of its history, and drops the landmarks
+    /// that the window no longer needs.
     pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window_s: u64) {
         let (now_s, landmarks) = (self.lived_s(), &mut self.store.landmarks);
         let is_new =
@@ -135,18 +148,20 @@ impl Memory {
         landmarks.drain(..old.saturating_sub(1));
     }
 
-    /// A store that has lost the last landmark may have got older timelines since.
+    /// Forgets all landmarks if the store has lost the last one's backup, since such a store may have got older
+    /// timelines since.
     pub fn check_landmarks(&mut self, source: &Source) {
         if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
             self.store.landmarks.clear();
         }
     }
 
-    /// The earliest full backup that the log's window is known to need.
+    /// The earliest full backup that the change log's window is known to need.
     pub fn first_landmark(&self) -> Option<Full> {
         self.store.landmarks.first().map(|(.., full)| *full)
     }
 
+    /// Where a window of `window_s` seconds begins according to the landmarks.
     pub fn window(&self, window_s: u64) -> Window {
         match self.store.landmarks.iter().rfind(|(at_s, ..)| at_s + window_s < self.lived_s()) {
             _ if window_s == 0 => Window::Off,

@@ -1,7 +1,7 @@
 //! What is deleted from an application's own folder. Pure. A clock can only make it keep more.
 //!
-//! Invariants: every revision within the log's window stays restorable; the newest `keep` full backups stay, and so
-//! does the last one that has passed a drill.
+//! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
+//! so does the last one that has passed a drill.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +12,26 @@ use super::names::{DAMAGED, Drill, Full, Origin, Point, Segment, TimelineId};
 /// How many results of drills stay.
 const DRILLS: usize = 10;
 
-/// What the operator wants to have.
+/// What must stay in the store.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Policy {
+    /// How many of the newest full backups stay.
     pub keep: usize,
     pub window: Window,
-    /// When the window begins by the clock.
+    /// When the window begins by the clock, in milliseconds since 1970.
     pub start_ms: u64,
     /// New backups are encrypted, so no plain one stays for its drill's sake.
     pub encrypts: bool,
 }
 
-/// Where the log's window begins.
+/// Where the change log's window begins.
 #[derive(Debug, Clone, Copy)]
 pub enum Window {
-    /// There is no log.
+    /// There is no change log.
     Off,
     /// This service has not watched the store for a whole window yet.
     Unknown,
-    /// A whole window ago this was the newest timeline, and that the last full backup of its history.
+    /// The timeline that was the newest a whole window ago, and the last full backup that its history had then.
     Since(TimelineId, Point),
 }
 
@@ -44,7 +45,7 @@ pub(crate) enum Expired {
 }
 
 impl Expired {
-    /// Its objects, in an order in which an interruption leaves nothing half there.
+    /// The names of the objects to delete, in an order in which an interruption leaves nothing half there.
     pub fn objects(&self) -> Vec<String> {
         let marked = |object: String, is_damaged: bool| {
             let mark = is_damaged.then(|| format!("{object}{DAMAGED}"));
@@ -61,6 +62,7 @@ impl Expired {
     }
 }
 
+/// Everything in `source` that the policy does not keep.
 pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired> {
     let mut kept: Vec<Full> = source.fulls().rev().take(policy.keep).copied().collect();
     kept.extend(history::newest(source).and_then(|history| history.whole_fulls().next_back().copied()));
@@ -93,8 +95,8 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
     source.timelines.iter().flat_map(of_timeline).chain(drills.into_iter().map(Expired::Drill))
 }
 
-/// For each timeline that the window needs, the full backup from which on it does. A timeline lives until its
-/// successor begins, and as long as a living one inherits from it.
+/// For each timeline that the window needs, the full backup from which on it is needed. A timeline is needed until its
+/// successor begins, and as long as a needed one inherits from it.
 fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<TimelineId, Point> {
     let all = Point { revision: 0, at_ms: 0 };
     let mut bases = BTreeMap::new();

@@ -30,17 +30,18 @@ use crate::host::{self, record};
 use crate::paths::{self, backups};
 use crate::world::backups::Location;
 
-/// What makes `dispatch` the service.
+/// The argument with which the program `dispatch` runs as the backup service.
 pub const ARGUMENT: &str = "backups";
 
 const SECOND: Duration = Duration::from_secs(1);
-/// How often the other voters are asked for their time, and how long an answer may take.
+/// How often the other voters are asked for their time.
 const COMPARE_EVERY: Duration = Duration::from_secs(30);
+/// How long a voter may take to tell its time.
 const COMPARING: Duration = Duration::from_secs(2);
 /// How long the last segment may take after the signal to stop; systemd waits a little longer.
 const LAST_UPLOAD: Duration = Duration::from_secs(3);
 
-/// Runs until systemd stops it.
+/// Runs the service until systemd stops it, or until the store's directory appears, which needs a restart.
 pub async fn run() -> Result<()> {
     let settings = record::read(backups::SETTINGS)?.context("the backup service has no settings")?;
     let places = Places {
@@ -61,7 +62,8 @@ pub async fn run() -> Result<()> {
     Ok(())
 }
 
-/// The sandbox allows writing only to a directory that was there when systemd started the service.
+/// Returns once the store's directory, missing at first, has appeared; otherwise never. The service must then start
+/// again, since its sandbox allows writing only to a directory that was there at the start.
 async fn directory_appears(location: &Location) {
     let is_there = async |path| tokio::fs::try_exists(path).await.unwrap_or(true);
     match location {
@@ -74,6 +76,7 @@ async fn directory_appears(location: &Location) {
     }
 }
 
+/// Runs all loops until `stop` completes, then uploads what is left and saves the memory.
 async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let looks = &Looks::new(shared);
     let others = async {
@@ -95,7 +98,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     shared.note(Task::Memory, shared.save());
 }
 
-/// Asks this unit's member for the cluster's revision, every second.
+/// Asks this unit's member for the cluster's revision every second, and now and then the other voters for their time.
 async fn follow(shared: &Shared) {
     let mut compared: Option<(Instant, Vec<etcd::Member>)> = None;
     loop {
@@ -141,6 +144,7 @@ async fn time_of(client: &Client, voter: &etcd::Member) -> Option<Moment> {
     Some(Moment { wall_ms, ..remembered::now() })
 }
 
+/// Lists what is new in the store whenever that is due, or an action has asked for it.
 async fn look(shared: &Shared, looks: &Looks<'_>) {
     loop {
         if std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_ok() {
@@ -154,6 +158,7 @@ async fn look(shared: &Shared, looks: &Looks<'_>) {
     }
 }
 
+/// Lists all of the store whenever that is due.
 async fn list(shared: &Shared, looks: &Looks<'_>) {
     loop {
         sleep(15 * SECOND).await;
@@ -169,9 +174,10 @@ async fn upload(shared: &Shared) {
     }
 }
 
+/// Writes the reports every two seconds, and saves the memory every third time.
 async fn report(shared: &Shared) {
     for round in (0..3).cycle() {
-        // The first time is soon, so that a service that keeps dying still remembers what it has seen.
+        // The first save comes soon, so that a service that keeps dying still remembers what it has seen.
         if round == 1 {
             shared.note(Task::Memory, shared.save());
         }
@@ -182,7 +188,7 @@ async fn report(shared: &Shared) {
     }
 }
 
-/// One for hooks, and one line for Nagios.
+/// Writes the report twice: as JSON for hooks, and as one line for Nagios.
 fn write_reports(shared: &Shared, directory: &Path) -> Result<()> {
     let report = shared.report();
     let level = match &report.trouble {

@@ -1,4 +1,4 @@
-//! What a service keeps of its last look at the store. Pure.
+//! What the service keeps of its last listing of the store. Pure.
 
 use super::catalog::{Manifest, Source};
 use super::flaws::{self, Flaw};
@@ -12,44 +12,48 @@ use crate::world::backups::Settings;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// The fields from `newest` on are about the newest history.
+/// The summary of one listing. The fields from `newest` on are about the newest history.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct View {
     /// The members that use this very store.
     pub members: Vec<MemberId>,
+    /// The store has the mark that it has lost all backups.
     pub is_lost: bool,
     /// How many flaws the operator has accepted.
     pub accepted: usize,
-    /// With whether the operator has accepted each.
+    /// The flaws within the window, each with whether the operator has accepted it.
     pub flaws: Vec<(Flaw, bool)>,
     /// How many full backups are not encrypted, although new ones are.
     pub plain: usize,
-    /// When the last one of any history was taken (Unix time, in seconds).
+    /// When the last full backup of any history was taken (Unix time, in seconds).
     pub taken_s: u64,
     pub newest: Option<TimelineId>,
     pub tip: Option<Tip>,
-    /// The latest time that it names.
+    /// The latest time that an object of the newest timeline names, in milliseconds since 1970.
     pub last_ms: u64,
-    /// `None` if the member did not answer.
+    /// How the newest timeline is related to this unit's member; `None` if the member did not answer.
     pub kinship: Option<Kinship>,
     pub last_span: Option<Span>,
+    /// The last whole full backup.
     pub full: Option<Full>,
-    /// About how many bytes of log have followed this backup.
+    /// About how many bytes of change log have followed `full`.
     pub log_bytes: u64,
-    /// That of this backup, unless it is damaged.
+    /// The manifest of `full`, unless it is damaged.
     pub manifest: Option<Manifest>,
-    /// When the next one is due (Unix time, in seconds).
+    /// When the next full backup is due (Unix time, in seconds).
     pub due_s: Option<u64>,
     pub drills: Vec<Drill>,
 }
 
-/// The last full backup. One from the future was taken by a clock that was wrong, and would stay the last.
+/// The last whole full backup that is dated less than an hour ahead. One from further in the future was taken by a
+/// clock that was wrong, and would stay the last.
 pub(crate) fn last_full(history: &History<'_>, now_ms: u64) -> Option<Full> {
     history.whole_fulls().rfind(|full| full.id.at_ms < now_ms + HOUR_MS).copied()
 }
 
 impl View {
-    /// `before`: the last view, which saves searching the calendar again.
+    /// Sums up a listing, but leaves `kinship` and `manifest` to the caller. `before` is the last view, which saves
+    /// searching the calendar again.
     pub fn of(
         source: &Source,
         settings: &Settings,
@@ -107,7 +111,7 @@ impl View {
         !matches!(self.kinship, Some(Kinship::Foreign | Kinship::Superseded))
     }
 
-    /// The last full backup that counts for this member.
+    /// The last full backup, unless its history is known not to be this member's.
     pub fn own_full(&self) -> Option<Full> {
         self.full.filter(|_| self.is_akin())
     }

@@ -10,18 +10,20 @@ use crate::view::View;
 
 const HOUR_S: u64 = 3600;
 pub(super) const WEEK_S: u64 = 7 * 24 * HOUR_S;
-/// The least time between two full backups of one unit, unless there is none.
+/// The least seconds between two full backups of one unit, unless the store has no backup of this history.
 const APART_S: u64 = 30;
-/// A full backup follows once the log since the last one has this many bytes, and twice as many as that backup.
+/// A full backup is due once the change log since the last one has this many bytes, and twice as many as that backup.
 const LOG_BYTES: u64 = 512 << 20;
-/// Each rank gives the one before so many seconds for a drill…
+/// Seconds that a unit leaves for a drill to each unit whose turn comes before its own.
 const DRILL_TURN_S: u64 = 600;
-/// …and so many for a full backup, and another for each so many bytes of the database.
+/// Seconds that a unit leaves for a full backup to each unit whose turn comes before its own, without the time for the
+/// data.
 const FULL_TURN_S: u64 = 30;
+/// Bytes per second of a slow full backup. A turn grows by the time that the database takes at this rate.
 const SLOWEST: u64 = 2 << 20;
 
 impl Duty {
-    /// The view and the member, if this unit can do a chore now.
+    /// The last listing's result and the member, if this unit can do a job now.
     fn ready(&self) -> Option<(&View, &Member)> {
         self.usable_view()
             .filter(|view| view.kinship.is_some() && !self.is_superseded())
@@ -37,7 +39,8 @@ impl Duty {
         (before as u64, sharers.len().saturating_sub(before + 1) as u64)
     }
 
-    /// Whether this unit is the first to take full backups: the writer of the log, or without a log the first in rank.
+    /// Whether this unit is the first to take full backups: it writes the change log, or is the first in rank if there
+    /// is none.
     pub fn is_in_charge(&self) -> bool {
         if self.settings.log_window_s > 0 {
             self.writes_newest() && self.is_following
@@ -46,7 +49,7 @@ impl Duty {
         }
     }
 
-    /// A full backup, if this unit takes one now.
+    /// The job of a full backup, if one is due and this unit's turn has come.
     pub fn full(&mut self) -> Option<Job> {
         let why = self.ready().and_then(|(view, member)| self.why_full(view, member));
         self.full_due_s = why.map(|_| self.full_due_s.unwrap_or(self.now_s()));
@@ -55,15 +58,15 @@ impl Duty {
         why.filter(|_| self.has_waited(self.full_due_s, rank * turn_s)).map(Job::Full)
     }
 
-    /// A drill, if this unit does one now. The raft leader has enough to do, so its unit comes last. `has_key`: for
-    /// the recipients, if there are any.
+    /// The job of a drill, if one is due and this unit's turn has come. The raft leader has enough to do, so its unit
+    /// comes last. `has_key` says that this unit can decrypt new backups, or that they are not encrypted.
     pub fn drill(&mut self, has_key: bool) -> Option<Job> {
         let is_due = has_key && self.ready().is_some_and(|(view, member)| self.is_drill_due(view, member));
         self.drill_due_s = is_due.then(|| self.drill_due_s.unwrap_or(self.now_s()));
         self.has_waited(self.drill_due_s, self.ranks().1 * DRILL_TURN_S).then_some(Job::Drill)
     }
 
-    /// Reading back, if this unit goes on with it now.
+    /// The job of reading back, if a round is due or under way and this unit writes the change log.
     pub fn reading_back(&self) -> Option<Job> {
         let store = &self.memory.store;
         let is_due = store.read_until.is_some() || self.now_s() >= store.read_back_s;
@@ -75,6 +78,7 @@ impl Duty {
         due_s.is_some_and(|due_s| self.now_s() >= due_s + seconds)
     }
 
+    /// Why a full backup is due; `None` if none is.
     fn why_full(&self, view: &View, member: &Member) -> Option<&'static str> {
         let Some(full) = view.own_full() else { return Some("there is none") };
         if self.taken_s.is_some_and(|taken_s| self.now_s() < taken_s + APART_S) {
@@ -83,7 +87,8 @@ impl Duty {
         let Some(manifest) = &view.manifest else { return Some("the last one's manifest is damaged") };
         let (has_log, era) = (self.settings.log_window_s > 0, self.memory.era(&self.settings));
         let has_failed = self.last_drill().is_some_and(|drill| !drill.has_passed && drill.backup == full.id);
-        // Units differ during an upgrade or a change of options, and would answer each other's backups for ever.
+        // Only the unit in charge compares the version and the recipients. Units differ in them during an upgrade or a
+        // change of options, and would answer each other's backups for ever.
         let is_in_charge = self.is_in_charge();
         let all = [
             (view.due_s.is_some_and(|due_s| due_s <= self.time().latest_ms / 1000), "its time has come"),
@@ -99,13 +104,13 @@ impl Duty {
 
     pub fn took_full(&mut self) {
         self.taken_s = Some(self.now_s());
-        // What has failed a drill may be damaged, and must then no longer be listed.
+        // The objects that have failed a drill may be damaged. Reading them back at once marks those that are.
         if self.last_drill().is_some_and(|drill| !drill.has_passed) {
             self.memory.store.read_back_s = 0;
         }
     }
 
-    /// What may be deleted from this list of the store; `None` unless its newest timeline is this member's.
+    /// The policy by which old backups are deleted from `source`; `None` unless its newest timeline is this member's.
     pub fn policy(&self, source: &Source) -> Option<Policy> {
         let ((view, _), settings) = (self.ready()?, &self.settings);
         let is_own = view.is_akin() && source.timelines.last().map(|newest| newest.id) == view.newest;
@@ -122,7 +127,8 @@ impl Duty {
         view.drills.iter().rfind(|drill| drill.scope == Some(scope)).copied()
     }
 
-    /// The first drill follows the first backup, then one each week, and sooner after one that has failed.
+    /// Whether a drill is due and possible. The first follows the first backup, then one each week, or six hours after
+    /// one that has failed.
     fn is_drill_due(&self, view: &View, member: &Member) -> bool {
         let is_due = self.last_drill().is_none_or(|drill| {
             let age_s = (self.time().latest_ms.abs_diff(drill.at_ms)) / 1000;
@@ -137,7 +143,8 @@ impl Duty {
             && view.manifest.as_ref().and_then(Manifest::scope) == scope
     }
 
-    /// A round of reading back has got to this object, or to its end.
+    /// Notes the object that a round of reading back has reached; `None` ends the round. The start of a round schedules
+    /// the next one.
     pub fn read_back(&mut self, until: Option<(TimelineId, Point)>) {
         if self.memory.store.read_until.is_none() {
             self.memory.store.read_back_s = self.memory.next_read_back_s(&self.settings);

@@ -1,4 +1,4 @@
-//! Who records the log, in which timeline, and what goes to the store. Pure.
+//! Who records the change log, in which timeline, and what goes to the store. Pure.
 //!
 //! Invariants: a timeline gets only revisions that one watch has seen follow a proved tip; no unit writes into
 //! another's timeline; a unit that a later restore or recovery has superseded founds none.
@@ -12,7 +12,8 @@ use crate::names::{Link, Origin, Segment, TimelineId, Tip};
 
 /// A unit that cannot see what the store has records once a write is this many seconds old.
 const BLIND_S: u64 = 30;
-/// Each rank waits so many seconds longer than the one before, which is enough to see that one's timeline.
+/// Before it takes over, each rank waits this many seconds longer than the one before, which is enough to see that
+/// one's timeline.
 const TURN_S: u64 = 6;
 
 impl Duty {
@@ -21,16 +22,18 @@ impl Duty {
         self.memory.runs.last().filter(|run| run.is_open)
     }
 
+    /// Whether this unit's recorder is running and writes the timeline `id`.
     pub(super) fn follows(&self, id: TimelineId) -> bool {
         self.is_following && self.open_run().is_some_and(|run| run.origin.timeline == id)
     }
 
+    /// Whether this unit's open timeline is the newest in the store.
     pub(super) fn writes_newest(&self) -> bool {
         self.open_run()
             .is_some_and(|run| self.view().is_some_and(|view| view.newest == Some(run.origin.timeline)))
     }
 
-    /// Ends this unit's timeline. What it has recorded goes to the store, since it may be the only copy.
+    /// Ends this unit's open timeline. What was recorded in it goes to the store, since it may be the only copy.
     pub(super) fn close(&mut self) {
         if self.open_run().is_some_and(|run| run.end > run.origin.tip.revision) {
             self.publish();
@@ -40,7 +43,7 @@ impl Duty {
         (self.memory.position, self.is_following, self.is_curious) = (None, false, true);
     }
 
-    /// The same, but deletes what has not gone to the store.
+    /// Ends this unit's open timeline, and has its segments deleted that have not gone to the store yet.
     fn abandon(&mut self) {
         self.close();
         if let Some(run) = self.memory.runs.last_mut() {
@@ -49,6 +52,7 @@ impl Duty {
         }
     }
 
+    /// Releases the open timeline for upload, beginning with its origin.
     fn publish(&mut self) {
         if let Some(origin) = self.open_run().filter(|run| !run.is_published).map(|run| run.origin) {
             self.unsent.push(origin);
@@ -56,13 +60,13 @@ impl Duty {
         }
     }
 
-    /// Compares this unit's timelines with the store, and forgets those that it has whole.
+    /// Compares this unit's timelines with the store, and forgets the closed ones that have nothing left to upload.
     pub(super) fn check_runs(&mut self, source: &Source, spool: &[Segment]) {
         let stored = |run: &Run| source.timeline(run.origin.timeline);
         let mut must_close = false;
         for run in &mut self.memory.runs {
-            // Nothing goes to the store before the first look. So if it has more than had been recorded at the start,
-            // this machine's disk was set back, and what has been recorded since is another history.
+            // Nothing goes to the store before the first listing. So if the store has more than had been recorded at
+            // the start, this machine's disk was set back, and what has been recorded since is another history.
             let recorded = run.unchecked_after.take().unwrap_or(run.end);
             if stored(run).is_some_and(|stored| stored.highest() > recorded || stored.is_forked) {
                 run.end = run.end.min(recorded);
@@ -81,8 +85,8 @@ impl Duty {
         self.unsent = unsent.map(|run| run.origin).collect();
     }
 
-    /// Decides after a look whether this unit stands by, takes over, or gives way. `has_advanced`: the store has got
-    /// further since the look before.
+    /// Decides after a listing whether this unit stands by, takes the change log over, or gives way. `has_advanced`
+    /// says that the store has got further since the listing before.
     pub(super) fn share_the_log(&mut self, has_advanced: bool, spool: &[Segment], writer: u32) {
         let Some((view, at_s)) = self.view.clone().filter(|_| self.settings.log_window_s > 0) else { return };
         let Some(kinship) = view.kinship else { return };
@@ -102,7 +106,8 @@ impl Duty {
         };
         let (own, era) = (run.origin.timeline, self.memory.era(&self.settings));
         let is_outranked = view.newest > Some(own);
-        // Only a recorder without room has not started by then, and it must not keep its spool for ever.
+        // Wait for the recorder to start, but not for ever: one that has no room never starts, and must not keep its
+        // spool.
         let is_own = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
         if kinship == Kinship::Superseded {
             self.close();
@@ -111,7 +116,7 @@ impl Duty {
                 spool.iter().find(|it| it.timeline == own).map_or(run.end + 1, |it| it.first.revision);
             let fills = |(flaw, _): &(Flaw, bool)| flaw.after < run.end && first <= flaw.until;
             match (first <= run.end && (self.has_hole || view.flaws.iter().any(fills)), is_outranked) {
-                // Its timeline is about to be the newest, so it goes on with it.
+                // This unit's timeline is about to be the newest, so the unit goes on with it.
                 (true, false) => return self.publish(),
                 (true, true) => self.close(),
                 (false, _) => self.abandon(),
@@ -128,7 +133,8 @@ impl Duty {
         }
     }
 
-    /// Whether the looks have shown for long enough that neither the writer nor a unit of a higher rank does the work.
+    /// Whether this unit's turn to take over has come: the listings have shown for long enough that neither the last
+    /// writer nor a unit of a higher rank records the change log.
     fn has_turn(&self) -> bool {
         let (Some(member), Some((view, at_s)), Some(needed_s)) = (&self.member, &self.view, self.needed_s)
         else {
@@ -139,12 +145,14 @@ impl Duty {
         !self.is_missing && *at_s >= needed_s + TURN_S * (rank + u64::from(has_writer))
     }
 
-    /// Opens a timeline that begins after this tip. `continued`: the one that is known to have the same.
+    /// Founds a timeline that begins after `tip`. `continued` is the timeline that is known to have the same tip, if
+    /// there is one.
     fn found(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
         let number = self.memory.number.saturating_add(1);
         let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
         let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
-        // A time before the end of the last history then shows that one of the two clocks was wrong.
+        // The origin is dated no earlier than the end of the last history. A time before that end then shows that one
+        // of the two clocks was wrong.
         let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
         let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.memory.last));
         let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
@@ -163,17 +171,18 @@ impl Duty {
             (Some((timeline, tip)), Some(timeline), number);
     }
 
-    /// Where the recorder starts now, if it does.
+    /// Where the recorder starts; `None` if this unit should not record now.
     pub fn start(&self) -> Option<Start> {
         self.member.as_ref().filter(|_| self.settings.log_window_s > 0 && !self.is_superseded())?;
-        // Without a backup to start from, a log is of no use until the store can take one.
+        // Without a backup to start from, a change log is of no use until the store can take one.
         let Some((_, tip)) = self.memory.position else { return self.has_turn().then_some(Start::Present) };
         let is_old =
             self.memory.lag.beyond_since_s(tip.revision).is_some_and(|it| self.now_s() >= it + BLIND_S);
         (self.open_run().is_some() || self.needed_s.is_some() || is_old).then_some(Start::From(tip))
     }
 
-    /// `seen`: what the member has at that start, if anything. Returns whether the recorder goes on from there.
+    /// Returns whether the recorder goes on from `start`, and founds a timeline for it if none is open. `seen` is the
+    /// tip that the member has at that start, if any.
     pub fn begin(&mut self, start: Start, seen: Option<Tip>, writer: u32) -> bool {
         match (start, seen) {
             _ if self.start() != Some(start) => return false,
@@ -198,19 +207,20 @@ impl Duty {
         self.open_run().filter(|_| self.is_following).map(|run| run.origin.timeline)
     }
 
-    /// The two times between which a revision has happened that arrives now.
+    /// The earliest and the latest time at which a revision that arrives now has happened, in milliseconds since 1970.
     pub fn times_of(&self, revision: i64) -> (u64, u64) {
         let at_ms = self.time().latest_ms;
         (self.memory.lag.after_ms(revision).min(at_ms), at_ms)
     }
 
-    /// This segment waits on the unit.
+    /// Notes that this segment is complete and waits on the unit for its upload.
     pub fn recorded(&mut self, segment: &Segment) {
         self.memory.position = segment.tip().map(|tip| (segment.timeline, tip));
         self.memory.runs.last_mut().into_iter().for_each(|run| run.end = segment.last.revision);
     }
 
-    /// The recorder's watch has ended. `is_broken`: at a revision that cannot be recorded.
+    /// Notes that the recorder's watch has ended. `is_broken` says that it met a revision that cannot be recorded,
+    /// which closes the timeline.
     pub fn stop(&mut self, is_broken: bool) {
         if is_broken && self.is_following {
             self.memory.dead_end = self.memory.position.map(|(_, tip)| tip);
@@ -229,7 +239,8 @@ impl Duty {
         self.is_curious = true;
     }
 
-    /// A segment of a timeline that this unit does not know is from format 1, or from a memory that was lost.
+    /// Whether a waiting segment is uploaded, kept or deleted. One of a timeline that this unit does not know is
+    /// uploaded: it is from format 1, or from a memory that was lost.
     pub fn fate(&self, segment: &Segment) -> Fate {
         match self.memory.runs.iter().find(|run| run.origin.timeline == segment.timeline) {
             Some(run) if segment.last.revision > run.end => Fate::Delete,

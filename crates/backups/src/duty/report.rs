@@ -1,7 +1,7 @@
-//! How the backups stand. Pure.
+//! The service's report on the health of the backups. Pure.
 //!
-//! Invariants: they are well only while every write that is a minute old is known to be in the store; they are
-//! critical only for something that was seen, never for what is merely unknown.
+//! Invariants: the backups are reported as well only while every write that is a minute old is known to be in the
+//! store; they are critical only for something that was seen, never for what is merely unknown.
 
 use super::Duty;
 use super::jobs::WEEK_S;
@@ -10,18 +10,18 @@ use crate::times::lasting;
 use crate::world::backups::{BackupReport, Figures};
 use crate::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
 
-/// No write that the store has lacked for this many seconds is reported as well.
+/// The backups are not reported as well once the store may have lacked a write for this many seconds.
 const WELL_S: u64 = 60;
-/// From this many seconds without a confirmation on, the service reports trouble by itself.
+/// After this many seconds without a confirmation that the store is up to date, the service reports trouble.
 const UNCONFIRMED_S: u64 = 45;
-/// From this many seconds on, the log counts as behind.
+/// The change log counts as behind once the store has lacked a write for this many seconds.
 const BEHIND_S: u64 = 25;
-/// A failure is reported once it has lasted this long: a restart of etcd is none.
+/// A failure is reported once it has lasted this many seconds, so that a restart of etcd does not count.
 const FAILING_S: u64 = 20;
 
 impl Duty {
-    /// `failures`: for how many seconds what has been failing, the likeliest cause of the others first. `no_key`: why
-    /// this unit cannot drill, if so.
+    /// Builds the report. `failures` has the duration in seconds and the error of each failing task, the likeliest
+    /// cause of the others first. `no_key` says why this unit has no key for a drill, if it has none.
     pub fn report(&self, failures: &[(u64, &str)], no_key: Option<&str>) -> BackupReport {
         let failure =
             failures.iter().find(|(seconds, _)| *seconds >= FAILING_S).or(failures.first()).copied();
@@ -87,7 +87,8 @@ impl Duty {
         }
     }
 
-    /// Data would be lost if the cluster were lost now, or has been.
+    /// The first critical trouble, if any: data would be lost if the cluster were lost now, or has been lost. `due_s`
+    /// is when the next full backup is due (Unix time), and `cause` the error of a failing task.
     fn grave(&self, due_s: Option<u64>, cause: Option<&str>) -> Option<String> {
         let because = |what: &str| format!("{what}: {}", cause.unwrap_or("see journalctl -u etcd-backup"));
         let held = if self.is_missing { "; until then none are taken" } else { "" };
@@ -112,6 +113,7 @@ impl Duty {
         }
     }
 
+    /// The first trouble that is only worth a warning, if any.
     fn slight(&self, failure: Option<(u64, &str)>, no_key: Option<&str>) -> Option<String> {
         let (lag, now_s, time) = (&self.memory.lag, self.now_s(), self.time());
         let (view, unconfirmed_s) = (self.view(), lag.unconfirmed_s(now_s));

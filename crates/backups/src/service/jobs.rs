@@ -1,4 +1,4 @@
-//! The service's long work, one piece at a time: full backups, retention, drills and reading back.
+//! The service's long work, one job at a time: full backups, retention, drills and reading back.
 
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,14 @@ use crate::read_back::{self, Object};
 use crate::rebuild::Rebuild;
 use crate::retention::{self, Expired};
 
-/// The pause after a failure doubles from this…
+/// The pause after a job's first failure. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
-/// …to this.
+/// The longest pause after a failure.
 const PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
-/// How long objects are read back before other chores get their turn.
+/// How long objects are read back before other jobs get their turn.
 const READING: Duration = Duration::from_secs(5);
 
-/// When a chore that has failed may be tried again.
+/// When a job last failed, and how long it pauses before it is tried again.
 #[derive(Default)]
 struct Pause(Option<(Instant, Duration)>);
 
@@ -33,6 +33,7 @@ impl Pause {
         self.0.is_none_or(|(since, pause)| since.elapsed() >= pause)
     }
 
+    /// Begins a longer pause after a failure, which is `None`, and ends the pauses after a success.
     fn after(&mut self, outcome: Option<()>) {
         let pause = self.0.map_or(PAUSE_MIN, |(_, pause)| (2 * pause).min(PAUSE_MAX));
         self.0 = outcome.is_none().then(|| (Instant::now(), pause));
@@ -54,7 +55,7 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
                 Some(Job::Drill) => work(shared, looks, *task).await.context("cannot do a drill"),
                 Some(Job::Full(_)) => {
                     let taken = work(shared, looks, *task).await.context("cannot take a full backup");
-                    // After a failure too: a store that is full would otherwise stay so.
+                    // Old backups are deleted after a failure too: a store that is full would otherwise stay so.
                     shared.note(Task::Prune, prune(shared, looks).await.context("cannot delete old backups"));
                     taken
                 }
@@ -67,7 +68,7 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
     }
 }
 
-/// The chore of this task, if it is due.
+/// The job of this task, if it is due.
 fn due(shared: &Shared, task: Task) -> Option<Job> {
     let can_drill = task == Task::Drill && shared.keys().is_ok();
     let mut duty = shared.duty();
@@ -78,9 +79,9 @@ fn due(shared: &Shared, task: Task) -> Option<Job> {
     }
 }
 
-/// A full backup or a drill.
+/// Takes a full backup or does a drill, if that is still due after all of the store has been listed.
 async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
-    // Another unit or an action may have done it since the last look.
+    // Another unit or an action may have done the job since the last listing.
     looks.thoroughly().await?;
     let Some(job) = due(shared, task) else { return Ok(()) };
     let (store, client, progress) = (&*shared.store()?, &shared.client().await?, &Progress::default());
@@ -105,7 +106,7 @@ async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
     looks.quickly().await
 }
 
-/// Only ever in this application's folder.
+/// Deletes expired objects and the marks of former members, and only ever in this application's folder.
 async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
     let store = shared.store()?;
     let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
@@ -124,7 +125,8 @@ async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
     if has_deleted { looks.thoroughly().await } else { Ok(()) }
 }
 
-/// `unread`: what is left of the round, unless it has to be listed.
+/// Reads objects back for a few seconds. `unread` is what is left of the round; if it is empty, the store is listed to
+/// fill it.
 async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> Result<()> {
     let (store, name, since) = (shared.store()?, &shared.settings.source, Instant::now());
     if unread.is_empty() {
@@ -132,7 +134,7 @@ async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> R
         *unread = read_back::left(&source, shared.duty().memory.store.read_until);
     }
     while let Some(object) = unread.pop_if(|_| since.elapsed() < READING) {
-        // One that cannot be read is reported, but must not hold up the round.
+        // An object that cannot be read is reported, but must not hold up the round.
         shared.duty().read_back(Some(object.place()));
         if read_back::check(&store, name, object).await? {
             looks.thoroughly().await?;

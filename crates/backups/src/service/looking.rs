@@ -1,4 +1,4 @@
-//! The service's looks at the store.
+//! The service's listings of the store.
 
 use anyhow::Result;
 use tokio::sync::Mutex;
@@ -10,16 +10,17 @@ use crate::listing::{self, Depth};
 use crate::names::{Full, LOST, MEMBER};
 use crate::{history, member, view};
 
-/// What the looks have found so far. An earlier look must not replace what a later one has found.
+/// Lists the store, and keeps what the listings have found so far. The lock keeps a quick listing from replacing what a
+/// later one has found.
 pub(super) struct Looks<'a> {
     shared: &'a Shared,
     known: Mutex<Known>,
 }
 
 struct Known {
-    /// With its log folded.
+    /// This application's objects, with the segments of each timeline merged by `Timeline::fold`.
     source: Source,
-    /// The last manifest that was read, unless it is damaged.
+    /// The full backup whose manifest was read last, and that manifest unless it is damaged.
     manifest: Option<(Full, Option<Manifest>)>,
 }
 
@@ -29,7 +30,7 @@ impl<'a> Looks<'a> {
         Looks { shared, known: Mutex::new(Known { source, manifest: None }) }
     }
 
-    /// Lists everything, which may take minutes, while the other looks go on.
+    /// Lists all of this application's folder, which may take minutes. The quick listings go on meanwhile.
     pub async fn thoroughly(&self) -> Result<()> {
         let mut source =
             listing::source(&*self.shared.store()?, &self.shared.settings.source, Depth::All).await?;
@@ -39,7 +40,7 @@ impl<'a> Looks<'a> {
         self.quickly().await
     }
 
-    /// Lists what is new.
+    /// Lists what is new, passes the result to `Duty`, and writes a mark that the store lacks.
     pub async fn quickly(&self) -> Result<()> {
         let (shared, mut known) = (self.shared, self.known.lock().await);
         let ticket = shared.duty().begin_look(&shared.spool.waiting());
@@ -70,7 +71,8 @@ impl<'a> Looks<'a> {
         Ok(())
     }
 
-    /// Writes this member's mark, or that of a loss. An empty mount point gets neither, and so stays without backups.
+    /// Writes the mark that this member uses the store, or that the store has lost all backups. After such a loss a
+    /// directory on which nothing is mounted gets neither, and so stays without backups.
     async fn mark(&self, source: &Source) -> Result<()> {
         let (shared, store) = (self.shared, self.shared.store()?);
         let (is_missing, own) = {

@@ -14,14 +14,14 @@ use crate::segment::Open;
 /// A segment is closed this long after its first revision, which leaves as much for the upload within the
 /// promised 10 s.
 const OPEN_FOR: Duration = Duration::from_secs(4);
-/// How often a quiet recorder looks at the time, and at whether it should go on.
+/// How often the recorder checks the time, and whether it should go on, while no revision arrives.
 const TICK: Duration = Duration::from_millis(250);
 /// The pause after a failure doubles up to this, since each new watch makes etcd read all that it has missed.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 /// A recorder that has worked for this long is over its last failure.
 const SETTLED: Duration = Duration::from_secs(10);
 
-/// Returns once the service is stopping and the last segment is closed.
+/// Records whenever that is this unit's duty. Returns once the service is stopping and the last segment is closed.
 pub(super) async fn run(shared: &Shared) {
     let mut pause = TICK;
     while !shared.is_stopping.get() {
@@ -39,6 +39,7 @@ pub(super) async fn run(shared: &Shared) {
     }
 }
 
+/// Opens one watch at `start`, and records until that watch ends.
 async fn record(shared: &Shared, start: Start) -> Result<()> {
     // A kill may have left a segment that the memory does not know. Its revisions are recorded again.
     shared.tidy_spool()?;
@@ -59,8 +60,8 @@ async fn record(shared: &Shared, start: Start) -> Result<()> {
     outcome.map(drop)
 }
 
-/// Returns whether it has come to a revision that cannot be recorded. What it has by then, or at an error of etcd,
-/// is kept too.
+/// Writes the watch's revisions into segments, and returns whether it has met a revision that cannot be recorded. The
+/// unfinished segment is kept in that case too, and after an error of etcd.
 async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
     let (mut open, since) = (None::<(Open, Instant)>, Instant::now());
     let close = |open: Option<(Open, Instant)>| open.map_or(Ok(()), |(open, _)| keep(shared, open));
@@ -87,7 +88,8 @@ async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
     close(open).map(|()| false)
 }
 
-/// Nothing waits in here, so no upload sees the segment before the memory on disk knows it.
+/// Closes a segment and puts it into the spool, unless recording has ended. This function never yields, so no upload
+/// sees the segment before the memory is saved.
 fn keep(shared: &Shared, open: Open) -> Result<()> {
     let Some(timeline) = shared.duty().recording() else { return Ok(()) };
     let (segment, object) = open.close(timeline, &shared.settings.recipients)?;

@@ -19,17 +19,17 @@ use crate::{member, remembered};
 
 /// Where the service finds and keeps its files.
 pub(super) struct Places {
-    /// etcd's configuration and certificates.
+    /// The directory with etcd's configuration and certificates.
     pub common: PathBuf,
-    /// Its own, on disk.
+    /// The service's directory on disk, for its memory, its spool and its scratch directory.
     pub work: PathBuf,
-    /// Its own, until the next boot; everybody may read them.
+    /// The directory for the reports, which lasts until the next boot. Everybody may read it.
     pub reports: PathBuf,
-    /// Finds etcd's programs, which may be replaced.
+    /// Finds the directory with etcd's programs, which an upgrade may replace.
     pub programs: Box<dyn Fn() -> PathBuf>,
 }
 
-/// What can fail, the likeliest cause of the others first.
+/// The activities of the service that can fail, the likeliest cause of the others' failures first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
     Member,
@@ -44,6 +44,7 @@ pub(super) enum Task {
     Prune,
 }
 
+/// The state and the connections that all loops of the service use.
 pub(super) struct Shared {
     pub settings: Settings,
     pub places: Places,
@@ -72,13 +73,14 @@ impl Shared {
         })
     }
 
-    /// The decisions, as of now.
+    /// Borrows the `Duty`, with its clocks advanced to now. The borrow must end before the next `await`.
     pub fn duty(&self) -> RefMut<'_, Duty> {
         let mut duty = self.duty.borrow_mut();
         duty.tick(remembered::now());
         duty
     }
 
+    /// Writes the service's memory to its file.
     pub fn save(&self) -> Result<()> {
         remembered::write(&self.places.work, &self.duty().memory)
     }
@@ -89,7 +91,7 @@ impl Shared {
         Ok(store.insert(opened).clone())
     }
 
-    /// The next use of the store reads the machine's certificate authorities again.
+    /// Drops the store's client, so that the next use reads the machine's certificate authorities again.
     pub fn close_store(&self) {
         self.store.take();
     }
@@ -103,12 +105,13 @@ impl Shared {
         Ok(client)
     }
 
-    /// The next connection reads the certificates again.
+    /// Drops the member's client, so that the next connection reads the certificates again.
     pub fn disconnect(&self) {
         self.client.take();
     }
 
-    /// The private keys, if they open what is written now. A file is read each time.
+    /// Loads the private keys, reading their file anew each time. Fails if new backups are encrypted and none of the
+    /// keys opens them.
     pub fn keys(&self) -> Result<Keys> {
         let recipients = &self.settings.recipients;
         let keys = Keys::load(self.settings.keys.as_ref()).or_else(|error| match recipients.is_empty() {
@@ -122,7 +125,8 @@ impl Shared {
         Ok(keys)
     }
 
-    /// Remembers how a task has ended, and logs when that changes.
+    /// Remembers how a task has ended, and logs when it begins or ceases to fail. Returns the task's value, or `None`
+    /// after a failure.
     pub fn note<T>(&self, task: Task, outcome: Result<T>) -> Option<T> {
         let mut failures = self.failures.borrow_mut();
         let before = failures.remove(&task);
@@ -156,7 +160,7 @@ impl Shared {
         needless.try_for_each(|segment| self.spool.remove(&segment))
     }
 
-    /// Brings to the store what waits for it.
+    /// Uploads the origins and then the segments that wait for the store.
     pub async fn upload(&self) -> Result<()> {
         let source = &self.settings.source;
         self.tidy_spool()?;
