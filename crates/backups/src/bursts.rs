@@ -1,4 +1,4 @@
-//! Finds bursts of changes in the log, with bounded memory. Pure.
+//! Finds bursts of changes in the change log, with bounded memory. Pure.
 //!
 //! A mistake in Kubernetes begins with a put, which marks an object as being deleted. So a burst of deletions begins
 //! with its first deletion or mark, and the mark of a namespace always begins one.
@@ -14,17 +14,19 @@ use crate::options::OWN_KEYS;
 
 /// A burst ends after so many milliseconds without a change, or without a deletion if it has any.
 const PAUSE_MS: u64 = 15_000;
-/// The same once objects were marked for deletion, which pods outlive by 30 seconds.
+/// The pause in milliseconds that ends a burst once objects were marked for deletion, which pods outlive by 30 seconds.
 const GRACE_MS: u64 = 45_000;
-/// The same while a namespace is being deleted, which finalizers can hold up.
+/// The pause in milliseconds that ends a burst while a namespace is being deleted, which finalizers can hold up.
 const NAMESPACE_MS: u64 = 600_000;
 /// Revisions whose deletions differ by this factor do not belong together: a range was deleted amid the usual work.
 const LEAP: u64 = 10;
-/// The most bursts that are shown, and the most that are followed at a time.
+/// The most bursts that are shown.
 const SHOWN_MAX: usize = 20;
+/// The most bursts that are followed at a time.
 const OPEN_MAX: usize = 2000;
-/// The most names that one tally tells apart, and how many of them it shows.
+/// The most names that one tally tells apart.
 const NAMES_MAX: usize = 100;
+/// The most names that one tally shows.
 const NAMES_SHOWN: usize = 4;
 
 /// Counts changes by a name. Its [`Display`](fmt::Display) has the largest: `pods (3), secrets (2), 12 others`.
@@ -64,17 +66,17 @@ pub struct Burst {
     pub first: Point,
     pub last: Point,
     pub deletions: u64,
-    /// Of all its changes.
+    /// All changes of the burst, counted by the kind of their key.
     pub kinds: Tally,
-    /// Its deletions, without those of keys that expire all the time.
+    /// The number of deletions, without those of keys that expire all the time.
     pub losses: u64,
-    /// The most of them in one revision.
+    /// The most losses in one revision.
     peak: u64,
-    /// What their keys begin with.
+    /// The prefix that all lost keys have in common.
     common: Option<Vec<u8>>,
-    /// When it last had such a deletion, or a mark.
+    /// When the burst last had a loss or a mark for deletion, in milliseconds since 1970.
     removal_ms: Option<u64>,
-    /// How long it waits for the next.
+    /// The pause in milliseconds after which the burst is over.
     pause_ms: u64,
     ends_namespace: bool,
 }
@@ -98,7 +100,7 @@ impl Burst {
         }
     }
 
-    /// Takes in a change of its only revision.
+    /// Counts a change into a burst that has only one revision so far.
     fn count(&mut self, Change { key, value, .. }: &Change) {
         let expires = Object::of(key).is_some_and(|it| matches!(it.resource, b"events" | b"masterleases"));
         let is_namespace = selection::is_namespace(key);
@@ -151,7 +153,8 @@ impl Burst {
         self.kinds.total = total;
     }
 
-    /// The keys to bring back: the directory that has all that were deleted, if that is narrower than its place.
+    /// The keys to bring back: the directory that has all lost keys, if that lies within the burst's place, or else
+    /// that place.
     pub fn lost(&self) -> Selection {
         let common = self.common.as_deref().unwrap_or_default();
         let directory = &common[..common.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)];
@@ -162,14 +165,15 @@ impl Burst {
     }
 }
 
-/// The bursts among some keys. Among all keys only those with deletions count, by namespace or prefix.
+/// Collects the bursts among the selected keys. If all keys are selected, only bursts with losses count, each in its
+/// namespace or prefix.
 #[derive(Debug)]
 pub struct Bursts {
     selection: Selection,
     open: BTreeMap<Selection, Burst>,
-    /// Those with the most losses, and otherwise the latest.
+    /// The ended bursts to show: those with the most losses, and otherwise the latest.
     kept: Vec<Burst>,
-    /// How many there have been.
+    /// How many bursts have ended, including those that were not kept.
     count: usize,
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
 use crate::etcd::{MemberId, Minor, Version};
 
-/// The format of a store, in each manifest.
+/// The version of the store's layout that this charm writes, as recorded in each manifest.
 pub(crate) const FORMAT: u32 = 2;
 
 /// What a full backup says about itself; readable without a key.
@@ -15,12 +15,12 @@ pub struct Manifest {
     pub format: u32,
     /// Size of the snapshot, unpacked.
     pub bytes: u64,
-    /// SHA-256 of the same.
+    /// SHA-256 of the unpacked snapshot.
     pub sha256: String,
     /// CRC-32C of the object; not in format 1.
     pub crc32c: Option<u32>,
     pub etcd_version: String,
-    /// The public keys to which it is encrypted.
+    /// The public keys to which the backup is encrypted.
     pub recipients: Vec<String>,
 }
 
@@ -29,24 +29,25 @@ impl Manifest {
         self.etcd_version.parse().ok().map(|version: Version| version.minor_version())
     }
 
-    /// What a drill of this backup counts for.
+    /// The scope that a drill of this backup has; `None` if the version of etcd cannot be parsed.
     pub fn scope(&self) -> Option<u32> {
         self.minor().map(|minor| scope(&self.recipients, minor))
     }
 }
 
-/// See [`Drill::scope`].
+/// The checksum of recipients and a minor version that is recorded as [`Drill::scope`].
 pub(crate) fn scope(recipients: &[String], minor: Minor) -> u32 {
     crc32c::crc32c(format!("{minor} {}", recipients.join(" ")).as_bytes())
 }
 
-/// Everything of one application.
+/// Everything that one application has in its folder in the store.
 #[derive(Debug, Clone, Default)]
 pub struct Source {
     pub name: String,
-    /// Oldest first.
+    /// The application's timelines, oldest first.
     pub timelines: Vec<Timeline>,
     pub drills: Vec<Drill>,
+    /// The members that have marked this store as the one that they use.
     pub members: Vec<MemberId>,
     /// The store has lost all backups, and the operator has not accepted that.
     pub is_lost: bool,
@@ -55,7 +56,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// The name of one of its objects in the store.
+    /// The full name in the store of an object in this folder.
     pub fn path(&self, object: &str) -> String {
         format!("{}/{object}", self.name)
     }
@@ -69,7 +70,7 @@ impl Source {
         self.timelines.iter().flat_map(|timeline| &timeline.fulls).filter(|full| full.is_whole())
     }
 
-    /// Sorts the timelines. Those of format 1 have nothing but their times to go by.
+    /// Drops the empty timelines and sorts the others. Those of format 1 have nothing but their times to go by.
     pub fn sort(&mut self) {
         self.timelines
             .retain(|timeline| timeline.points().next().is_some() || !timeline.unfinished.is_empty());
@@ -85,15 +86,15 @@ impl Source {
 pub struct Timeline {
     pub id: TimelineId,
     pub origin: Option<Origin>,
-    /// Sorted.
+    /// The full backups that have a manifest, sorted.
     pub fulls: Vec<Full>,
     /// Objects without a manifest: being written, or left by a writer that was killed.
     pub unfinished: Vec<Full>,
-    /// Sorted. In format 1 they may overlap.
+    /// The segments of the change log, sorted. In format 1 they may overlap.
     pub segments: Vec<Segment>,
-    /// Its writer has recorded a revision twice, so its machine was set back while it ran.
+    /// The timeline's writer has recorded a revision twice, so its machine was set back while it ran.
     pub is_forked: bool,
-    /// The bytes of its log in coarse stretches, each with its last revision.
+    /// The size of the change log in coarse stretches: the last revision of each, and its bytes.
     pub log_bytes: Vec<(i64, u64)>,
 }
 
@@ -103,7 +104,8 @@ impl Timeline {
         Timeline { id, origin: None, fulls, unfinished, segments, is_forked: false, log_bytes }
     }
 
-    /// Counts the next segment. Even the smallest takes a block and a request.
+    /// Adds the next segment, which ends with the revision `last`, to `log_bytes`. It counts as 4 KiB at least, since
+    /// even the smallest takes a block and a request.
     pub fn count(&mut self, last: i64, bytes: u64) {
         let bytes = bytes.max(4 << 10);
         match self.log_bytes.last_mut().filter(|(_, so_far)| *so_far < 16 << 20) {
@@ -112,7 +114,7 @@ impl Timeline {
         }
     }
 
-    /// Sorts the segments. From a fork on, nobody can tell which of them belong together.
+    /// Sorts the segments, and marks all from a fork on as damaged: nobody can tell which of those belong together.
     pub fn sort(&mut self) {
         self.segments.sort();
         self.segments.dedup();
@@ -123,8 +125,8 @@ impl Timeline {
         }
     }
 
-    /// Merges neighbouring segments but the last, so that a week of log takes no memory. The merged ones name no
-    /// object, and have no sums.
+    /// Merges neighbouring segments but the last, so that a week of change log takes next to no memory. The merged ones
+    /// name no object, and have no sums.
     pub fn fold(&mut self) {
         let last = self.segments.pop();
         self.segments.dedup_by(|next, merged| {
@@ -139,24 +141,25 @@ impl Timeline {
         self.segments.shrink_to_fit();
     }
 
-    /// The last revision of its last segment; 0 if there is none.
+    /// The last revision of the last segment; 0 if there is none.
     pub fn log_end(&self) -> i64 {
         self.segments.iter().map(|segment| segment.last.revision).max().unwrap_or(0)
     }
 
-    /// The end of its log, if a member can prove that it has the same history.
+    /// The tip of the last undamaged segment, or else of the origin. `None` for a timeline without fingerprints, whose
+    /// history no member can prove to have.
     pub fn tip(&self) -> Option<Tip> {
         let logged = self.segments.iter().rev().filter(|segment| !segment.is_damaged).find_map(Segment::tip);
         logged.or(self.origin.map(|origin| origin.tip)).filter(|_| self.id.is_proved())
     }
 
-    /// Its origin, every full backup, and the end of every segment: revisions that had happened by a time.
+    /// The timeline's origin, every full backup, and the end of every segment: revisions that had happened by a time.
     pub fn points(&self) -> impl Iterator<Item = Point> {
         let ends = self.segments.iter().map(|segment| segment.last);
         self.origin.iter().map(Origin::point).chain(self.fulls.iter().map(|full| full.id)).chain(ends)
     }
 
-    /// The highest revision that any of its objects names.
+    /// The highest revision that any object of this timeline names.
     pub fn highest(&self) -> i64 {
         self.points().map(|point| point.revision).max().unwrap_or(0)
     }

@@ -1,4 +1,4 @@
-//! Which part of the log has the changes of some time, and what it lacks of that time. Pure.
+//! Which segments of the change log have the changes of a period, and what the log lacks of that period. Pure.
 
 use std::ops::RangeInclusive;
 
@@ -9,15 +9,17 @@ use crate::times;
 /// The most holes that are named.
 const HOLES_MAX: usize = 10;
 
+/// The segments that have changes of the period, and what they leave out.
 #[derive(Debug)]
 pub struct Found {
     pub segments: Vec<Segment>,
-    /// A sentence for each part of the time whose changes are unknown or not shown.
+    /// A sentence for each part of the period whose changes are unknown or not shown.
     pub gaps: Vec<String>,
 }
 
-/// Looks in the newest history that has changes in the `window`, which is in milliseconds since 1970. `present`: the
-/// cluster's revision, if these are its backups. Fails if the log knows nothing about that time.
+/// Finds the segments of the period `window` (milliseconds since 1970) in the newest history that has changes in it.
+/// `present` is the cluster's revision, if these are its backups. Fails if the change log knows nothing about that
+/// period.
 pub fn find(
     histories: &[History<'_>],
     window: &RangeInclusive<u64>,

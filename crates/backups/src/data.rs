@@ -1,5 +1,5 @@
-//! What the charm does with data: save it in snapshots ([`snapshot`]), restore it ([`restoring`]), make a
-//! survivor's the only copy ([`recovering`]), and pack it for an operator ([`archive`]).
+//! What the charm does with data: save it in snapshots ([`snapshot`]), restore it ([`restoring`]), make a survivor's
+//! the only copy ([`recovering`]), and pack it for an operator ([`archive`]).
 
 pub mod archive;
 pub mod packer;

@@ -1,6 +1,6 @@
 //! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both.
 //!
-//! Invariant: it fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
+//! Invariant: a drill fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
 use anyhow::{Context as _, Error, Result, ensure};
 
@@ -19,11 +19,12 @@ use crate::etcd::{self, Hash};
 pub struct Drilled {
     pub drill: Drill,
     pub revision: i64,
-    /// Why it has failed.
+    /// Why the drill has failed; `None` if it has passed.
     pub failure: Option<Error>,
 }
 
-/// Records the result in the store. An error: the drill could not run, which says nothing about the backups.
+/// Does a drill, and records the result in the store. An error means that the drill could not run, which says nothing
+/// about the backups.
 pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     let Taker { settings, store, client, work, .. } = taker;
     ensure!(
@@ -32,7 +33,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     );
     let bytes = client.status().await?.db_size_bytes;
     room::check(rebuild.scratch_dir, 3 * bytes.unsigned_abs())?;
-    // Without a log only a new backup has a revision that the cluster can still hash.
+    // Without a change log only a new backup has a revision that the cluster can still hash.
     let taken = if settings.log_window_s == 0 { Some(taker.take().await?.id) } else { None };
     client.confirm_quorum().await?;
     let hashing = client.clone().with_timeout(etcd::patience(bytes));

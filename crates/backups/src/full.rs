@@ -1,8 +1,8 @@
 //! Takes a full backup. The snapshot goes to a local file first: a slow store must not keep the server's stream
 //! open.
 //!
-//! Invariants: a backup has a manifest only if etcd's digest matched and its object was read back unchanged; it joins
-//! a log only if its member has proved to have that log's history.
+//! Invariants: a backup has a manifest only if etcd's digest matched and its object was read back unchanged; it joins a
+//! change log only if its member has proved to have that log's history.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, Write as _};
@@ -24,11 +24,12 @@ use crate::host::files;
 use crate::retry::time_to_copy;
 use crate::world::backups::Settings;
 
-/// How long a backup waits for the log to reach its revision. That is enough for another unit to take the log over.
+/// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
+/// over.
 const PATIENCE: Duration = Duration::from_secs(45);
 
-/// Saves a server's snapshot in this file, which is not synced. `copies`: how many times its size the caller needs
-/// there. `begun` is called as soon as its content is settled.
+/// Saves a server's snapshot in this file, which is not synced. The disk must have room for `copies` times its size.
+/// `begun` is called as soon as the snapshot's content is settled, and its result is returned.
 async fn save<T>(
     client: &Client,
     path: &Path,
@@ -45,7 +46,7 @@ async fn save<T>(
     Ok((saved.context("the snapshot takes too long")??, noted))
 }
 
-/// This unit's way to take a backup.
+/// What this unit needs to take a full backup.
 #[derive(Clone, Copy)]
 pub struct Taker<'a> {
     pub settings: &'a Settings,
@@ -56,11 +57,12 @@ pub struct Taker<'a> {
     /// An empty private directory.
     pub scratch_dir: &'a Path,
     pub progress: &'a Progress,
-    /// The operator wants it in the store whatever has happened to the earlier ones.
+    /// The operator wants the backup in the store, whatever has happened to the earlier ones.
     pub accepts_loss: bool,
 }
 
 impl Taker<'_> {
+    /// Takes a full backup: saves a snapshot, packs and uploads it, reads it back, and writes its manifest.
     pub async fn take(&self) -> Result<Full> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
@@ -95,7 +97,7 @@ impl Taker<'_> {
         Ok(full)
     }
 
-    /// Replaces the snapshot's file by one without a name.
+    /// Packs the snapshot at `path` into a temporary file without a name, and deletes the snapshot.
     async fn pack(&self, path: &Path) -> Result<File> {
         let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.scratch_dir)?);
         files::remove_if_exists(path)?;
@@ -111,7 +113,8 @@ impl Taker<'_> {
         packed.await?
     }
 
-    /// The timeline for this backup. The member is asked all the while, so a restart on other data ends the wait.
+    /// Finds the timeline for this backup: waits for the change log to reach its revision, or else uses a timeline
+    /// without a log. The member is asked all the while, so a restart on other data ends the wait.
     async fn timeline(&self, id: Point) -> Result<TimelineId> {
         let (Taker { settings, store, client, .. }, since) = (*self, Instant::now());
         let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;

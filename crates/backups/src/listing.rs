@@ -10,14 +10,14 @@ use super::names::{self, ACCEPTED, DAMAGED, Drill, Full, LOST, MEMBER, Origin, P
 use super::store::Store;
 use crate::json;
 
-/// Bytes; enough for the most recipients that the option accepts.
+/// The most bytes that are read of a manifest; enough for the most recipients that the option accepts.
 const MANIFEST_MAX: u64 = 64 << 10;
 /// The most timelines of an application. Each costs two requests.
 const TIMELINES_MAX: usize = 10_000;
-/// A working log has every revision within this time.
+/// A working change log has every revision within this time.
 const CATCHING_UP: Duration = Duration::from_secs(20);
 
-/// How much of a timeline's log is listed.
+/// How much of a timeline's change log is listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
     All,
@@ -31,14 +31,15 @@ pub async fn sources(store: &Store) -> Result<Vec<String>> {
     Ok(folders)
 }
 
-/// What an application has. It reads nothing outside that application's folder.
+/// Lists what an application has in the store. Nothing outside that application's folder is read.
 pub async fn source(store: &Store, name: &str, depth: Depth) -> Result<Source> {
     let mut source = Source { name: name.to_owned(), ..Source::default() };
     update(store, &mut source, depth).await?;
     Ok(source)
 }
 
-/// Adds what is new. It misses segments that have gone, and most changes outside the newest history.
+/// Adds to `source` what is new in the store. This misses segments that have gone, and most changes outside the newest
+/// history.
 pub async fn update(store: &Store, source: &mut Source, depth: Depth) -> Result<()> {
     // An error must not leave a timeline that looks as if it had been listed.
     let (mut updated, outline) = (source.clone(), outline(store, &source.name).await?);
@@ -55,7 +56,8 @@ pub async fn update(store: &Store, source: &mut Source, depth: Depth) -> Result<
     Ok(())
 }
 
-/// Lists again until the newest history can be restored up to this revision, or a working log would have got there.
+/// Lists again until the newest history can be restored up to this revision, or a working change log would have got
+/// there. Running out of time is no error.
 pub async fn await_revision(store: &Store, source: &mut Source, revision: i64, depth: Depth) -> Result<()> {
     let since = Instant::now();
     while history::newest(source).is_none_or(|it| it.restorable() < revision) && since.elapsed() < CATCHING_UP
@@ -129,7 +131,8 @@ async fn list_log(store: &Store, folder: &str, timeline: &mut Timeline, from: i6
     Ok(())
 }
 
-/// The outer error: the store does not answer. The inner one: the manifest cannot be used.
+/// Reads a full backup's manifest. The outer error says that it cannot be fetched from the store, the inner one that
+/// its content cannot be used.
 pub async fn manifest(store: &Store, source: &str, full: &Full) -> Result<Result<Manifest>> {
     let name = format!("{source}/{}", full.manifest());
     let bytes = store.beginning(&name, MANIFEST_MAX).await?;

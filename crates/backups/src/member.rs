@@ -11,8 +11,8 @@ use crate::etcd::{self, Client, ClusterId, Credentials, Error, History};
 use crate::host::record;
 use crate::world::backups::Settings;
 
-/// A watch never starts further back. etcd reads all later revisions again for each thousand that it sends, so a
-/// full backup costs it less.
+/// The most revisions that a watch starts back from the present. etcd reads all later revisions again for each thousand
+/// that it sends, so beyond this a full backup costs it less.
 const BACK_MAX: i64 = 200_000;
 
 /// A client for the server whose files are in `common`, if that serves this cluster.
@@ -41,8 +41,8 @@ pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
     Err(Error::NobodyServes(causes).into())
 }
 
-/// A watch from this revision on, or from the present one, with the cluster's present revision. `None` if the
-/// member does not have that revision.
+/// Opens a watch at the revision `from`, or at the present one. Returns the watch with the tip at its start, and the
+/// cluster's present revision. There is no watch if the member does not have that revision, or it is too far back.
 pub(super) async fn watch(
     client: &Client,
     from: Option<i64>,
@@ -57,7 +57,7 @@ pub(super) async fn watch(
     Ok((opened.map(|(history, fingerprint)| (history, Tip { revision, fingerprint })), present))
 }
 
-/// What the member says about this tip, or only its revision.
+/// Asks the member for the cluster's revision and, if a tip is given, for its fingerprint of that tip's revision.
 pub(super) async fn answer(client: &Client, tip: Option<Tip>, settings: &Settings) -> Result<Answer> {
     let (opened, revision) = match tip {
         Some(tip) => watch(client, Some(tip.revision), settings).await?,
@@ -66,7 +66,7 @@ pub(super) async fn answer(client: &Client, tip: Option<Tip>, settings: &Setting
     Ok(Answer { revision, fingerprint: opened.map(|(_, tip)| tip.fingerprint) })
 }
 
-/// How the newest timeline is related to this member. `era`: the latest that its unit knows to be its own.
+/// How the newest timeline is related to this member. `era` is the latest that its unit knows to be its own.
 pub async fn kinship(client: &Client, source: &Source, settings: &Settings, era: u32) -> Result<Kinship> {
     let Some(newest) = source.timelines.last() else { return Ok(Kinship::Foreign) };
     Ok(kinship::of(newest, settings, era, answer(client, newest.tip(), settings).await?))

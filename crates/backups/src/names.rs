@@ -19,26 +19,27 @@ use serde::{Deserialize, Serialize};
 use crate::etcd::ClusterId;
 use crate::times::{of_stamp, stamp};
 
-/// No etcd gets this far, and sums of such revisions cannot overflow.
+/// The bound for a revision in a name. No etcd gets this far, and the sum of two such revisions cannot overflow.
 const REVISION_MAX: i64 = i64::MAX / 2;
-/// Says that the store has lost all backups, until the operator accepts that.
+/// The name of the object that says that the store has lost all backups, until the operator accepts that.
 pub const LOST: &str = "lost";
-/// Followed by a member's id.
+/// The prefix of the object by which a member marks the store that it uses. The member's id follows.
 pub const MEMBER: &str = "member-";
-/// Followed by the last revision before a flaw.
+/// The prefix of the object that records an accepted flaw. The last revision before the flaw follows.
 pub const ACCEPTED: &str = "accepted-";
-/// Follows the name of an object that was read back different from how it was written.
+/// The suffix of the object that marks another as damaged, because it was read back different from how it was written.
 pub(crate) const DAMAGED: &str = ".damaged";
 
-/// One folder of backups. Later ones are greater, whatever any clock says.
+/// The name of a timeline's folder. Later timelines are greater, whatever any clock says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TimelineId {
     /// How many restores and recoveries the application had been through; `None` in format 1.
     pub era: Option<u32>,
-    /// One more than the highest that its founder knew of.
+    /// One more than the highest number that the timeline's founder knew of.
     pub number: u32,
     pub cluster: ClusterId,
-    /// Drawn by the only service that writes its log. It is 0 in format 1, and for a timeline without a log.
+    /// A random number, drawn by the only service that writes the timeline's change log. It is 0 in format 1, and for a
+    /// timeline without a log.
     pub writer: u32,
 }
 
@@ -53,7 +54,7 @@ impl TimelineId {
         (id.to_string() == name).then_some(id)
     }
 
-    /// Whether one service has written its log, and has proved it to be one history.
+    /// Whether one service has written the timeline's change log, and has proved it to be one history.
     pub fn is_proved(&self) -> bool {
         self.writer != 0
     }
@@ -95,9 +96,9 @@ pub struct Tip {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub timeline: TimelineId,
-    /// Its log begins after this.
+    /// The timeline's change log begins after this tip.
     pub tip: Tip,
-    /// When it was founded.
+    /// When the timeline was founded, in milliseconds since 1970.
     pub at_ms: u64,
     pub parent: Option<TimelineId>,
     pub link: Link,
@@ -109,9 +110,9 @@ pub struct Origin {
 pub enum Link {
     /// The parent has the same tip, so all that it has up to there belongs to this history too.
     Continues,
-    /// Whether it is the same history could not be proved.
+    /// It could not be proved whether the parent is of the same history.
     Follows,
-    /// It is known to be another history.
+    /// The parent is known to be of another history.
     Replaces,
 }
 
@@ -150,7 +151,7 @@ pub struct Full {
     pub timeline: TimelineId,
     pub id: Point,
     pub is_encrypted: bool,
-    /// The size of its object; `None` if only its manifest is there.
+    /// The size of the backup's object; `None` if only its manifest is there.
     pub bytes: Option<u64>,
     pub is_damaged: bool,
 }
@@ -175,15 +176,16 @@ impl Full {
     }
 }
 
-/// An object of the log: whole revisions without a gap.
+/// An object of the change log: whole revisions without a gap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Segment {
     pub timeline: TimelineId,
-    /// None of its revisions had happened before this time. In format 1: when the first arrived.
+    /// The first revision, with a time before which none of the revisions had happened. In format 1 the time is when
+    /// the first arrived.
     pub first: Point,
-    /// All had happened by this time.
+    /// The last revision, with a time by which all of the revisions had happened.
     pub last: Point,
-    /// The fingerprint of its last revision, and the CRC-32C of its object; not in format 1.
+    /// The fingerprint of the last revision, and the CRC-32C of the object; not in format 1.
     pub sums: Option<(u64, u32)>,
     pub is_encrypted: bool,
     pub is_damaged: bool,
@@ -201,7 +203,8 @@ impl Segment {
         (segment.name() == name && first.revision <= last.revision).then_some(segment)
     }
 
-    /// It starts with the last revision, so that a store can list the segments that go beyond a revision.
+    /// The segment's name within its folder. It starts with the last revision, so that a store can list the segments
+    /// that go beyond a revision.
     pub fn name(&self) -> String {
         let Segment { first, last, sums, is_encrypted, .. } = *self;
         let (from, to) = (stamp(first.at_ms), stamp(last.at_ms));
@@ -221,10 +224,10 @@ impl Segment {
 /// The outcome of a drill. Those of later backups are greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Drill {
-    /// The full backup that it started from.
+    /// The full backup that the drill started from.
     pub backup: Point,
     pub at_ms: u64,
-    /// A checksum of that backup's recipients and minor version, for which alone it counts; not in format 1.
+    /// A checksum of that backup's recipients and minor version; the drill counts only for those. Not in format 1.
     pub scope: Option<u32>,
     pub has_passed: bool,
 }
@@ -269,7 +272,7 @@ fn suffix(is_encrypted: bool) -> &'static str {
     if is_encrypted { ".zst.age" } else { ".zst" }
 }
 
-/// The name before that suffix, and whether the object is encrypted.
+/// The name without `.zst` or `.zst.age`, and whether the object is encrypted.
 fn stem(name: &str) -> Option<(&str, bool)> {
     [true, false].into_iter().find_map(|it| Some((name.strip_suffix(suffix(it))?, it)))
 }

@@ -5,7 +5,7 @@ use super::names::{Full, Point};
 use crate::host::disk::human;
 use crate::times;
 
-/// `has_encrypted`: other backups are encrypted, so a plain one stands out.
+/// The line for one full backup. `has_encrypted` says that other backups are encrypted, so a plain one stands out.
 pub fn backup(full: &Full, has_encrypted: bool) -> String {
     let state = match full.bytes {
         None => return format!("    backup {}  its object is missing", full.id),
@@ -16,7 +16,7 @@ pub fn backup(full: &Full, has_encrypted: bool) -> String {
     format!("    backup {}  {state}{}", full.id, if full.is_encrypted { "  encrypted" } else { plain })
 }
 
-/// What can be restored, and the holes in between.
+/// The lines for the ranges that can be restored, and for the holes between and after them.
 pub fn spans(history: &History<'_>) -> Vec<String> {
     let hole = |after: Point, to: i64, until_ms: u64| {
         let (since, until) = (times::text(after.at_ms), times::text(until_ms.max(after.at_ms)));

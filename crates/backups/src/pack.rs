@@ -1,5 +1,5 @@
-//! An object's wrapping: compressed with zstd, then encrypted with age if there are recipients. The programs
-//! `age` and `zstd` undo both.
+//! Packs and unpacks objects: compressed with zstd, then encrypted with age if there are recipients. The programs `age`
+//! and `zstd` undo both.
 
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use crate::host::files;
 use crate::options::{PRIVATE_KEY, recipient};
 use crate::world::backups::PrivateKeys;
 
-/// Ten times as fast as gzip's default, with a result of about the same size.
+/// The level of zstd. It is ten times as fast as gzip's default, with a result of about the same size.
 const LEVEL: i32 = 1;
 
-/// Wraps everything in `from`.
+/// Compresses everything in `from`, encrypts it if there are recipients, and writes the result to `to`.
 pub(super) fn pack(from: impl Read, to: &mut impl Write, recipients: &[String]) -> Result<()> {
     if recipients.is_empty() {
         return Ok(compress(from, to)?);
@@ -55,7 +55,7 @@ fn pair(text: &str) -> Option<Pair> {
     Some((Arc::new(key), public))
 }
 
-/// `text`: in upper case, and without a valid key.
+/// Tells the operator why no valid private key was found in `text`, which must be in upper case.
 fn why_no_key(text: &str) -> &'static str {
     if text.contains(PRIVATE_KEY) {
         "has a damaged private key: it is cut short, broken over two lines or mistyped; copy it again"
@@ -69,7 +69,8 @@ fn why_no_key(text: &str) -> &'static str {
 }
 
 impl Keys {
-    /// Finds them in a text, whatever stands around them.
+    /// Reads the private keys from a secret's text or a file, whatever stands around them. Fails if what is given has
+    /// no valid key.
     pub fn load(given: Option<&PrivateKeys>) -> Result<Keys> {
         let (text, place) = match given {
             None => return Ok(Keys::default()),
@@ -80,7 +81,8 @@ impl Keys {
                 (String::from_utf8_lossy(&bytes).into_owned(), path.as_str())
             }
         };
-        // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right before one.
+        // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right
+        // before a key.
         let text = text.replace('\0', "").to_ascii_uppercase();
         let word = |(at, _)| text[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next();
         let keys: Vec<Pair> = text.match_indices(PRIVATE_KEY).filter_map(word).filter_map(pair).collect();
@@ -88,18 +90,18 @@ impl Keys {
         Ok(Keys(keys))
     }
 
-    /// Whether one of them opens what is encrypted to these recipients.
+    /// Whether one of these keys opens what is encrypted to `recipients`; true if there are no recipients.
     pub fn fit(&self, recipients: &[String]) -> bool {
         recipients.is_empty() || self.0.iter().any(|(_, public)| recipients.contains(public))
     }
 
-    /// Their public keys: those among these recipients, or all if there are none.
+    /// The public keys of these keys: those among `recipients`, or all if there are no recipients.
     pub fn public(&self, recipients: &[String]) -> Vec<String> {
         let all = self.0.iter().map(|(_, public)| public.clone());
         all.filter(|public| recipients.is_empty() || recipients.contains(public)).collect()
     }
 
-    /// The content of an object. It ends after `limit` bytes, whatever the object has.
+    /// A reader of an object's unpacked content. It ends after `limit` bytes, whatever the object has.
     pub(super) fn open<'a>(
         &self,
         from: impl BufRead + 'a,

@@ -12,19 +12,20 @@ pub struct Plan {
     pub source: String,
     pub timeline: TimelineId,
     pub full: Full,
-    /// None if the full backup has that revision.
+    /// The segments to replay, in order; empty if the full backup has the wanted revision.
     pub segments: Vec<Segment>,
     pub revision: i64,
 }
 
 impl Plan {
-    /// The name of one of its objects in the store.
+    /// The full name in the store of one of the plan's objects.
     pub fn path(&self, object: &str) -> String {
         format!("{}/{object}", self.source)
     }
 }
 
-/// From the full backup `base`, or else from the last one before the revision.
+/// The plan for this revision of one history. It starts from the full backup `base`, or else from the last whole one
+/// that is not after the revision.
 pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Plan, String> {
     let fits = |full: &&Full| base.map_or(full.is_whole(), |base| full.id == base);
     let earlier = || history.fulls.iter().filter(|full| full.id.revision <= revision);
@@ -67,7 +68,7 @@ fn too_early(revision: i64) -> String {
     format!("no full backup is as early as revision {revision}; {SEE}")
 }
 
-/// In the newest history that has this revision. The error is that of the history that comes closest.
+/// The plan for this revision in the newest history that has it. The error is that of the history that comes closest.
 pub(crate) fn of_revision(
     histories: &[History<'_>],
     revision: i64,
@@ -88,14 +89,15 @@ pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h H
     histories.iter().find(|history| !history.fulls.is_empty()).ok_or(format!("there is no backup; {SEE}"))
 }
 
-/// The full backup `base`, or else the last one, without the log.
+/// The plan for the full backup `base`, or else the last one, without the change log.
 pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
     let history = last_history(histories)?;
     let base = base.or(history.fulls.last().map(|full| full.id));
     to_revision(history, base.map_or(0, |id| id.revision), base)
 }
 
-/// The last revision that the store has heard of, so that a hole before it is named.
+/// The plan for the highest revision that any object of the last history names. A hole before that revision is thus an
+/// error, and is not passed over.
 pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
     let history = last_history(histories)?;
     to_revision(history, history.timeline.highest(), base)

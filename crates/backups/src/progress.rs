@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The last thing that the work has said. Its clones share that, also across threads.
+/// The latest message of a piece of long work. All clones share that message, also across threads.
 #[derive(Debug, Default, Clone)]
 pub struct Progress(Arc<Mutex<Said>>);
 
@@ -44,7 +44,7 @@ impl fmt::Display for Progress {
     }
 }
 
-/// Nothing until the pace is known.
+/// The text about the remaining time; empty until the pace is known.
 fn left(elapsed: Duration, done: u64, total: u64) -> String {
     match (elapsed.as_millis() * u128::from(total.saturating_sub(done))).checked_div(done.into()) {
         Some(left_ms) if elapsed.as_secs() > 0 => format!(", about {} s left", left_ms.div_ceil(1000)),

@@ -32,11 +32,11 @@ pub enum Fate {
 /// Allocations and locks, which are shared by everybody and must never go back in time.
 const MANAGED: [&str; 4] = [OWN_KEYS, "/registry/ranges/", "/registry/ipaddresses/", "compact_rev_key"];
 
-/// More than the bytes of any request.
+/// An upper bound for the bytes of one request to etcd.
 const REQUEST_MAX: u64 = 4 << 20;
 
 impl Fate {
-    /// `now`: the key in the cluster, if it is there.
+    /// The fate of the key `then` of the earlier revision. `now` is the same key in the cluster, if it is there.
     pub fn of(then: &Stored, now: Option<&Stored>, may_overwrite: bool) -> Fate {
         match now {
             _ if then.key.is_empty() || MANAGED.iter().any(|it| then.key.starts_with(it.as_bytes())) => {
@@ -57,14 +57,16 @@ impl Fate {
     }
 }
 
-/// What a run would do.
+/// What a run of `restore-keys` would do.
 #[derive(Debug, Default)]
 pub struct Preview {
     /// The kinds of the keys that have each fate.
     pub fates: BTreeMap<Fate, Tally>,
-    /// About what the database grows by.
+    /// About how many bytes the database grows by.
     bytes: u64,
+    /// Objects of Kubernetes are among the keys that are put.
     pub has_objects: bool,
+    /// Services of Kubernetes are among the keys that are put.
     pub has_services: bool,
     /// The fate of a namespace's own key, if that bears on its objects.
     pub namespace: Option<Fate>,
@@ -76,7 +78,7 @@ pub struct Preview {
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
     pub in_use: u64,
-    /// The largest member's file.
+    /// The size of the largest database file of any member.
     pub file: u64,
     pub quota: u64,
 }
@@ -103,7 +105,8 @@ impl Preview {
         self.fates.iter().filter(|(fate, _)| is_meant(**fate)).map(|(_, kinds)| kinds.total).sum()
     }
 
-    /// Why nothing may be put. etcd stops all writes once a request and a member's file together exceed the quota.
+    /// Why nothing may be put; `None` if the run may go ahead. etcd stops all writes once a request and a member's file
+    /// together exceed the quota.
     pub fn refusal(&self, sizes: Sizes) -> Option<String> {
         if self.namespace == Some(Fate::Doomed) {
             return Some("Kubernetes is still deleting the namespace, and would delete its objects again: wait until it is gone, or stop that with overwrite=true".to_owned());
@@ -125,9 +128,10 @@ impl Preview {
 /// this is exact also after a run was killed, and whatever clients have written meanwhile.
 #[derive(Debug)]
 pub struct Receipts {
-    /// Their keys are this, the revision at which the run looked at the cluster, and the batch's number.
+    /// The prefix of the receipts' keys. The revision at which the run read the cluster and the batch's number follow
+    /// it.
     pub prefix: String,
-    /// For the revision of each batch, the one at which its run looked.
+    /// For the revision of each batch, the revision at which its run read the cluster.
     batches: BTreeMap<i64, i64>,
 }
 
@@ -135,7 +139,7 @@ pub struct Receipts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Undo {
     Delete,
-    /// It gets the value that it had at this revision.
+    /// The key gets the value that it had at this revision.
     ValueOf(i64),
 }
 
@@ -152,11 +156,12 @@ impl Receipts {
         }
     }
 
+    /// The key of the receipt for a batch of a run that read the cluster at the revision `seen`.
     pub fn key(&self, seen: i64, batch: u64) -> String {
         format!("{}{seen}/{batch}", self.prefix)
     }
 
-    /// Takes in a receipt that was found in the cluster.
+    /// Adds a receipt that was found in the cluster, with the revision at which it was written.
     pub fn add(&mut self, key: &str, revision: i64) {
         let seen = key.strip_prefix(&self.prefix).and_then(|rest| rest.split('/').next()?.parse().ok());
         self.batches.extend(seen.map(|seen| (revision, seen)));
@@ -166,7 +171,7 @@ impl Receipts {
         self.batches.is_empty()
     }
 
-    /// `None` unless one of the runs has put this key, and nobody has changed it since.
+    /// How this key is taken back; `None` unless one of the runs has put it, and nobody has changed it since.
     pub fn undo(&self, now: &Stored) -> Option<Undo> {
         let seen = *self.batches.get(&now.revision)?;
         Some(if now.created == now.revision { Undo::Delete } else { Undo::ValueOf(seen) })

@@ -1,4 +1,4 @@
-//! Reads back what the log's window needs, so that damage is known before a restore. It needs no key.
+//! Reads back what the change log's window needs, so that damage is known before a restore. That needs no key.
 
 use std::io;
 
@@ -17,7 +17,7 @@ pub(super) enum Object {
 }
 
 impl Object {
-    /// A round goes in this order.
+    /// The object's position in the order in which a round reads.
     pub fn place(&self) -> (TimelineId, Point) {
         match self {
             Object::Full(full) => (full.timeline, full.id),
@@ -26,11 +26,12 @@ impl Object {
     }
 }
 
-/// What a round has left to read after this place, the next one last. Format 1 has no checksums to compare.
+/// The objects that a round has left to read after the position `after`, the next one last. Format 1 is left out, since
+/// it has no checksums to compare.
 pub(super) fn left(source: &Source, after: Option<(TimelineId, Point)>) -> Vec<Object> {
     let mut all = Vec::new();
     for timeline in source.timelines.iter().filter(|timeline| timeline.id.is_proved()) {
-        // Earlier full backups only make up the count.
+        // Full backups from before the change log are left out: they are kept only to make up the count.
         let logged = timeline.segments.first().map(|segment| segment.first.revision - 1);
         let first = logged.or(timeline.fulls.last().map(|full| full.id.revision));
         let fulls = timeline.fulls.iter().filter(|full| full.is_whole() && Some(full.id.revision) >= first);
@@ -42,14 +43,15 @@ pub(super) fn left(source: &Source, after: Option<(TimelineId, Point)>) -> Vec<O
     all
 }
 
-/// Marks the object in the store if it is damaged, and returns whether it is. One that has gone is not listed anyway.
+/// Marks the object in the store if it is damaged, and returns whether it is. An object that has gone counts as not
+/// damaged, since listings show that loss anyway.
 pub(super) async fn check(store: &Store, source: &str, object: Object) -> Result<bool> {
     let (name, bytes) = match object {
         Object::Segment(segment) => (format!("{source}/{}", segment.object()), segment::BYTES_MAX),
         Object::Full(full) => (format!("{source}/{}", full.object()), full.bytes.unwrap_or(0)),
     };
     let checked = async {
-        // A mark is for good, so a fault on the way must not cause one.
+        // A mark is for good, so the object is read twice: a fault in transit must not cause one.
         for _ in 0..2 {
             let sum = match object {
                 Object::Segment(segment) => segment.sums.map(|(_, sum)| sum),

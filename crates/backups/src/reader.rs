@@ -1,4 +1,4 @@
-//! Reads the log from a store. It stays packed on the disk, and is unpacked a segment at a time.
+//! Reads the change log from a store. Its segments stay packed on the disk, and are unpacked a few at a time.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -18,9 +18,9 @@ use super::{room, segment};
 use crate::etcd::Revision;
 use crate::host::files;
 
-/// Segments that are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
+/// How many segments are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
 const AT_ONCE: usize = 16;
-/// Segments that are unpacked at a time.
+/// How many segments are unpacked at a time.
 const AHEAD: usize = 2;
 /// The room that must be left before more is downloaded or written, in bytes.
 pub(super) const STEP: u64 = (AT_ONCE * segment::FULL) as u64;
@@ -29,6 +29,7 @@ pub(super) const STEP: u64 = (AT_ONCE * segment::FULL) as u64;
 #[derive(Debug, derive_more::Display)]
 pub(super) struct Unsound(pub String);
 
+/// Downloads segments into a scratch directory, and reads their revisions.
 #[derive(Clone, Copy)]
 pub struct Reader<'a> {
     pub store: &'a Store,
@@ -39,7 +40,7 @@ pub struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// When each revision of a segment has happened.
+    /// Downloads a segment, and returns for each of its revisions between which two times it happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
         self.download(source, &[*segment]).await?;
         let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
@@ -56,7 +57,7 @@ impl Reader<'_> {
         Ok(all)
     }
 
-    /// Gives `take` each revision of these segments once, in order. Only a few are on the disk at a time.
+    /// Gives `take` each revision of these segments once, in order. Only a few segments are on the disk at a time.
     pub async fn each_revision(
         &self,
         source: &str,
@@ -139,7 +140,7 @@ impl Reader<'_> {
 /// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.
 pub(super) type Part = (Segment, i64, i64);
 
-/// The parts of a plan's log that are `needed`, given their first and last revisions.
+/// The parts of a plan's segments that `needed` accepts, given their first and last revisions.
 pub(super) fn parts(plan: &Plan, needed: impl Fn(i64, i64) -> bool) -> Vec<Part> {
     let firsts = [plan.full.id].into_iter().chain(plan.segments.iter().map(|it| it.last));
     let part =

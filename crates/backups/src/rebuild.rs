@@ -1,5 +1,5 @@
-//! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a
-//! later one, writes a new database from it and the log. Invariant: the result has exactly the planned revision.
+//! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a later
+//! one, writes a new database from it and the change log. Invariant: the result has exactly the planned revision.
 
 #[cfg(test)]
 mod against_etcd;
@@ -24,10 +24,11 @@ use crate::data::restoring::{v3, versions};
 use crate::etcd::{self, Client, Revision, Survey, Version};
 use crate::host::files;
 
+/// What is needed to rebuild a revision from the store.
 pub struct Rebuild<'a> {
     pub store: &'a Store,
     pub keys: &'a Keys,
-    /// The programs of the etcd that runs here, and their version.
+    /// The directory with the programs of the etcd that runs here, and their version.
     pub etcd: (&'a Path, &'a Version),
     /// An empty private directory.
     pub scratch_dir: &'a Path,
@@ -43,8 +44,9 @@ impl Rebuild<'_> {
         self.scratch_dir.join(DATABASE)
     }
 
-    /// Leaves a database of the planned revision in the workshop, and returns when that revision was seen. One that
-    /// is written here has no history, which might not fit the quota, and counts only once a real etcd has served it.
+    /// Leaves a database of the planned revision in the scratch directory, and returns that revision with the time at
+    /// which it was seen. If the change log is replayed, the database gets no earlier values, which might not fit the
+    /// quota, and counts only once a real etcd has served it.
     pub async fn snapshot(&self, plan: &Plan) -> Result<Point> {
         if plan.segments.is_empty() {
             return self.unpack(plan).await.map(|()| plan.full.id);
@@ -56,8 +58,8 @@ impl Rebuild<'_> {
         Ok(reached)
     }
 
-    /// Leaves a database of the planned revision in the workshop, with the selected keys and their history from the
-    /// revision `compacted` on.
+    /// Leaves a database of the planned revision in the scratch directory, with the selected keys and their values from
+    /// the revision `compacted` on. Returns the planned revision with the time at which it was seen.
     pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
         self.unpack(plan).await?;
         self.reader().download(&plan.source, &plan.segments).await?;
@@ -116,7 +118,7 @@ impl Rebuild<'_> {
         v3::on_scratch(self.etcd.0, patience, &self.database(), &data, work).await
     }
 
-    /// Puts the plan's full backup into the workshop, and checks it.
+    /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.
     async fn unpack(&self, plan: &Plan) -> Result<()> {
         let (full, name) = (plan.full, plan.path(&plan.full.object()));
         let manifest = listing::manifest(self.store, &plan.source, &full).await?;
@@ -164,7 +166,7 @@ fn is_disk_full(error: &Error) -> bool {
         .any(|it| it.kind() == io::ErrorKind::StorageFull)
 }
 
-/// Writes what is read through it.
+/// A reader that also writes what it reads into a file.
 struct Copying<R> {
     from: R,
     to: File,

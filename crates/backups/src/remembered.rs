@@ -10,7 +10,8 @@ use crate::clock;
 use crate::host::record;
 use crate::paths::backups::MEMORY;
 
-/// An unreadable memory counts as none. The service then starts a timeline, and deletes no log for a window.
+/// Reads the memory from the directory `work`. An unreadable one counts as empty: the service then starts a timeline,
+/// and deletes no change log for a window.
 pub fn read(work: &Path) -> Memory {
     let read = record::read(&work.join(MEMORY).display().to_string());
     read.inspect_err(|error| tracing::warn!("{error:#}")).ok().flatten().unwrap_or_default()
@@ -20,7 +21,7 @@ pub(super) fn write(work: &Path, memory: &Memory) -> Result<()> {
     record::write(&work.join(MEMORY).display().to_string(), memory)
 }
 
-/// Differs after each boot of this machine.
+/// The kernel's boot id, which differs after each boot of this machine.
 pub(super) fn boot() -> String {
     record::text("/proc/sys/kernel/random/boot_id").ok().flatten().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Invariant: backups never take the room that etcd needs.
+//! Checks for free disk space. Invariant: backups never take the room that etcd needs.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -9,14 +9,14 @@ use crate::host::disk;
 use crate::paths::{DATA, STORAGE_DATA};
 use crate::world::room::for_member;
 
-/// Fails unless this many bytes can be written there, and a member's log could still grow beside them.
+/// Fails unless this many bytes can be written to the directory, and a member's WAL could still grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
     directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
     disk::check(directory, for_member(bytes, 0), "free some space")
 }
 
-/// The same for what stays. On etcd's own disk its database must still be able to grow to its quota, and to be
-/// defragmented then.
+/// Fails unless this many bytes can stay in the directory for good. On etcd's own disk its database must still be able
+/// to grow to its quota, and to be defragmented then.
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
     if data_disk().is_none() || data_disk() != disk(directory) {
         return check(directory, bytes);

@@ -1,4 +1,4 @@
-//! The content of an object of the log: one protobuf message for each revision, each after its length.
+//! The content of an object of the change log: one protobuf message for each revision, each after its length.
 
 use std::io::{BufRead, Read as _};
 
@@ -11,10 +11,10 @@ use crate::etcd::{Recorded, Revision};
 
 /// A segment with several revisions has at most this many bytes.
 pub(super) const FULL: usize = 4 << 20;
-/// The most that is read of one, in bytes. Those of format 1 can be that long; [`Recorded`] revisions are shorter.
+/// The most bytes that are read of a segment. One of format 1 can be that long; [`Recorded`] revisions are shorter.
 pub(super) const BYTES_MAX: u64 = 256 << 20;
 
-/// The most changes in one. An empty one takes two bytes there, but sixty-four in memory.
+/// The most changes in a segment. An empty change takes two bytes there, but sixty-four in memory.
 const CHANGES_MAX: usize = 4_000_000;
 
 /// A revision whose changes are only counted.
@@ -44,7 +44,7 @@ impl Open {
         Open { first, last, fingerprint, bytes: changes }
     }
 
-    /// Appends the next one, or returns it if it has to stay a segment of its own.
+    /// Appends the segment `next`, or returns it if both together would be too large.
     pub fn append(&mut self, next: Open) -> Option<Open> {
         if self.bytes.len() + next.bytes.len() > FULL {
             return Some(next);
@@ -56,7 +56,7 @@ impl Open {
         None
     }
 
-    /// Its name, and its object.
+    /// Packs the segment, and returns its description and the bytes of its object.
     pub fn close(self, timeline: TimelineId, recipients: &[String]) -> Result<(Segment, Vec<u8>)> {
         let mut object = Vec::new();
         pack::pack(&self.bytes[..], &mut object, recipients)?;

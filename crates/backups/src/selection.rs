@@ -9,10 +9,10 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 const REGISTRY: &[u8] = b"/registry/";
-/// Bytes of a key that are shown.
+/// The most bytes of a key that are shown.
 const SHOWN_MAX: usize = 100;
 
-/// Some keys.
+/// The keys that an action works on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Selection {
     All,
@@ -24,7 +24,7 @@ pub enum Selection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Object<'a> {
     pub resource: &'a [u8],
-    /// The namespace that it is in, or that it is.
+    /// The namespace that the object is in, or its own name if it is a namespace.
     pub namespace: Option<&'a [u8]>,
 }
 
@@ -108,7 +108,7 @@ fn stem(key: &[u8]) -> &[u8] {
 }
 
 impl Selection {
-    /// From the parameters `prefix` and `namespace`.
+    /// Parses the action's parameters `prefix` and `namespace`, of which at most one may be given.
     pub fn parse(prefix: &str, namespace: &str) -> Result<Selection, String> {
         let is_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         match (prefix, namespace) {
@@ -144,7 +144,7 @@ impl Selection {
         }
     }
 
-    /// As an action's parameter for a shell; `None` if nobody could type it.
+    /// The selection as an action's parameter, quoted for a shell; `None` for all keys, or if nobody could type it.
     pub fn parameter(&self) -> Option<String> {
         let (name, bytes) = match self {
             Selection::All => return None,

@@ -12,13 +12,14 @@ use super::room;
 use super::store::Store;
 use crate::host::files;
 
-/// Bytes. Beyond this nothing is recorded until there is room again; what etcd has compacted by then is a hole.
+/// The most bytes that may wait. Beyond this nothing is recorded until there is room again; what etcd has compacted by
+/// then is a hole.
 const BYTES_MAX: u64 = 1 << 30;
 
 /// A directory with one file for each segment, which only one process uses.
 pub(super) struct Spool {
     directory: PathBuf,
-    /// With their sizes.
+    /// The segments in the directory, with their sizes in bytes.
     waiting: RefCell<BTreeMap<Segment, u64>>,
 }
 
@@ -30,7 +31,7 @@ impl Spool {
             let parse = |(timeline, segment)| Segment::parse(TimelineId::parse(timeline)?, segment);
             match name.split_once('_').and_then(parse) {
                 Some(segment) => drop(waiting.insert(segment, directory.join(&name).metadata()?.len())),
-                // A kill has left it half written.
+                // A kill has left this file half written.
                 None if name.ends_with(".new") => files::remove_if_exists(directory.join(name))?,
                 None => {}
             }
@@ -38,7 +39,7 @@ impl Spool {
         Ok(Spool { directory, waiting: RefCell::new(waiting) })
     }
 
-    /// Fails unless this many bytes more may wait.
+    /// Fails if the disk has no room for this many bytes, or the spool has reached its limit.
     pub fn check_room(&self, bytes: u64) -> Result<()> {
         room::check(&self.directory, bytes)?;
         let used: u64 = self.waiting.borrow().values().sum();
@@ -59,7 +60,7 @@ impl Spool {
         self.directory.join(format!("{}_{}", segment.timeline, segment.name()))
     }
 
-    /// Oldest first.
+    /// The waiting segments, oldest first.
     pub fn waiting(&self) -> Vec<Segment> {
         self.waiting.borrow().keys().copied().collect()
     }
@@ -70,11 +71,11 @@ impl Spool {
         Ok(())
     }
 
-    /// Moves it to this application's folder in the store.
+    /// Moves a segment to this application's folder in the store.
     pub async fn upload(&self, segment: &Segment, store: &Store, source: &str) -> Result<()> {
         match File::open(self.path(segment)) {
             Ok(file) => drop(store.upload(&format!("{source}/{}", segment.object()), file, drop).await?),
-            // Somebody has deleted it, which the store will show as a hole.
+            // Somebody has deleted the file, which the store will show as a hole.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
         }

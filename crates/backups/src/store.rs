@@ -21,15 +21,15 @@ use super::room;
 use crate::host::files;
 use crate::world::backups::{Location, Settings};
 
-/// For one call, one part of an object, or one page of a list.
+/// The time limit for one call, one part of an object, or one page of a listing.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Bytes that are uploaded at a time: the least that S3 accepts.
 const PART: u64 = 5 << 20;
-/// The objects in one answer of S3.
+/// How many objects one page of an S3 listing has.
 const PAGE: usize = 1000;
-/// The most objects in a folder; a week of log has at most 152,000.
+/// The most objects in a folder; a week of change log has at most 152,000.
 const OBJECTS_MAX: usize = 2_000_000;
-/// The most entries at the top of a directory that are looked at.
+/// The most entries that are read from one directory.
 const CHILDREN_MAX: usize = 1_000_000;
 
 /// The error for an object that is not there.
@@ -37,18 +37,20 @@ const CHILDREN_MAX: usize = 1_000_000;
 #[error("there is no such object")]
 pub(super) struct Missing;
 
+/// A client for the bucket or the directory that has the backups.
 pub struct Store {
     objects: Box<dyn ObjectStore>,
     root: Path,
-    /// The directory and this application's folder in it, if it is one.
+    /// The directory and the name of this application's folder in it, if the store is a directory.
     directory: Option<(PathBuf, String)>,
+    /// etcd's quota, for which a directory on etcd's own disk must leave room.
     quota_bytes: u64,
-    /// The way to the bucket, if it is one.
+    /// How the bucket is reached, if the store is a bucket.
     way: Option<s3::Way>,
 }
 
 impl Store {
-    /// Does not connect yet.
+    /// Creates the client for the store that the settings name, without connecting yet.
     pub fn open(settings: &Settings) -> Result<Store> {
         Ok(match &settings.location {
             Location::Directory(path) => Store {
@@ -70,7 +72,8 @@ impl Store {
         name.split('/').filter(|part| !part.is_empty()).fold(self.root.clone(), Path::join)
     }
 
-    /// Does this with the directory and this application's folder in it; `None` for a bucket.
+    /// Runs `work` on another thread with the store's directory and this application's folder in it. For a bucket it
+    /// returns `None` instead.
     async fn in_directory<T: Send + 'static>(
         &self,
         work: impl FnOnce(PathBuf, PathBuf) -> Result<T> + Send + 'static,
@@ -84,8 +87,8 @@ impl Store {
         tokio::time::timeout(PATIENCE, done).await.context("the directory does not answer")??.map(Some)
     }
 
-    /// Nothing else creates this application's folder, so nothing is written where a share has been unmounted. Only
-    /// root may open it.
+    /// Creates this application's folder, which only root may open, if the store is a directory. Nothing else creates
+    /// the folder, so nothing is written where a share has been unmounted.
     pub async fn create_folder(&self) -> Result<()> {
         let create = |directory: PathBuf, own| {
             files::make_missing_dir(own, 0o700)
@@ -94,12 +97,12 @@ impl Store {
         self.in_directory(create).await.map(drop)
     }
 
-    /// Whether it is a directory on which nothing is mounted, so that a share may be missing there.
+    /// Whether the store is a directory on which nothing is mounted, so that a share may be missing there.
     pub async fn may_be_unmounted(&self) -> Result<bool> {
         Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
     }
 
-    /// A directory must have this application's folder, and room for this many bytes.
+    /// Fails if the store is a directory that lacks this application's folder, or room for this many bytes.
     async fn prepare(&self, bytes: u64) -> Result<()> {
         let quota_bytes = self.quota_bytes;
         let check = move |directory: PathBuf, own: PathBuf| {
@@ -154,7 +157,7 @@ impl Store {
         read.await.with_context(|| format!("cannot read {name}"))
     }
 
-    /// An object, or about `limit` bytes of a longer one.
+    /// Reads a whole object, or about the first `limit` bytes of a longer one.
     pub async fn beginning(&self, name: &str, limit: u64) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         let take = |part: &[u8]| {
@@ -228,7 +231,7 @@ impl Store {
         Ok((folders, objects))
     }
 
-    /// An object that is gone already is no error.
+    /// Deletes an object. One that is gone already is no error.
     pub async fn delete(&self, name: &str) -> Result<()> {
         let deleted = async {
             match self.objects.delete(&self.path(name)).await {
@@ -284,12 +287,13 @@ impl Store {
         }
     }
 
-    /// One call, with a time limit and an error that fits into a status.
+    /// Awaits one call to the store, with a time limit and an error that fits into a status.
     async fn ask<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
         self.ask_since(Instant::now(), call).await
     }
 
-    /// The same for one of several calls that share a time limit: a store may answer drop by drop.
+    /// Awaits one of several calls that share a time limit from `begun` on, since a store may answer drop by drop. The
+    /// error fits into a status.
     async fn ask_since<T>(
         &self,
         begun: Instant,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::thread::{self, JoinHandle};
 
-/// Bytes of a block.
+/// The size of a block before compression, in bytes.
 const BLOCK: usize = 1 << 20;
 /// The most blocks that are compressed at a time. More would only take processors from etcd.
 const AT_ONCE: usize = 3;
@@ -23,19 +23,19 @@ pub struct Packer<W> {
 }
 
 impl<W: Write> Packer<W> {
-    /// One that has been given nothing yet.
+    /// A packer that compresses each block with `pack`, and writes the results to `to`.
     pub fn new(to: W, pack: Pack) -> Packer<W> {
         Packer { to, pack, block: Vec::new(), busy: VecDeque::new() }
     }
 
-    /// Writes the rest.
+    /// Writes the remaining blocks, and returns the writer.
     pub fn finish(mut self) -> io::Result<W> {
         let last = (self.pack)(&self.block)?;
         self.write_until(0)?;
         self.to.write_all(&last).map(|()| self.to)
     }
 
-    /// Writes blocks until only this many are left.
+    /// Waits for the oldest blocks and writes them, until only `left` are still being compressed.
     fn write_until(&mut self, left: usize) -> io::Result<()> {
         for block in self.busy.drain(..self.busy.len().saturating_sub(left)) {
             self.to.write_all(&block.join().map_err(|_| io::Error::other("cannot compress"))??)?;

@@ -1,14 +1,14 @@
-//! Keeps other programs' names from failing a list: the library refuses a whole answer for one name that it would not
-//! have written, such as one with a line break or with two slashes.
+//! Keeps other programs' names from failing a listing: the library refuses a whole answer for one name that it would
+//! not have written, such as one with a line break or with two slashes.
 
 use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt as _, Limited};
 use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
 
-/// Bytes. An answer has a thousand names of up to a kilobyte each.
+/// The most bytes of an answer, which has a thousand names of up to a kilobyte each.
 const ANSWER_MAX: usize = 8 << 20;
 
-/// An HTTP client that takes such names out of the answers.
+/// An HTTP client that takes the names that the library would refuse out of the answers to listings.
 #[derive(Debug)]
 pub(super) struct Sifting(pub reqwest::Client);
 

@@ -25,12 +25,12 @@ const CONNECTING: Duration = Duration::from_secs(5);
 /// How the bucket is reached, for errors.
 pub(super) struct Way {
     endpoint: String,
-    /// Without its password.
+    /// The proxy's host and port, without its password.
     proxy: Option<String>,
 }
 
 impl Way {
-    /// The library's deepest cause in words that name the address and the option to correct.
+    /// Puts the library's deepest cause of an error into words that name the address and the option to correct.
     pub fn explain(&self, cause: &str) -> String {
         let field = |name| cause.split_once(&format!("<{name}>"))?.1.split('<').next();
         let says =
@@ -134,12 +134,13 @@ impl HttpConnector for Connector {
     }
 }
 
-/// The machine's authorities and those of the relation. A server may also show one of the latter itself, as with
+/// Trusts the machine's authorities and those of the relation. A server may also show one of the latter itself, as with
 /// curl: `openssl req -x509` marks its certificate as a CA, which rustls refuses from a server.
 #[derive(Debug)]
 struct Trust {
     given: Vec<CertificateDer<'static>>,
-    /// A machine without authorities can still use plain HTTP.
+    /// The standard verifier. Its error is kept for later, since a machine without authorities can still use plain
+    /// HTTP.
     usual: Result<Verifier, Error>,
     provider: Arc<CryptoProvider>,
 }
