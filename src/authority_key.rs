@@ -1,7 +1,7 @@
-//! Where the key of the internal server CA is kept.
+//! Where the key of the internal CA is kept.
 //!
-//! It is in a secret owned by the application, which is read only to sign something. Juju 2.9 has no secrets: there
-//! it is in the application's peer databag. Until Juju has stored it, it is in the leader's draft.
+//! The key is in a secret owned by the application, which is read only to sign something. Juju 2.9 has no secrets:
+//! there the key is in the application's peer databag. Until Juju has stored the key, it is in the leader's draft.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::relations::certificates::Pair;
 use crate::tls;
 use crate::world::World;
 
-/// The secret's label. Its content: the certificate and the key.
+/// The label of the secret, which has the CA's certificate and its key.
 const LABEL: &str = "certificate-authority";
 const SECRET_CERTIFICATE: &str = "certificate";
 const SECRET_KEY: &str = "key";
 /// What an operator can do if the authority's key is lost.
 const REPLACE: &str = "to replace the authority, relate another one and set certificate_authority=relation; setting it to internal again creates a new one";
 
-/// The authority with its key, for a unit that has something to sign.
+/// The internal CA with its key, for a unit that has something to sign.
 pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
     let record = &world.peers.authority;
     if let Some(draft) = &world.host.draft
@@ -45,7 +45,8 @@ pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
     Ok(Pair { certificate: certificate.clone(), key })
 }
 
-/// Stores the key in Juju. If Juju has secrets, the databag gets no key; returns what to write there.
+/// Stores the CA's key in a Juju secret. If Juju has no secrets, returns the key instead, for the caller to write to
+/// the databag.
 pub(crate) async fn keep(ca: &Pair, world: &World, tools: &Tools) -> Result<Option<String>> {
     if !world.juju.version.has_secrets() {
         return Ok(Some(ca.key.clone()));
@@ -58,7 +59,7 @@ pub(crate) async fn keep(ca: &Pair, world: &World, tools: &Tools) -> Result<Opti
     Ok(None)
 }
 
-/// Deletes the key from Juju, when nobody trusts its authority any more.
+/// Removes the secret with the CA's key. This is for when nobody trusts the internal CA any more.
 pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
     if world.juju.version.has_secrets()
         && let Some(id) = tools.secret_id(LABEL).await.context("cannot look up the authority's secret")?

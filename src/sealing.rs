@@ -1,7 +1,7 @@
-//! Keeps private keys out of sight in the application's peer databag: where Juju has secrets, every value with such
-//! a key is encrypted with one that is in a secret of the application.
+//! Keeps private keys out of sight in the application's peer databag. Where Juju has secrets, every value with a
+//! private key is sealed: encrypted with the sealing key, which is in a secret of the application.
 //!
-//! Values in the secret itself would need a revision for each change and a call in each hook. This key never
+//! Values in the secret itself would need a revision for each change and a call in each hook. The sealing key never
 //! changes, so each unit reads it once and keeps a copy.
 
 use std::collections::BTreeSet;
@@ -20,13 +20,14 @@ use crate::world::World;
 
 const LABEL: &str = "sealing-key";
 const FIELD: &str = "key";
-/// The nonce and the encrypted value follow, in base64.
+/// The prefix of a sealed value. The nonce and the encrypted value follow, in base64.
 const SEALED: &str = "sealed:";
 
 /// The key that this run has found or put in Juju: not every Juju shows a secret before its hook has ended.
 static STORED: OnceLock<String> = OnceLock::new();
 
-/// The open copy of the ledger has no key, whatever a consumer has put into it.
+/// Whether this value of the databag has a private key. The open copy of the access list never counts, whatever text a
+/// consumer has put into it.
 fn is_private(name: &str, value: &str) -> bool {
     value.contains("PRIVATE KEY") && name != access::OPEN_KEY
 }
@@ -56,20 +57,21 @@ pub(crate) async fn open(bag: &mut Databag, tools: &Tools) -> Result<()> {
     Ok(())
 }
 
+/// The sealing key from the Juju secret; `None` if there is no such secret.
 async fn stored(tools: &Tools) -> Result<Option<String>> {
     let secret = tools.secret_get(LABEL).await.with_context(|| format!("cannot read the secret {LABEL}"))?;
     Ok(secret.and_then(|mut content| content.remove(FIELD)))
 }
 
-/// Without the copy, the next hook asks Juju again.
+/// Keeps a copy of the sealing key on this machine. A failure is harmless: the next hook asks Juju again.
 fn keep_copy(key: &str) {
     if let Err(error) = StateFile::SealingKey.write_text(key) {
         tracing::debug!(%error, "could not keep a copy of the sealing key");
     }
 }
 
-/// Writes to the application's peer databag. Until every member runs this charm, only the ledger is sealed:
-/// earlier revisions read the rest.
+/// Writes to the application's peer databag, and seals the values with private keys. Until every member runs this
+/// charm, only the access list is sealed, since earlier revisions read the other values.
 pub(crate) async fn write(world: &World, changes: &Changes, tools: &Tools) -> Result<()> {
     let Some(relation) = world.peers.relation.as_ref().filter(|_| !changes.is_empty()) else { return Ok(()) };
     let may_seal = |name: &str| {
@@ -84,7 +86,8 @@ pub(crate) async fn write(world: &World, changes: &Changes, tools: &Tools) -> Re
     Ok(tools.relation_set_app(relation, &changes).await?)
 }
 
-/// If the secret has been lost, this unit's copy takes its place.
+/// The key to seal with. If Juju has no secret with it, this adds one: with this unit's copy if the secret was lost,
+/// and otherwise with a new key.
 async fn key(tools: &Tools) -> Result<&'static str> {
     if let Some(key) = STORED.get() {
         return Ok(key);
@@ -110,6 +113,7 @@ fn cipher(key: &str) -> Option<LessSafeKey> {
     Some(LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &STANDARD.decode(key).ok()?).ok()?))
 }
 
+/// Encrypts `text` so that it opens only with this key and under this `name` in the databag.
 fn sealed(key: &str, name: &str, text: &str) -> Option<String> {
     let (nonce, mut bytes) =
         (generate::<[u8; NONCE_LEN]>(&SystemRandom::new()).ok()?.expose(), Vec::from(text));

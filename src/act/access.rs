@@ -20,14 +20,15 @@ use crate::state::{self, StateFile};
 use crate::tls;
 use crate::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
 
+/// Creates a generation of the member CA and the client CA, and keeps it as a draft in this unit's record.
 pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {
     let draft =
         Some(CaDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
     StateFile::PortTrust.write_record(&PortTrustRecord { draft, ..world.host.port_trust.record.clone() })
 }
 
-/// The mark for the restart comes first, and the record last: etcd's configuration names the files only once the
-/// record says that they are there.
+/// Writes the revocation list, the trust files and this unit's certificates. The mark for the restart comes first, and
+/// the record last: etcd's configuration names the files only once the record says that they are there.
 pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Result<()> {
     if change.restart {
         mark_restart(world)?;
@@ -47,7 +48,8 @@ pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Resul
     StateFile::PortTrust.write_record(&change.record)
 }
 
-/// The copy comes first, since systemd puts that in the place of a list that differs.
+/// Writes the revocation list and the charm's copy of it. The copy comes first, since systemd replaces a list that
+/// differs from the copy.
 pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
     let list = tls::revocation_list(serials)?;
     for path in [state::scratch("revoked.crl")?, REVOKED.into()] {

@@ -1,4 +1,4 @@
-//! `list-clients` and `revoke-client`: who has credentials, and their end.
+//! `list-clients` and `revoke-client`: show who has credentials, and end a client's access.
 
 use anyhow::{Context as _, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,7 @@ pub(super) fn list(world: &World) -> Report {
     Report::of(results)
 }
 
+/// One line of `list-clients`: the client's name, its kind, its rights, and when its certificate ends.
 fn line(world: &World, handle: &str, grant: &Grant) -> String {
     let rights = match &grant.confined {
         None => "not confined".to_owned(),
@@ -42,6 +43,7 @@ fn line(world: &World, handle: &str, grant: &Grant) -> String {
     format!("{handle}: {}, {rights}{}{user}", grant.holder, end.unwrap_or_default())
 }
 
+/// The date on which this certificate expires, in UTC.
 pub(super) fn last_day(leaf: &tls::Certificate) -> Option<String> {
     Some(time::OffsetDateTime::from_unix_timestamp(leaf.not_after_s).ok()?.date().to_string())
 }
@@ -55,7 +57,7 @@ pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Resu
     ])))
 }
 
-/// Takes effect when the action ends.
+/// Writes the access list to the peer databag. Juju applies that when the action ends.
 pub(super) async fn record(world: &World, access: &AccessList, tools: &Tools) -> Result<()> {
     let written = sealing::write(world, &access.write(), tools).await;
     written.context("cannot record it in Juju; run the action again on the leader")

@@ -11,7 +11,8 @@ use crate::servers::Servers;
 use crate::tls::{self, Certificate};
 use crate::world::{Host, PortTrust, PortTrustRecord, Reading, World};
 
-/// A file that cannot be read is written again like a missing one.
+/// Reads the port trust files, if the record says that they are in use. A file that cannot be read counts as missing,
+/// so it is written again.
 pub(super) fn port_trust(record: PortTrustRecord) -> PortTrust {
     if record.trust.is_empty() {
         return PortTrust { record, ..PortTrust::default() };
@@ -31,8 +32,9 @@ pub(super) fn port_trust(record: PortTrustRecord) -> PortTrust {
     }
 }
 
-/// Each question is an entry in etcd's log. Without `by_role` the first one settles that the cluster has no roles of
-/// the charm's, which a restore or a lost hook may have left.
+/// etcd's users and roles, which only the leader asks for. Each question is an entry in etcd's log. So without
+/// `client_access=by_role` the first one is the only one, unless it finds roles of the charm's, which a restore or a
+/// lost hook may have left.
 pub(super) async fn users(w: &World) -> Reading<Users> {
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
     let may_ask =
@@ -43,7 +45,8 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
     ask_users(&Servers::voters(w), &w.host, by_role).await.into()
 }
 
-/// `in_any_case`: also if there are no roles of the charm's.
+/// Asks a voter for the users and the charm's roles. If the charm has no roles there, the result is empty, unless the
+/// users are wanted `in_any_case`.
 pub(crate) async fn ask_users(servers: &Servers, host: &Host, in_any_case: bool) -> Result<Users> {
     let client =
         servers.any_voter(&host.client_credentials().context("this unit has no certificates")?).await?;

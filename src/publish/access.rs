@@ -1,4 +1,4 @@
-//! The leader performs its last steps, and writes the ledger.
+//! The leader performs its last steps, and writes the access list.
 
 use anyhow::{Context as _, Result};
 
@@ -10,9 +10,11 @@ use crate::step::LastStep;
 use crate::world::World;
 use crate::{issuing, sealing};
 
-/// Afterwards the world has the ledger that the databag will have, since the leader gets no hook for its own writes.
-/// Private keys that an earlier revision has left in the open are sealed on the way. Returns which consumer could not
-/// be answered, and why: that must not hold up a revocation.
+/// Signs and answers what the grants need, and writes the access list. Afterwards `world` has the list that the databag
+/// will have, since the leader gets no hook for its own writes. Private keys that an earlier revision has left in the
+/// open are sealed on the way.
+///
+/// Returns which consumer could not be answered, and why. That is no error, since it must not hold up a revocation.
 pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<String>> {
     let mut access = grants::current(world);
     if access.authorities.is_none() || !world.writes_for_application() {

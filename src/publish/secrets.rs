@@ -14,7 +14,8 @@ use crate::tls;
 /// How many notes are kept. One hook answers at most 100 requests, and removes two secrets for each that has ended.
 const NOTES_MAX: usize = 400;
 
-/// Notes a new request, or forgets one that is noted. Returns whether it is new.
+/// Whether this request to Juju is not noted yet. A new request is noted; a noted one is forgotten, so that the next
+/// attempt counts as the first again.
 fn is_first_attempt(request: String) -> Result<bool> {
     let mut all: Vec<String> = StateFile::SecretRequests.record()?.unwrap_or_default();
     let count = all.len();
@@ -25,18 +26,18 @@ fn is_first_attempt(request: String) -> Result<bool> {
     StateFile::SecretRequests.write_record(&all).map(|()| is_first)
 }
 
-/// A granted request.
+/// A granted request on `etcd-client`.
 pub(super) struct Request<'a> {
     /// The key of its grant.
     pub key: &'a str,
     pub grant: &'a Grant,
     pub relation: &'a RelationId,
-    /// The ledger's, which tells this grant from an ended one with the same key.
+    /// The epoch of the access list, which tells this grant from an ended one with the same key.
     pub epoch: u64,
 }
 
-/// Writes the two secrets. A request keeps them, since consumers take new ones for a new user. If a first answer
-/// fails, it leaves none behind.
+/// Writes the two secrets that answer a request. A request keeps the same secrets, since consumers take new ones to
+/// mean a new user. If a first answer fails, it leaves no secrets behind.
 pub(super) async fn answer(request: &Request<'_>, contents: &[Databag; 2], tools: &Tools) -> Result<Answer> {
     let before = request.grant.answer.as_ref();
     let mut secrets = before.map(|answer| answer.secrets.clone()).unwrap_or_default();
@@ -53,7 +54,8 @@ pub(super) async fn answer(request: &Request<'_>, contents: &[Databag; 2], tools
     Ok(Answer { secrets, digest: Answer::digest(contents) })
 }
 
-/// Up to 3.6 Juju keeps the secrets of a hook whose end it has refused, so they are found again by their labels.
+/// Creates the two secrets, puts their ids into `ids`, and lets the relation read them. Up to 3.6 Juju keeps the
+/// secrets of a hook whose end it has refused, so they are found again by their labels.
 async fn share(
     request: &Request<'_>,
     contents: &[Databag; 2],
@@ -64,7 +66,7 @@ async fn share(
         let label = format!("etcd-client.{:.16}.{kind}", tls::serial_for(request.key));
         *id = tools.secret_put(&label, content).await?;
     }
-    // Not every Juju says so, and it may happen later in this hook.
+    // Not every Juju says that a relation is ending, and its removal may begin later in this hook.
     let is_ending = tools.is_broken(request.relation.endpoint(), &request.grant.owner).await.unwrap_or(false);
     ensure!(!is_ending, "its relation is being removed");
     ensure!(

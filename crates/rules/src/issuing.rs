@@ -1,7 +1,7 @@
-//! Creates the application's own CAs, and signs with them.
+//! Creates the internal CA, the member CA and the client CA, and signs with them.
 //!
-//! What the internal server CA signs lasts a year. What the member CA and the client CA sign can be revoked, so all
-//! but a person's certificates last as long as their CA: no renewal can be missed, and none restarts a client.
+//! What the internal CA signs lasts a year. What the member CA and the client CA sign can be revoked, so all but a
+//! person's certificates last as long as their CA: no renewal can be missed, and none restarts a client.
 
 use anyhow::{Context as _, Result};
 
@@ -13,13 +13,13 @@ use crate::relations::port_trust::{OF_CLIENTS, OF_MEMBERS};
 use crate::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 use crate::world::{Identity, World};
 
-/// A CA is replaced after two thirds of this.
+/// The lifetime of a CA, in days. It is replaced after two thirds of that.
 const CA_DAYS: i64 = 3650;
-/// A certificate of the server CA is renewed after two thirds of this.
+/// The lifetime of a certificate of the internal CA, in days. It is renewed after two thirds of that.
 const LEAF_DAYS: i64 = 365;
-/// The server CA and its certificates are valid from this long before they are signed, since machines' clocks differ.
+/// For how many seconds the internal CA and its certificates are backdated, since machines' clocks differ.
 const BEFORE_S: i64 = 3600;
-/// The member CA and the client CA are valid from this long before, so that no clock is too far behind for them.
+/// For how many seconds the member CA and the client CA are backdated, so that no clock is too far behind for them.
 const LONG_BEFORE_S: i64 = 30 * DAY_S;
 
 fn validity(now_s: u64, before_s: i64, days: i64) -> Validity {
@@ -27,7 +27,7 @@ fn validity(now_s: u64, before_s: i64, days: i64) -> Validity {
     Validity { not_before_s: now_s - before_s, not_after_s: now_s.saturating_add(days * DAY_S) }
 }
 
-/// Each CA has a random part in its name, so that two of them in one trust store are never confused.
+/// The random part of a CA's name, which keeps two CAs in one trust store from being confused.
 fn random() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
@@ -43,14 +43,14 @@ fn sign(ca: &Pair, name: &str, sans: &[String], validity: Validity, serial: Opti
     Ok(Pair { certificate: signed.with_context(|| format!("cannot sign for {name}"))?, key: request.key_pem })
 }
 
-/// A new internal server CA, with its shared client pair.
+/// A new internal CA, with its shared client pair.
 pub fn server_ca(application: &str, now_s: u64) -> Result<Draft> {
     let name = format!("{application:.40} CA {:.8}", random());
     let ca = create(&name, validity(now_s, BEFORE_S, CA_DAYS))?;
     Ok(Draft { client: yearly_client(&ca, SHARED_NAME, now_s)?, certificate: ca.certificate, key: ca.key })
 }
 
-/// A client's pair from the internal server CA.
+/// A client's pair from the internal CA, which lasts a year.
 pub fn yearly_client(ca: &Pair, name: &str, now_s: u64) -> Result<Pair> {
     sign(ca, name, &[], validity(now_s, BEFORE_S, LEAF_DAYS), None)
 }
@@ -82,8 +82,9 @@ pub fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
     sign(ca, name, &[], lifetime(ca, until_s)?, None)
 }
 
-/// This unit's pairs as a member and as a client. The first has the names of its server certificate. The second is
-/// etcd's user `root`, which exists whenever users and roles are on, so nothing in the data can lock the charm out.
+/// This unit's pairs as a member and as a client. If the unit signs them itself, the first has the names of its server
+/// certificate, and the second is for etcd's user `root`. That user exists whenever users and roles are on, so nothing
+/// in the data can lock the charm out.
 pub fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
     let signed = w.host.credentials.as_ref().context("this unit has no server certificate")?;
     let Identity::Own(Authorities { members, clients }) = identity else {

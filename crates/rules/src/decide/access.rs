@@ -1,6 +1,6 @@
 //! Who gets in, and what each may do. The peer port trusts only the member CA, and with `client_authority=own` the
-//! client port only that and the client CA. [`certificates`](super::certificates) covers the server CA, by which
-//! clients know the servers.
+//! client port's only CAs are the member CA and the client CA. [`certificates`](super::certificates) covers the server
+//! CA, by which clients know the servers.
 
 pub mod grants;
 pub(crate) mod handed;
@@ -18,7 +18,7 @@ use crate::reason::Warning;
 use crate::step::StepKind;
 use crate::world::World;
 
-/// What the operator has to know.
+/// The first warning about access that the operator has to see: a failed step, or something that is held up.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let steps =
         [StepKind::MakeGeneration, StepKind::WritePortTrust, StepKind::WriteRevoked, StepKind::ChangeUsers];

@@ -3,7 +3,7 @@
 
 use crate::world::World;
 
-/// When a delay has begun (Unix time, in seconds).
+/// A delay, given by the time at which it began (Unix time, in seconds).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Delay {
     pub since_s: u64,
@@ -16,12 +16,13 @@ impl Delay {
         since_s.filter(|since_s| *since_s <= w.now_s).map(|since_s| Delay { since_s })
     }
 
-    /// One that begins with this hook.
+    /// A delay that begins with this hook.
     pub fn from_now(w: &World) -> Delay {
         Delay { since_s: w.now_s }
     }
 
-    /// When it ends. While the options are invalid, it is unknown how much time clients get.
+    /// When the delay ends (Unix time, in seconds). While the options are invalid its length is unknown, so it does not
+    /// end.
     pub fn ends_s(self, w: &World) -> u64 {
         self.since_s.saturating_add(w.options.as_ref().map_or(u64::MAX, |options| options.ca_change_delay_s))
     }

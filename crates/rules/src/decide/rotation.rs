@@ -15,12 +15,13 @@ use crate::tls::Bundle;
 use crate::world::naming::called;
 use crate::world::{Peer, World};
 
-/// A set of CAs, of which each unit publishes two.
+/// A set of CAs. Each unit publishes two such sets: what it trusts, and what it needs.
 pub(crate) trait Cas: Sized {
     /// What a unit's running server trusts, if the unit has said so.
     fn trusted(peer: &Peer) -> Option<&Self>;
-    /// What a unit needs all members to trust, likewise.
+    /// What a unit needs all members to trust, if the unit has said so.
     fn needed(peer: &Peer) -> Option<&Self>;
+    /// The union of both sets.
     fn with(&self, more: &Self) -> Self;
     fn includes(&self, other: &Self) -> bool;
 }
@@ -57,15 +58,17 @@ impl Cas for Trust {
     }
 }
 
-/// Rule 1: what this unit needs, with what the others do.
+/// Rule 1: the CAs to trust, which are `own` together with those that any other unit needs.
 pub(crate) fn needed<T: Cas>(w: &World, own: T) -> T {
     w.peers.existing().filter_map(|(_, peer)| T::needed(peer)).fold(own, |all, more| all.with(more))
 }
 
+/// Whether `peer` has said that its server trusts all of these CAs.
 pub(crate) fn trusts<T: Cas>(peer: &Peer, cas: &T) -> bool {
     T::trusted(peer).is_some_and(|trusted| trusted.includes(cas))
 }
 
+/// Whether `peer` has said what it needs, and needs no CA but these.
 pub(crate) fn needs_only<T: Cas>(peer: &Peer, cas: &T) -> bool {
     T::needed(peer).is_some_and(|needed| cas.includes(needed))
 }
@@ -80,12 +83,14 @@ pub(crate) fn who_needs_more<T: Cas>(w: &World, cas: &T) -> Option<String> {
     who_does_not(w, |peer| needs_only(peer, cas))
 }
 
-/// A unit reports its CAs once it has certificates; one whose databag cannot be read may have some.
+/// Whether `peer` may have certificates. A unit publishes its CAs once it has some, and one whose databag cannot be
+/// read may have some too.
 pub(crate) fn may_have_certificates(peer: &Peer) -> bool {
     peer.unread.is_some() || peer.trust != UnitTrust::default()
 }
 
-/// The first member that is not known to do this. Unless a quorum confirms the members, none is known to.
+/// The name of the first other member, or joining unit, for which `does` is not known to hold; `None` if it holds for
+/// all. Unless a quorum confirms the members, the answer is "a quorum".
 pub(crate) fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<String> {
     let Some(members) = w.members() else { return Some("a quorum".to_owned()) };
     let is_known = |member: &Member| {
@@ -95,7 +100,7 @@ pub(crate) fn who_does_not(w: &World, does: impl Fn(&Peer) -> bool) -> Option<St
     if let Some(member) = members.iter().find(|member| !is_known(member)) {
         return Some(called(w, member));
     }
-    // It is about to become a member, and already has its certificates.
+    // A unit that is about to become a member counts too, once it has its certificates.
     let mut joining = w.peers.existing().filter(|(_, peer)| may_have_certificates(peer));
     joining.find(|(_, peer)| !does(peer)).map(|(unit, _)| unit.member_name())
 }

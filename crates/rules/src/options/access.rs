@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::typed;
 
-/// The keys below this are the charm's own.
+/// The prefix of the charm's own keys in etcd, and of the names of its roles.
 pub const OWN_KEYS: &str = "etcd-charm/";
 
 /// `client_authority`, `client_access` and `client_prefixes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Whether only the client CA signs for clients; `None`: as it is.
+    /// Whether only the client CA signs for clients; `None` if the option is not set, which leaves that as it is.
     pub is_own: Option<bool>,
     /// The charm keeps etcd's users and roles.
     pub by_role: bool,
@@ -18,22 +18,24 @@ pub struct Access {
     pub prefixes: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// As a name, everybody who is not named; as a prefix, all keys.
+/// The wildcard in `client_prefixes`. As a name it means everybody who is not named; as a prefix, all keys.
 pub const ALL: &str = "*";
 
 impl Access {
-    /// The prefixes to which a client with these names is confined, if it is.
+    /// The prefixes to which a client with these names is confined; `None` if it is not confined. The first name that
+    /// has an entry counts, and otherwise the entry for `*`.
     pub fn prefixes_of<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Option<&BTreeSet<String>> {
         let own = names.into_iter().find_map(|name| self.prefixes.get(name));
         own.or(self.prefixes.get(ALL)).filter(|prefixes| !prefixes.contains(ALL))
     }
 }
 
-/// Whether some key begins with both.
+/// Whether two prefixes overlap, so that some key begins with both.
 pub fn overlap(one: &str, other: &str) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
 
+/// Parses `client_prefixes` into the prefixes for each name.
 pub(super) fn prefixes(text: &str) -> Result<BTreeMap<String, BTreeSet<String>>, String> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for item in typed::items(text) {

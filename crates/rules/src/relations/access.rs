@@ -1,5 +1,5 @@
-//! The ledger in the application's peer databag: the member CA and the client CA, who has been given
-//! access, and whose access has ended. It is not in etcd, so no restore sets it back.
+//! The access list in the application's peer databag: the member CA and the client CA, who has been given access, and
+//! whose access has ended. The list is not in etcd, so no restore sets it back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,20 +13,20 @@ use crate::etcd::ClusterId;
 use crate::juju::Databag;
 use crate::tls::{Certificate, shows_only};
 
-/// Its key.
+/// The databag key of the access list.
 pub const KEY: &str = "access";
-/// The key of a copy without private keys. That is not encrypted, so it outlasts the loss of the Juju secret.
+/// The databag key of a copy without private keys. The copy is not sealed, so it outlasts the loss of the Juju secret.
 pub const OPEN_KEY: &str = "access-without-keys";
 
-/// The key of a grant that another has replaced begins with this, and goes on with that one's key.
+/// The prefix of the key of an earlier grant, one that another has replaced. The key of that other grant follows.
 const EARLIER: &str = "earlier ";
 
-/// The key of the grant that the one with this key has replaced.
+/// The key under which the predecessor of the grant with this key is kept.
 pub fn earlier(key: &str) -> String {
     format!("{EARLIER}{key}")
 }
 
-/// The key of the grant that has replaced the one with this key, if any has.
+/// For the key of an earlier grant, the key of the grant that has replaced it; `None` for any other key.
 pub fn successor(key: &str) -> Option<&str> {
     key.strip_prefix(EARLIER)
 }
@@ -34,14 +34,14 @@ pub fn successor(key: &str) -> Option<&str> {
 /// One generation of the member CA and the client CA, with their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
-    /// Signs for members, and for proxies, which ask the peer port.
+    /// The member CA. It signs for members, and for proxies, which connect to the peer port.
     pub members: Pair,
-    /// Signs for clients.
+    /// The client CA. It signs for clients.
     pub clients: Pair,
 }
 
 impl Authorities {
-    /// What ports trust of them.
+    /// This generation as the ports trust it: the two certificates, without their keys.
     pub fn anchor(&self) -> Anchor {
         let (members, clients) = (self.members.certificate.clone(), self.clients.certificate.clone());
         let name = Certificate::leaf(&members).and_then(|ca| ca.common_name).unwrap_or_default();
@@ -49,7 +49,7 @@ impl Authorities {
     }
 }
 
-/// The whole ledger.
+/// The whole access list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct AccessList {
@@ -57,15 +57,17 @@ pub struct AccessList {
     pub authorities: Option<Authorities>,
     /// Every member has trusted a member CA, so new units start with it.
     pub is_in_use: bool,
-    /// Only the client CA signs for clients, or will.
+    /// Only the client CA signs for clients, or will once the client port has dropped the server CA.
     pub has_own_clients: bool,
-    /// The client port has not closed yet, so the option that closes it can still be taken back.
+    /// The client port is to drop the server CA but has not done so on all members, so resetting `client_authority`
+    /// still takes that back.
     pub is_closing: bool,
     /// Who has access, by a key that is unique to the holder.
     pub grants: BTreeMap<String, Grant>,
     /// Serial numbers of the certificates of grants that have ended.
     pub revoked: BTreeSet<String>,
-    /// The same for requests on `etcd-client`. They are kept apart, since those consumers choose their serial numbers.
+    /// Serial numbers of the certificates of ended grants on `etcd-client`. They are kept apart from `revoked`, since
+    /// those consumers choose their own serial numbers.
     pub withdrawn: BTreeSet<String>,
     /// Grows whenever open connections have to end; each member then restarts.
     pub epoch: u64,
@@ -79,19 +81,19 @@ pub struct AccessList {
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Holder {
-    /// A relation on that endpoint, by its tag.
+    /// A relation on `db`. The grant's key is the relation's tag.
     Db,
-    /// The same.
+    /// A relation on `proxy`. The grant's key is the relation's tag.
     Proxy,
-    /// The same.
+    /// A relation on `prometheus`. The grant's key is the relation's tag.
     Prometheus,
-    /// One request on that endpoint, by the relation's tag and the request's id.
+    /// One request on `etcd-client`. The grant's key has the relation's tag and the request's id.
     EtcdClient,
     /// Somebody who was named in an action.
     Person,
-    /// Everybody who was not.
+    /// Everybody who uses the shared pair, which an action hands out when it is given no name.
     Shared,
-    /// A unit of this application, by its name.
+    /// A unit of this application. The grant's key is the unit's name.
     Unit,
 }
 
@@ -99,32 +101,32 @@ pub enum Holder {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Grant {
-    /// Whom it is for.
+    /// The kind of holder that the grant is for.
     pub holder: Holder,
-    /// The common name of its certificates, which is its user in etcd.
+    /// The common name of the holder's certificates, which is also its user in etcd.
     pub name: String,
-    /// The name by which `client_prefixes` confines it.
+    /// The related application or the person, by whose name `client_prefixes` confines the grant; otherwise empty.
     pub owner: String,
-    /// Its newest certificate, unless that comes from the server CA.
+    /// The holder's current certificate, PEM, unless that comes from the server CA.
     pub certificate: Option<String>,
-    /// The key for it, if units hand that out.
+    /// The private key of that certificate, if units hand it out.
     pub key: Option<String>,
-    /// Of every certificate that it has had.
+    /// The serial numbers of all certificates that the holder has had under this grant.
     pub serials: BTreeSet<String>,
-    /// The prefix that it has requested on `etcd-client`.
+    /// The prefix that the holder has requested on `etcd-client`.
     pub prefix: Option<String>,
     /// An entry of `client_prefixes` has allowed that prefix.
     #[serde(default)]
     pub is_allowed: bool,
     /// The secrets with which that request was answered.
     pub answer: Option<Answer>,
-    /// The prefixes to which etcd was last seen to confine it, and in which cluster.
+    /// The cluster in which etcd was last seen to confine the holder, and the prefixes; `None` if it is not confined.
     pub confined: Option<(ClusterId, BTreeSet<String>)>,
     /// Of an earlier grant: since when its holder can use the new one on every member (Unix time, in seconds).
     #[serde(default)]
     pub told_s: Option<u64>,
-    /// Of a person: for each generation, a certificate that it has issued to her and that lasts at least as long as
-    /// the others.
+    /// Of a person's grant: for each generation, the certificate that lasts longest of those that it has issued to that
+    /// person.
     #[serde(default)]
     pub longest: BTreeMap<String, String>,
 }
@@ -134,7 +136,7 @@ shows_only!(Grant, name);
 /// The secrets for a request on `etcd-client`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The ids of those for the user and for TLS.
+    /// The ids of the two secrets: first the one for the user, then the one for TLS.
     pub secrets: [String; 2],
     /// A digest of their content.
     pub digest: String,
@@ -148,7 +150,7 @@ impl Answer {
 }
 
 impl Grant {
-    /// One without a certificate.
+    /// A grant that has no certificate yet.
     pub fn new(holder: Holder, name: &str, owner: &str) -> Grant {
         let (name, owner, serials) = (name.to_owned(), owner.to_owned(), BTreeSet::new());
         Grant {
@@ -167,8 +169,8 @@ impl Grant {
         }
     }
 
-    /// What the actions call it, given its key. A relation from the time of the Python charm shares its user with
-    /// others, so it goes by the name that a new relation would have.
+    /// The name by which the actions know the grant with this key. A relation from the time of the Python charm shares
+    /// its user with others, so it goes by the name that a new relation would have.
     pub fn handle(&self, key: &str) -> String {
         let is_of_relation = matches!(self.holder, Holder::Db | Holder::Proxy | Holder::Prometheus);
         if is_of_relation && !self.name.ends_with(key) {
@@ -178,17 +180,17 @@ impl Grant {
         }
     }
 
-    /// Its newest certificate, parsed.
+    /// The holder's current certificate, parsed.
     pub fn leaf(&self) -> Option<Certificate> {
         Certificate::leaf(self.certificate.as_ref()?)
     }
 
-    /// What units hand out.
+    /// The pair that units hand out, if the grant has both a certificate and its key.
     pub fn pair(&self) -> Option<Pair> {
         Some(Pair { certificate: self.certificate.clone()?, key: self.key.clone()? })
     }
 
-    /// Gives it another certificate; earlier ones stay valid.
+    /// Makes this the grant's current certificate; earlier ones stay valid.
     pub fn renew(&mut self, certificate: String, key: Option<String>) {
         (self.certificate, self.key) = (Some(certificate), key);
         self.serials.extend(self.leaf().map(|leaf| leaf.serial));
@@ -196,13 +198,14 @@ impl Grant {
 }
 
 impl AccessList {
-    /// From the application's databag. If only the open copy can be read, the leader creates new authorities.
+    /// Reads the access list from the application's databag. If only the copy without keys can be read, the list has no
+    /// authorities, and the leader creates new ones.
     pub fn read(bag: &Databag) -> AccessList {
         let read = |key: &str| serde_json::from_str(bag.get(key)?).ok();
         read(KEY).or_else(|| read(OPEN_KEY)).unwrap_or_default()
     }
 
-    /// To the application's databag.
+    /// The changes to the application's databag that store the access list and its copy without keys.
     pub fn write(&self) -> Changes {
         let mut open = AccessList { authorities: None, ..self.clone() };
         open.grants.values_mut().for_each(|grant| grant.key = None);
@@ -217,15 +220,16 @@ impl AccessList {
         self.end(&earlier(key));
         if let Some(grant) = self.grants.get_mut(key) {
             let serials = std::mem::take(&mut grant.serials);
-            // A leader of an earlier revision would refuse a request whose name another grant has.
+            // A leader with an earlier revision of the charm would refuse a request whose name another grant has.
             let name = format!("{} (earlier)", grant.handle(key));
             let copy = Grant { holder, name, key: None, answer: None, serials, ..grant.clone() };
             self.grants.insert(earlier(key), copy);
         }
     }
 
-    /// Ends a grant, and the earlier one. A removed unit has had all data anyway, and a client without keys has no watch, so no
-    /// member restarts to end their connections.
+    /// Ends a grant and its earlier grant, and has their certificates refused. The epoch grows, so that the members
+    /// restart and open connections end. That is not needed for a removed unit, which has had all data anyway, nor for
+    /// a client that may read no keys, which has no watch.
     pub fn end(&mut self, key: &str) {
         let Some(grant) = self.grants.remove(key) else { return };
         self.end(&earlier(key));
@@ -235,7 +239,8 @@ impl AccessList {
         ended.extend(grant.serials);
     }
 
-    /// Whether the server CA's certificates are not to be used for this holder.
+    /// Whether the leader signs pairs for this kind of holder with the member CA or the client CA, at the end of its
+    /// hooks. People get theirs from an action, units sign their own, and consumers on `etcd-client` bring theirs.
     pub fn issues_for(&self, holder: Holder) -> bool {
         match holder {
             Holder::Db | Holder::Prometheus | Holder::Shared => self.has_own_clients,

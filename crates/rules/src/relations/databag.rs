@@ -21,8 +21,8 @@ pub fn changes(current: &Databag, wanted: &Changes) -> Changes {
 /// What [`is_plain`] demands; the text continues "must ".
 pub const PLAIN: &str = "have at most 255 bytes and no control characters";
 
-/// Whether a related application's text may go into etcd's database, a file, the ledger and the results of actions.
-/// etcd dies of a key of more than 32 KiB.
+/// Whether a related application's text may go into etcd's database, a file, the access list and the results of
+/// actions. etcd dies of a key of more than 32 KiB.
 pub fn is_plain(text: &str) -> bool {
     text.len() <= 255 && !text.contains(char::is_control)
 }

@@ -24,19 +24,19 @@ pub(super) const ENDPOINT: Description = Description {
 /// The key of the certificate in the consumer's secret.
 pub const CERTIFICATE: &str = "mtls-cert";
 
-/// Each one costs two secrets, a user and a hook tool call.
+/// The most requests of one relation. Each costs two secrets, a user and a hook tool call.
 const WISHES_MAX: usize = 32;
 
 /// One request for a user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct Wish {
-    /// `None` in version 0, which has only one.
+    /// The id that the consumer has given the request; `None` in version 0, which has only one request.
     pub request_id: Option<String>,
     salt: Option<String>,
-    /// The prefix.
+    /// The prefix that the consumer wants.
     pub resource: String,
-    /// The secret with its certificate.
+    /// The id of the Juju secret with the consumer's certificate.
     pub secret_mtls: Option<String>,
 }
 
@@ -44,7 +44,7 @@ fn is_v1(bag: &Databag) -> bool {
     bag.get("version").is_some_and(|version| version == "v1")
 }
 
-/// From the consumer's databag, or why it cannot be read.
+/// The requests in the consumer's databag, or why they cannot be read. In version 1, those without an id are left out.
 pub fn wishes(bag: &Databag) -> Result<Vec<Wish>, String> {
     if !is_v1(bag) {
         let wish = |prefix: &String| Wish {
@@ -75,7 +75,8 @@ pub fn secrets(user: &str, urls: &[String], ca: &str) -> [Databag; 2] {
     [bag([("username", user), ("uris", &sorted(urls).join(","))]), bag([("tls", "true"), ("tls-ca", ca)])]
 }
 
-/// To the application's databag: the granted wishes of the consumer with the databag `theirs`, each with its secrets.
+/// The changes to the application's databag that answer the `granted` requests, each with the ids of its two secrets.
+/// `theirs` is the consumer's databag, which says in which version to answer.
 pub fn publish(
     theirs: &Databag,
     granted: &[(Wish, [String; 2])],

@@ -1,5 +1,5 @@
-//! What each unit's two ports trust and need, in its peer databag. From these alone every unit sees how far a move
-//! has got, whoever is leader and whatever died on the way.
+//! What each unit's two ports trust and need, in its peer databag. From these records alone every unit sees how far a
+//! change of CAs has got, whoever is leader and whatever died on the way.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ const KEY: &str = "gates";
 
 /// The beginning of the name of the member CA; the generation follows.
 pub const OF_MEMBERS: &str = "etcd members ";
-/// The same for the client CA.
+/// The beginning of the name of the client CA; the generation follows.
 pub const OF_CLIENTS: &str = "etcd clients ";
 
 /// Something that a port can trust.
@@ -22,16 +22,16 @@ pub enum Anchor {
     /// The peer port trusts the server CA.
     #[serde(rename = "signer-of-members")]
     ServerCaForMembers,
-    /// The client port does.
+    /// The client port trusts the server CA.
     #[serde(rename = "signer-of-clients")]
     ServerCaForClients,
     /// One generation of the member CA and the client CA.
     Own {
-        /// The end of both names.
+        /// The random id with which the names of both CAs end.
         generation: String,
-        /// Both ports trust this one, PEM.
+        /// The member CA, PEM. Both ports trust it.
         members: String,
-        /// Only the client port trusts this one, PEM.
+        /// The client CA, PEM. Only the client port trusts it.
         clients: String,
     },
     /// The client port trusts exactly this certificate, PEM.
@@ -45,7 +45,7 @@ impl Anchor {
     /// The server CA at both ports.
     pub const SERVER_CA: [Anchor; 2] = [Anchor::ServerCaForMembers, Anchor::ServerCaForClients];
 
-    /// Whether it is the generation that has issued this certificate.
+    /// Whether this anchor is the generation that the certificate names as its issuer.
     pub fn has_issued(&self, leaf: &Certificate) -> bool {
         matches!(self, Anchor::Own { generation: own, .. } if generation(leaf) == Some(own))
     }
@@ -57,38 +57,41 @@ pub fn generation(leaf: &Certificate) -> Option<&str> {
     name.strip_prefix(OF_MEMBERS).or_else(|| name.strip_prefix(OF_CLIENTS))
 }
 
-/// What one unit publishes. Empty until it has the files, and for units of an earlier charm.
+/// What one unit publishes about its port trust. It is empty until the unit has the files, and for units of an earlier
+/// charm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct UnitPortTrust {
-    /// What its running server trusts and will go on trusting; if none runs, what it will trust once started.
+    /// What the unit's running server trusts and will go on trusting; if none runs, what it will trust once started.
     pub trusted: Trust,
-    /// Its server may still trust more, until a restart.
+    /// A restart is due, until which the server may still trust more than `trusted`.
     pub is_restart_due: bool,
-    /// Which ports of its server trust the server CA only until that restart.
+    /// The ports at which the server trusts the server CA only until that restart.
     pub dropping: Trust,
-    /// What all members must trust for its sake, or for that of its clients.
+    /// What all members must trust for the sake of this unit or its clients.
     pub needed: Trust,
-    /// What its clients' certificates come from, or did a short while ago.
+    /// The CAs of the pairs that the unit hands to related applications, and of previous pairs that they may still use.
     pub handed: Trust,
-    /// Since when they have had newer ones (Unix time, in seconds, by that unit's clock).
+    /// Since when those applications have had their new pairs, while the previous ones are still trusted (Unix time, in
+    /// seconds, by that unit's clock).
     pub told_s: Option<u64>,
-    /// The tags of the relations with an earlier grant to which it hands the new grant's pair.
+    /// The tags of the relations with an earlier grant to which the unit hands the new grant's pair.
     pub replaced: BTreeSet<String>,
 }
 
 impl UnitPortTrust {
-    /// From a unit's databag. Unreadable data counts as not published: nothing is dropped or changed because of it.
+    /// Reads a unit's peer databag. Unreadable data counts as not published: nothing is dropped or changed because of
+    /// it.
     pub fn read(bag: &Databag) -> UnitPortTrust {
         bag.get(KEY).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 
-    /// To this unit's databag.
+    /// The key and the value for this unit's peer databag.
     pub fn write(&self) -> (String, Option<String>) {
         (KEY.to_owned(), Some(serde_json::json!(self).to_string()))
     }
 
-    /// Whether the unit has published any.
+    /// Whether the unit has published its port trust. A unit that has done so needs at least one CA.
     pub fn are_known(&self) -> bool {
         !self.needed.is_empty()
     }

@@ -1,10 +1,10 @@
-//! What the leader does at the end of its run. The results go into the ledger, and take effect with it when the hook
-//! succeeds, so no later decision of the same run could observe them.
+//! What the leader does at the end of its run. The results go into the access list, and take effect with it when the
+//! hook succeeds, so no later decision of the same run could observe them.
 
 use crate::juju::{Databag, RelationId};
 use crate::relations::certificates::Pair;
 
-/// One such change. `grant` is a key in the ledger.
+/// One change that the leader makes at the end of its run. `grant` is a key in the access list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LastStep {
     /// Give a grant a new pair.

@@ -1,7 +1,8 @@
-//! The ledger as the leader will write it at the end of this hook, except for what is still to be signed. No hook
-//! tells the leader of its own writes, so its rules act on this at once. Other units take the ledger as it is.
+//! The access list as the leader will write it at the end of this hook, except for what is still to be signed. No hook
+//! tells the leader of its own writes, so its rules act on this list at once. Other units take the access list as it is
+//! in the databag.
 //!
-//! A grant ends only when its holder is certainly gone. If that was a mistake after all, it gets another one.
+//! A grant ends only when its holder is certainly gone. If that was a mistake after all, the holder gets a new grant.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +17,10 @@ use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::renewal::PairState;
 
-/// The key of the grant for the pair that is packed without a name.
+/// The key of the grant for the shared pair, which the action packs when it is given no name.
 pub(crate) const SHARED: &str = "shared";
 
-/// The grants as they should be now: those in the databag, with what has begun or ended since.
+/// The access list as it should be now: the one in the databag, to which the leader adds what has begun or ended since.
 pub fn current(w: &World) -> AccessList {
     let mut access = w.peers.access.clone();
     if let Some(draft) = w.host.port_trust.record.draft.as_ref().filter(|_| takes_draft(w)) {
@@ -52,7 +53,8 @@ pub fn current(w: &World) -> AccessList {
     access
 }
 
-/// There are none, they are due, or they are not valid yet, because a clock was wrong when they were created.
+/// Whether a new generation is needed: the access list has none, or its member CA is due, unreadable, or not valid yet
+/// because a clock was wrong when it was created.
 pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
     access
         .authorities
@@ -60,7 +62,8 @@ pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
         .is_none_or(|own| PairState::of(&own.members.certificate, w.now_s) != PairState::Good)
 }
 
-/// Whether the authorities that were created here go into the ledger.
+/// Whether the generation that was drafted on this unit goes into the access list: this unit leads, the list needs a
+/// new generation, and the draft is valid and not due.
 pub(super) fn takes_draft(w: &World) -> bool {
     let is_good = |ca: &Pair| PairState::of(&ca.certificate, w.now_s) == PairState::Good;
     let has_draft =
@@ -68,13 +71,15 @@ pub(super) fn takes_draft(w: &World) -> bool {
     has_draft && w.writes_for_application() && wants_authorities(w, &w.peers.access)
 }
 
-/// etcd's users and roles may know the server CA's shared pair by this name.
+/// The common name for the shared pair. It is that of the server CA's shared pair, since etcd's users and roles may
+/// know that name.
 fn shared_name(w: &World) -> String {
     let signed = w.host.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
     signed.and_then(|leaf| leaf.common_name).unwrap_or_else(|| SHARED_NAME.to_owned())
 }
 
-/// A departing unit needs its certificates up to its last hook.
+/// Gives each expected unit a grant, and ends the grant of a unit once both the unit and its member are gone. A
+/// departing unit needs its certificates up to its last hook.
 fn units(w: &World, access: &mut AccessList) {
     let Some(expected) = &w.peers.expected else { return };
     for unit in expected {
@@ -106,7 +111,10 @@ pub(super) fn awaits_departure(w: &World, access: &AccessList) -> bool {
     w.leads() && access.authorities.is_some() && !(w.peers.leaving.is_empty() && gone(w, access).is_empty())
 }
 
-/// A relation of the Python charm keeps the shared name, unless that would keep it from being confined.
+/// Gives each relation on `db`, `proxy` and `prometheus` a grant, and ends the grants of relations that are gone.
+///
+/// A relation of the Python charm keeps the shared name, unless that would keep it from being confined. It then gets a
+/// grant under its own name, and its previous pair stays valid as an earlier grant.
 fn relations(w: &World, access: &mut AccessList) {
     for (tag, grant) in &mut access.grants {
         let signed =
@@ -146,12 +154,13 @@ fn relations(w: &World, access: &mut AccessList) {
     ended.iter().for_each(|tag| access.end(tag));
 }
 
-/// An earlier grant ends `ca_change_delay` after its holder could first use the new one on every member.
+/// Ends each earlier grant `ca_change_delay` after its holder could first use the new grant on every member, and
+/// records when that time begins.
 fn earlier_grants(w: &World, access: &mut AccessList) {
     let keys: Vec<String> = access.grants.keys().filter(|key| successor(key).is_some()).cloned().collect();
     for key in keys {
         let Some((tag, new)) = successor(&key).and_then(|tag| Some((tag, access.grants.get(tag)?))) else {
-            // A leader of an earlier revision has ended the new one.
+            // A leader with an earlier revision of the charm has ended the new grant.
             access.end(&key);
             continue;
         };

@@ -1,5 +1,5 @@
-//! Which pair each related application is handed, and the time that it gets to load another one. It gets a pair only
-//! once every member trusts it, and what it had stays trusted for `ca_change_delay`.
+//! Which pair each related application is handed, and how long it gets to load a new one. An application gets a pair
+//! only once every member trusts that pair, and its previous pair stays trusted for `ca_change_delay`.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,17 @@ use crate::times;
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
+/// Where the pair for a relation comes from.
 enum Source {
-    /// The ledger's pair.
+    /// The pair of the relation's grant in the access list.
     Own(Pair),
-    /// Whichever the server CA has for it.
+    /// The pair that the server CA has issued for the relation, or its shared one.
     ServerCa,
-    /// What it has, if anything: its next one comes soon.
+    /// The pair that this unit has already published there, if any, because the next one cannot be used yet.
     Unchanged,
 }
 
-/// The endpoints that take credentials, each with whom its relations' grants are for.
+/// The endpoints that take credentials, each with the kind of holder that its relations' grants have.
 pub(super) const HOLDERS: [(Endpoint, Holder); 3] = [
     (Endpoint::Db, Holder::Db),
     (Endpoint::Proxy, Holder::Proxy),
@@ -34,15 +35,27 @@ pub(super) fn holder(endpoint: Endpoint) -> Option<Holder> {
     HOLDERS.into_iter().find_map(|(one, holder)| (one == endpoint).then_some(holder))
 }
 
-/// A unit that is still starting may not see every relation. One whose member is down does.
+/// Whether this unit sees all relations, so that one that it does not see has ended. A unit that is still starting may
+/// not see them all; a unit whose member is merely down does.
 pub(super) fn knows_its_relations(w: &World) -> bool {
     w.sees_every_relation() || w.own_record().was_member()
 }
 
+/// The client certificate that this unit has published on this relation.
 fn published(w: &World, one: &Related) -> Option<Certificate> {
     Certificate::leaf(&client_certificates::published(w, one)?.certificate)
 }
 
+/// Chooses the pair for a relation, by the first case that applies:
+///
+/// 1. This unit has no port trust yet: the server CA's pair, unless the members already use a member CA.
+/// 2. The access list issues no pairs for this endpoint: the server CA's pair, if the client ports trust that CA or the
+///    relation has such a pair already.
+/// 3. The relation's grant has a valid pair that every member admits: that pair.
+/// 4. The relation has a pair of the server CA, or it has none and this unit has no certificate from a member CA yet:
+///    the server CA's pair.
+///
+/// Where the condition within a case fails, or no case applies, the relation keeps what it has.
 fn source(w: &World, access: &AccessList, one: &Related) -> Source {
     let port_trust = &w.host.port_trust;
     if !port_trust.are_used() {
@@ -72,7 +85,8 @@ fn source(w: &World, access: &AccessList, one: &Related) -> Source {
     if is_of_server_ca.unwrap_or(!has_moved) { Source::ServerCa } else { Source::Unchanged }
 }
 
-/// The pair for this relation, and the CAs by which it knows the servers. A proxy also asks the peer port.
+/// The pair for this relation, and the CAs by which its consumer knows the servers. A proxy also connects to the peer
+/// port, so it gets the member CAs together with a pair from one of them.
 pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
     let pair = match source(w, &w.peers.access, one) {
         Source::Own(pair) => pair,
@@ -92,7 +106,8 @@ pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
     Some((pair, ca))
 }
 
-/// What the pairs come from that clients have once this hook has ended, if it `publishes`.
+/// What the ports must trust for the pairs of related applications: for those that they have once this hook has ended
+/// if the hook `publishes`, and otherwise for those that they have now.
 fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
     let mut all = Trust::new();
     for one in w.related.iter().filter(|one| one.endpoint.takes_credentials()) {
@@ -113,7 +128,8 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
     all
 }
 
-/// The same with what they may still be using, and since when they have had something else.
+/// What the ports must trust for the pairs that related applications have or may still be using, and the delay during
+/// which they may use their previous pairs, if one is running. Nothing is given up while a relation cannot be read.
 pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     let (before, now) = (UnitPortTrust::read(&w.peers.own), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
@@ -122,7 +138,7 @@ pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
         let unknown = w.host.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
-    // Those that the ledger keeps trusted anyway need no time.
+    // A CA that the access list keeps trusted anyway needs no delay.
     let goal = trust::goal(w, access).map(|goal| goal.anchor());
     let stays = |it: &Anchor| {
         Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.has_own_clients)
@@ -130,13 +146,14 @@ pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
     }
-    // The time begins anew whenever this hook takes something from a client.
+    // The delay begins anew whenever this hook takes a pair from a client whose CA is to be dropped.
     let takes_nothing = anchors(w, access, false).difference(&now).all(stays);
     let delay = Delay::recorded(w, before.told_s).filter(|_| takes_nothing).unwrap_or(Delay::from_now(w));
     if delay.is_over(w) { (now, None) } else { (all, Some(delay)) }
 }
 
-/// The relations with an earlier grant to which this unit hands the new grant's pair, once this hook has ended.
+/// The tags of the relations with an earlier grant that have the new grant's pair from this unit, once this hook has
+/// ended.
 pub(super) fn replaced(w: &World) -> BTreeSet<String> {
     let access = &w.peers.access;
     let has_new = |one: &&Related| match source(w, access, one) {
@@ -147,7 +164,8 @@ pub(super) fn replaced(w: &World) -> BTreeSet<String> {
     renamed.filter(has_new).map(|one| one.relation.tag()).collect()
 }
 
-/// Whether a proxy may not know this generation's CA yet, and so would refuse members that use it.
+/// Whether members have to wait with their switch to the generation `goal`: a proxy may not know its member CA yet, and
+/// would then refuse them.
 pub(super) fn holds_members(w: &World, access: &AccessList, goal: &Anchor) -> bool {
     let endpoints =
         w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
@@ -156,13 +174,15 @@ pub(super) fn holds_members(w: &World, access: &AccessList, goal: &Anchor) -> bo
         && lately(w, access).0.iter().any(is_earlier)
 }
 
-/// When the clients' time ends (Unix time, in seconds).
+/// When the first of the running delays ends in which clients may load new pairs (Unix time, in seconds). The leader
+/// also counts those of earlier grants.
 pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
     let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
     let own = lately(w, access).1.filter(|_| w.host.port_trust.are_used());
     earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 
+/// Tells the operator until when related applications have to load their new pairs, while a delay is running.
 pub(super) fn note(w: &World, access: &AccessList) -> Option<String> {
     let until = times::deadline(until_s(w, access)?);
     Some(format!("related applications have until {until} to load their new certificates"))

@@ -1,4 +1,4 @@
-//! What the leader signs, and which secrets it writes, before it writes the ledger.
+//! What the leader signs, and which secrets it writes, before it writes the access list.
 
 use super::requests;
 use crate::decide::reports::publication::client_urls;
@@ -7,7 +7,8 @@ use crate::relations::{Endpoint, etcd_client};
 use crate::step::LastStep;
 use crate::world::{Related, World};
 
-/// The steps for the ledger as it is to be written.
+/// The signatures, the answers on `etcd-client` and the removals of secrets that `access` calls for. `access` is the
+/// access list as the leader is about to write it.
 pub fn all(w: &World, access: &AccessList) -> Vec<LastStep> {
     let askers = w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient);
     let ended = w.peers.access.grants.iter().filter(|(key, _)| !access.grants.contains_key(*key));
@@ -20,7 +21,8 @@ pub fn all(w: &World, access: &AccessList) -> Vec<LastStep> {
     all
 }
 
-/// Each grant needs a pair of the current generation, and its key may have been lost with the Juju secret. A proxy also asks the peer port.
+/// A step for each grant that lacks a pair of the current generation, or whose key was lost with the Juju secret. The
+/// member CA signs for a proxy, since that also connects to the peer port.
 fn signatures(access: &AccessList) -> Vec<LastStep> {
     let Some(own) = &access.authorities else { return Vec::new() };
     let anchor = own.anchor();
@@ -40,6 +42,7 @@ fn signatures(access: &AccessList) -> Vec<LastStep> {
         .collect()
 }
 
+/// A step for each answerable request of this relation whose secrets are missing or outdated.
 fn answers(w: &World, access: &AccessList, one: &Related) -> Option<Vec<LastStep>> {
     let (urls, ca) = (client_urls(w, one)?, &w.host.credentials.as_ref()?.ca);
     let step = |key: String| {

@@ -7,13 +7,15 @@ use crate::relations::port_trust::{Anchor, generation};
 use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 use crate::world::World;
 
-/// Three years. A CA has more than that left when its successor is created.
+/// The longest lifetime of a person's certificate, in days: three years. A CA has more than that left when its
+/// successor is created.
 const DAYS_MAX: i64 = 1095;
 
 const NOT_YET: &str =
     "the members do not trust the client CA yet; see juju status, and run this action again afterwards";
 
-/// The pair for whoever is not named. It is never the charm's own.
+/// The shared pair, for whoever asks for credentials without a name, or why there is none yet. It is never the pair
+/// that this unit has signed for the charm itself.
 pub fn shared(w: &World) -> Result<Pair, String> {
     let access = &w.peers.access;
     let is_trusted =
@@ -28,7 +30,8 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     pair.ok_or_else(|| NOT_YET.to_owned())
 }
 
-/// The CA that signs for this person, and when the pair ends (Unix time, in seconds).
+/// Checks a person's request for a pair that lasts `days`. Returns the CA that signs it and when the pair ends (Unix
+/// time, in seconds), or why the request is refused.
 pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._@-".contains(letter);
     if name.len() > COMMON_NAME_CHARACTERS || !name.chars().all(is_plain) {
@@ -41,7 +44,7 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     if let Some(why) = requests::why_name_is_taken(w, access, &key, name) {
         return Err(format!("name: {why}; choose another"));
     }
-    // They would share an entry of client_prefixes.
+    // The person and the application would share an entry of `client_prefixes`.
     if !access.grants.contains_key(&key) && w.related.iter().any(|one| one.application == name) {
         return Err(format!("name: {name} is a related application; choose another"));
     }
@@ -49,11 +52,13 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     Ok((own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
 
+/// The key of this person's grant in the access list.
 fn key(name: &str) -> String {
     format!("person {name}")
 }
 
-/// The ledger once this person has this certificate too. It shows the one that lasts longest.
+/// The access list with this certificate added to this person's grant. The grant's own `certificate` becomes the one
+/// that lasts longest.
 pub fn with_certificate(w: &World, name: &str, certificate: &str) -> AccessList {
     let mut access = w.peers.access.clone();
     let grant = access.grants.entry(key(name)).or_insert_with(|| first_grant(w, name));
@@ -68,7 +73,8 @@ pub fn with_certificate(w: &World, name: &str, certificate: &str) -> AccessList 
     access
 }
 
-/// A person's first grant. Her user is confined from its creation on, so no member has to restart for that.
+/// A person's first grant. If etcd refuses the name so far, the grant counts as confined already: its user is confined
+/// from its creation on, so no member has to restart for that.
 fn first_grant(w: &World, name: &str) -> Grant {
     let grant = Grant::new(Holder::Person, name, name);
     let is_refused = w.etcd.users.known().is_some_and(|users| users.is_on && !users.users.contains_key(name));
@@ -76,8 +82,8 @@ fn first_grant(w: &World, name: &str) -> Grant {
     Grant { confined: w.cluster().zip(options.and_then(|it| users::prefixes(&it.access, &grant))), ..grant }
 }
 
-/// The ledger without the grant that `list-clients` shows by this name, provided that the members then refuse every
-/// pair that its holder was given.
+/// The access list without the grant that `list-clients` shows by this name. Fails unless the members then refuse every
+/// pair that the grant's holder was given.
 pub fn revoke(w: &World, name: &str) -> Result<AccessList, String> {
     if name.is_empty() {
         return Err("name: needed; the action list-clients shows the names".to_owned());
@@ -99,7 +105,7 @@ pub fn revoke(w: &World, name: &str) -> Result<AccessList, String> {
             "name: {name} may have a pair from the server CA, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"
         ));
     }
-    // To write a ledger without its keys would destroy them.
+    // To write an access list that was read without its private keys would destroy them.
     if w.peers.access.authorities.is_none() {
         return Err(NOT_YET.to_owned());
     }

@@ -1,5 +1,6 @@
 //! What etcd's two ports trust, and with which certificates this unit gets in. The rules of [`rotation`] cover the
-//! move from the server CA to the member CA and the client CA, the way back at the client port, and each new generation.
+//! move from the server CA to the member CA and the client CA, the way back at the client port, and each new
+//! generation.
 //!
 //! Each unit signs its own certificates, so none waits for the leader. A missing or damaged file is written again
 //! from this unit's own record.
@@ -15,8 +16,8 @@ use crate::step::Step;
 use crate::tls::{self, Certificate};
 use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
-/// Without its revocation list etcd admits nobody, not even this charm, and nothing may hold up a revocation. So this
-/// comes before any rule that can end the hook.
+/// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
+/// this charm, and nothing may hold up a revocation. So this rule comes before any rule that can end the hook.
 pub(crate) fn mend(w: &World) -> Option<Next> {
     let port_trust = &w.host.port_trust;
     if !port_trust.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
@@ -27,8 +28,12 @@ pub(crate) fn mend(w: &World) -> Option<Next> {
     if is_due { Next::unless_failed(w, Step::WriteRevoked(serials)) } else { None }
 }
 
-/// The leader creates the authorities before a new cluster starts, while an existing one is well, and when they are
-/// due. A server certificate that is valid shows that this unit's clock is right.
+/// Has the leader create a generation of the member CA and the client CA, in these cases:
+///
+/// - A new cluster has not started yet. Its ports then need not trust the server CA.
+/// - A cluster without port trust has a quorum and admits the charm. Both ports go on trusting the server CA for now.
+/// - Port trust is in use, and its generation is due or lost. This needs a valid server certificate, which shows that
+///   this unit's clock is right.
 pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     w.authority.request.as_ref().filter(|_| w.writes_for_application())?;
     let access = grants::current(w);
@@ -46,17 +51,20 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     let server_ca = match (&access.authorities, known.is_empty()) {
         (None, true) if is_new => Trust::new(),
         (None, true) if is_well => Anchor::SERVER_CA.into(),
-        // They are due, or were lost with the hook that created them.
+        // The CAs are due, or were lost with the hook that created them.
         (_, false) if is_timely => &known & &Anchor::SERVER_CA.into(),
         _ => return None,
     };
     Next::unless_failed(w, Step::MakeGeneration(server_ca))
 }
 
+/// This unit's server certificate.
 fn server(w: &World) -> Option<Certificate> {
     Certificate::leaf(&w.host.credentials.as_ref()?.server_certificate)
 }
 
+/// Writes the port trust if its files, its record or this unit's certificates are not what they should be. A running
+/// server is marked for a restart if a trust file or the epoch changes.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (port_trust, signed, server) = (&w.host.port_trust, w.host.credentials.as_ref()?, server(w)?);
     let access = grants::current(w);
@@ -91,14 +99,31 @@ fn own_member(w: &World) -> Option<&Certificate> {
     w.host.port_trust.member.as_ref().filter(is_own)
 }
 
-/// Nothing depends on the files yet: there are none, they are an earlier unit's, or no server has used them.
+/// Whether nothing depends on the port trust files yet: this unit has no certificate of its own from a member CA, and
+/// the files do not exist, are an earlier unit's, or have not been used by any server.
 fn is_fresh(w: &World) -> bool {
     let is_others = w.host.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
     let is_unused = w.host.data == Data::Empty && w.host.service.is_stopped();
     own_member(w).is_none() && (!w.host.port_trust.are_used() || is_others || is_unused)
 }
 
-/// Other certificates for this unit, if they are due.
+/// The certificates that this unit has to write for itself, as a member and as a client; `None` if it keeps what it
+/// has. The goal is the generation that everybody is to use. A switch to the goal is safe once every member trusts it
+/// and no proxy may still lack its CA.
+///
+/// A unit without a certificate of its own from a member CA does the first of these that it can:
+///
+/// 1. Nothing depends on its files yet, or its member certificate is missing. It signs with the goal at once if the
+///    members already use a member CA, or if the certificate is missing and its peer port does not trust the server CA.
+/// 2. Its server may be using the member certificate that it has. It signs with the goal once the switch is safe.
+/// 3. It copies the server CA's pairs, unless it has those copies already. It also copies nothing if there is no goal,
+///    its member certificate is missing, and its peer port does not trust the server CA.
+///
+/// A unit with such a certificate never goes back to copies. It signs with the goal in each of these cases:
+///
+/// - Its client pair is missing, or is of another generation than its member certificate.
+/// - Its member certificate is of the goal, but has other names than its server certificate.
+/// - Its member certificate is of another generation, and either is not valid now or the switch is safe.
 fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
     let (port_trust, goal) = (&w.host.port_trust, trust::goal(w, access));
     let may_switch = |goal: &&Authorities| {
@@ -112,7 +137,8 @@ fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Iden
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
         let is_copy = port_trust.member.as_ref() == Some(server)
             && port_trust.client == w.host.credentials.as_ref().map(|it| it.shared());
-        // Without the keys nothing can replace a lost certificate but the server CA's, which nobody may trust.
+        // Without the CAs' keys, only a copy of the server certificate could replace a lost member certificate, and the
+        // other members may not trust the server CA.
         let copies = !is_copy && (goal.is_some() || !is_lost);
         return own.cloned().map(Identity::Own).or(copies.then_some(Identity::Copied));
     };
@@ -126,7 +152,13 @@ fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Iden
     goal.filter(is_due).cloned().map(Identity::Own)
 }
 
-/// What this unit needs all members to trust, once it has this other identity.
+/// What this unit needs all members to trust, once it has written `identity`, if that is given:
+///
+/// - the CAs of the pairs that its related applications have or may still be using;
+/// - the generation that everybody is to use;
+/// - the server CA at both ports, while this unit gets in with copies of that CA's pairs;
+/// - the server CA at the client port, unless only the client CA signs for clients;
+/// - each generation that has issued this unit's member certificate, or a person's valid certificate.
 fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = handed::lately(w, access).0;
     all.extend(trust::goal(w, access).map(Authorities::anchor));
@@ -151,8 +183,11 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     all
 }
 
-/// Something is dropped only when every member has said what it needs, and the ledger is known. A new unit may not
-/// see all the others yet, so it starts with what those that it sees trust. Single certificates follow the ledger alone.
+/// What this unit's ports should trust: all that any unit needs, and the single certificates of `etcd-client`.
+///
+/// A CA is dropped only when every member has said what it needs, the access list has a valid generation, and this unit
+/// is a voter that keeps its certificates. A new unit may not see all the others yet, so it starts with what the units
+/// that it sees trust. Single certificates follow the access list alone.
 fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = rotation::needed(w, needs(w, access, identity));
     all.extend(
@@ -167,14 +202,17 @@ fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust 
     all.retain(|anchor| !matches!(anchor, Anchor::Single(_)) || access.authorities.is_none());
     let requests = access.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
     all.extend(requests.filter_map(|grant| grant.certificate.clone().map(Anchor::Single)));
-    // A leader of an earlier revision may have granted one that stops etcd.
+    // A leader with an earlier revision of the charm may have granted a certificate that stops etcd.
     let is_safe = |pem: &str| Certificate::leaf(pem).is_some_and(|leaf| tls::why_not_single(&leaf).is_none());
     all.retain(|anchor| !matches!(anchor, Anchor::Single(pem) if !is_safe(pem)));
     all
 }
 
-/// What this unit has once refused stays refused, even if the ledger is lost. etcd compares serial numbers whoever
-/// has issued them, so those in use are never listed.
+/// The serial numbers that belong in this unit's revocation list.
+///
+/// A revoked certificate stays refused, even if the access list is lost; a withdrawn one of `etcd-client` is admitted
+/// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
+/// unit's certificates, and of the certificates issued for current grants, are never listed.
 fn revoked(w: &World, access: &AccessList) -> BTreeSet<String> {
     let mut all = &access.revoked | &(&w.host.port_trust.record.revoked - &access.withdrawn);
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
@@ -192,7 +230,7 @@ fn revoked(w: &World, access: &AccessList) -> BTreeSet<String> {
     all
 }
 
-/// What this unit publishes.
+/// What this unit publishes about its port trust in its peer databag; `None` until it uses port trust.
 pub(crate) fn own(w: &World) -> Option<UnitPortTrust> {
     if !w.host.port_trust.are_used() {
         return None;
@@ -210,7 +248,8 @@ pub(crate) fn own(w: &World) -> Option<UnitPortTrust> {
     })
 }
 
-/// When this unit has to look again (Unix time, in seconds).
+/// When the rules about access have to run again even without a hook (Unix time, in seconds): for the renewal of the
+/// CAs, a unit's departure, the end of the clients' delay, or a request that was held up.
 pub(crate) fn due_s(w: &World) -> Option<u64> {
     let access = grants::current(w);
     let ca = access.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));

@@ -16,29 +16,35 @@ use crate::times;
 use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
-/// Where Kubernetes has its keys.
+/// The prefix and the single key under which Kubernetes stores its data.
 const KUBERNETES: [&str; 2] = ["/registry/", "compact_rev_key"];
-/// The library rollingops has several applications share one prefix below this.
+/// The library rollingops has several applications share one prefix below this one.
 const SHARED: &str = "/rollingops/";
 
-/// Each handshake names the subjects of all, and has room for 64 KiB.
+/// The most grants on `etcd-client`, earlier ones included. Each TLS handshake names the subjects of all trusted
+/// certificates, and has room for 64 KiB.
 const GRANTS_MAX: usize = 100;
 /// A new certificate or prefix restarts the members, so one relation gets only so many changes in an hour.
 const CHANGES_MAX: usize = 6;
 const HOUR_S: u64 = 3600;
 
+/// What becomes of one request.
 enum Verdict {
+    /// The request is granted for this certificate.
     Granted(Box<Certificate>),
+    /// The request is refused for this reason, and a grant that it has ends.
     Refused(String),
-    /// It keeps what it has; with the reason, if the operator has to know.
+    /// The request cannot be decided now, and keeps the grant that it has; with the reason, if the operator has to
+    /// know.
     Unknown(Option<String>),
 }
 
-/// The key of its grant.
+/// The key of this request's grant in the access list.
 fn key(one: &Related, wish: &Wish) -> String {
     format!("{}/{}", one.relation.tag(), wish.request_id.as_deref().unwrap_or_default())
 }
 
+/// The relations on `etcd-client`.
 fn askers(w: &World) -> impl Iterator<Item = &Related> {
     w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient)
 }
@@ -47,7 +53,8 @@ fn wishes(one: &Related) -> Result<Vec<Wish>, String> {
     etcd_client::wishes(one.said_by_application.known().ok_or("its databag cannot be read")?)
 }
 
-/// Why nobody may choose this name: it is, or may one day be, somebody else's user. `key`: that of the own grant.
+/// Why a client may not choose this name: it is, or may one day be, somebody else's user. `key` is that of the client's
+/// own grant, which may have the name already.
 pub(crate) fn why_name_is_taken(
     w: &World,
     access_list: &AccessList,
@@ -64,8 +71,14 @@ pub(crate) fn why_name_is_taken(
     (is_reserved || is_granted).then(|| format!("the name {name:?} is taken"))
 }
 
-/// Without a word of the operator's, only what touches nobody else's keys, as far as those are known. A request that
-/// `is_granted` stays, whoever is given the same keys later.
+/// Why this application may not have this prefix, by the first case that applies:
+///
+/// 1. `client_prefixes` confines the application, by its name or by `*`, and the prefix lies outside: refused.
+/// 2. `client_prefixes` names the application: any prefix is allowed that does not overlap the charm's keys.
+/// 3. The prefix must not overlap the keys of Kubernetes or the charm, a prefix that `client_prefixes` gives to a name,
+///    or one that another application was granted. Applications may share the same prefix of rollingops.
+///
+/// A request that `is_granted` already keeps its prefix, whoever is given the same keys later.
 fn why_prefix_is_refused(
     w: &World,
     access_list: &AccessList,
@@ -97,6 +110,18 @@ fn why_prefix_is_refused(
     Some(format!("the prefix {prefix:?} overlaps {other}; allow it in client_prefixes if that is meant"))
 }
 
+/// Decides one request. It is granted if all of these hold, which are checked in this order:
+///
+/// 1. `client_access` is `by_role`.
+/// 2. The request's secret has a certificate that etcd can safely trust on its own.
+/// 3. The common name and the prefix are short and have no control characters.
+/// 4. The request has a grant already, or there is room for another.
+/// 5. The name is nobody else's, and the prefix is allowed.
+/// 6. Users and roles are on, and the operator has no user by that name.
+/// 7. The request is unchanged, or its relation has not used up its changes for this hour.
+///
+/// The request stays undecided while the options, its secret or etcd's users are unknown, while users and roles are
+/// off, and while its change has to wait. Any other failed check refuses it.
 fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> Verdict {
     let Ok(options) = &w.options else { return Verdict::Unknown(None) };
     if !options.access.by_role {
@@ -127,7 +152,7 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     }
     let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
     let why = why_name_is_taken(w, access_list, &key, &name);
-    // What an entry of `client_prefixes` has allowed is judged anew once that is gone.
+    // A prefix that an entry of `client_prefixes` has allowed is judged anew once that entry is gone.
     let stays = is_same && before.is_some_and(|it| !it.is_allowed);
     if let Some(why) = why.or_else(|| why_prefix_is_refused(w, access_list, one, &wish.resource, stays)) {
         return Verdict::Refused(why);
@@ -151,7 +176,8 @@ fn is_full(access_list: &AccessList) -> bool {
     access_list.grants.values().filter(|grant| grant.holder == Holder::EtcdClient).count() >= GRANTS_MAX
 }
 
-/// A time in the future was recorded by a clock that has been corrected since.
+/// Whether `at_s` lies within the last hour. A time in the future does not count: it was recorded by a clock that has
+/// been corrected since.
 fn is_recent(w: &World, at_s: u64) -> bool {
     w.now_s.checked_sub(at_s).is_some_and(|age_s| age_s < HOUR_S)
 }
@@ -163,12 +189,13 @@ fn held_until_s(w: &World, one: &Related) -> Option<u64> {
     (recent.len() >= CHANGES_MAX).then(|| recent[recent.len() - CHANGES_MAX] + HOUR_S)
 }
 
-/// When the leader has to look again.
+/// When the leader can take the first change that is being held up (Unix time, in seconds).
 pub(super) fn due_s(w: &World) -> Option<u64> {
     askers(w).filter(|_| w.leads()).filter_map(|one| held_until_s(w, one)).min()
 }
 
-/// Brings the grants for requests up to date.
+/// Brings the grants for requests up to date. A grant ends when its request is refused or certainly gone; the grants of
+/// a relation that cannot be read stay.
 pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let mut unknown: Vec<String> = w.unread.iter().map(|one| format!("{}/", one.relation.tag())).collect();
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
@@ -184,7 +211,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
             kept.insert(key);
         }
     }
-    // With `full`, users and roles are about to be turned off.
+    // With `client_access=full`, users and roles are about to be turned off, so all these grants end.
     let is_off = w.options.as_ref().is_ok_and(|options| !options.access.by_role);
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
     let has_ended =
@@ -198,7 +225,8 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     count_changes(w, access_list);
 }
 
-/// Notes the relations whose grants this hook changes. An end is never held up, but it counts.
+/// Records the time for each relation whose grants this hook changes, and forgets times older than an hour. The end of
+/// a grant is never held up, but it counts as a change.
 fn count_changes(w: &World, access_list: &mut AccessList) {
     let of = |access_list: &AccessList, tag: &str| -> Vec<(Option<String>, Option<String>)> {
         let own = access_list.grants.iter().filter(|(key, _)| key.split('/').next() == Some(tag));
@@ -213,8 +241,9 @@ fn count_changes(w: &World, access_list: &mut AccessList) {
     access_list.changed_s.retain(|_, all| !all.is_empty());
 }
 
-/// A request keeps its secrets when its name changes. A certificate that is only renewed stays trusted for a while,
-/// since the consumer's units do not all load the new one at once.
+/// Creates or updates the grant for a request. A request keeps its secrets when its name changes. If only the
+/// certificate changes, the previous one stays trusted for a while, since the consumer's units do not all load the new
+/// one at once.
 fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish: &Wish, leaf: &Certificate) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = access_list.grants.get(key).and_then(|grant| grant.answer.clone());
@@ -233,7 +262,8 @@ fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish
     grant.is_allowed = w.options.as_ref().is_ok_and(|it| it.access.prefixes.contains_key(&one.application));
 }
 
-/// The requests of this relation that have an answer or can be given one, each with the key of its grant.
+/// The requests of this relation that have an answer or can be given one, each with the key of its grant; `None` if the
+/// requests cannot be read. A first answer waits until etcd confines the user and every member trusts its certificate.
 pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<Vec<(Wish, String)>> {
     let gets_in = |grant: &Grant| {
         let is_trusted = |pem: &String| trust::is_everywhere(w, &Anchor::Single(pem.clone()));
@@ -248,7 +278,7 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
     )
 }
 
-/// Which request is not granted, and why.
+/// On the leader: the first application with a request that is not granted, and why.
 pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
     askers(w).filter(|_| w.leads()).find_map(|one| {
         let why = |wish: Wish| match verdict(w, access_list, one, &wish) {

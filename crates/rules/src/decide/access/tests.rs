@@ -82,7 +82,7 @@ fn a_removed_relation_is_refused_for_good_and_an_unreadable_one_is_not() {
     cluster.unrelate("k8s");
     cluster.wait(0);
     assert_eq!((cluster.admitting(1, &given), cluster.restarts), (0, restarts + 3));
-    // Not even the loss of the whole ledger brings it back, or locks anybody out.
+    // Not even the loss of the whole access list brings it back, or locks anybody out.
     cluster.application.clear();
     cluster.hook(1);
     cluster.wait(0);

@@ -1,4 +1,4 @@
-//! Who trusts what right now, as far as is certain.
+//! What each member's ports trust right now, as far as this unit can be certain of it.
 
 use crate::decide::rotation::{who_does_not, who_does_not_trust};
 use crate::paths::port_trust::MEMBER;
@@ -8,13 +8,14 @@ use crate::tls::Certificate;
 use crate::world::renewal::PairState;
 use crate::world::{Peer, World};
 
-/// The generation that everybody is to use. One that is not valid by this unit's clock would lock it out.
+/// The generation that everybody is to use: that of the access list. `None` if it is not valid by this unit's clock,
+/// since using it would lock this unit out.
 pub(crate) fn goal<'a>(w: &World, access: &'a AccessList) -> Option<&'a Authorities> {
     access.authorities.as_ref().filter(|own| PairState::of(&own.members.certificate, w.now_s).is_valid())
 }
 
-/// What this unit's server trusts and will go on trusting. One that has not been restarted yet trusts what it did
-/// before.
+/// What this unit's server trusts and will go on trusting. A server that has not loaded the current files yet counts as
+/// trusting only what is in them and was also trusted before.
 pub(crate) fn here(w: &World) -> Trust {
     let (host, written) = (&w.host, &w.host.port_trust.record.trust);
     let names_them = host.config_text().map_or(host.service.is_stopped(), |text| text.contains(MEMBER));
@@ -25,8 +26,8 @@ pub(crate) fn here(w: &World) -> Trust {
     written & &before.map_or(Anchor::SERVER_CA.into(), |before| before.trusted)
 }
 
-/// Whether a quorum has confirmed the members, and each is known to trust this. Units use a generation only from
-/// then on, so the one that this unit uses stays trusted while a member is missing.
+/// Whether a quorum has confirmed the members, and each is known to trust `anchor`. Units use a generation only from
+/// then on, so the generation of this unit's member certificate counts as trusted even while a member is missing.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used || (here(w).contains(anchor) && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
@@ -37,6 +38,7 @@ pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
     w.host.port_trust.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
+/// Whether `trust` includes a single certificate, as consumers on `etcd-client` send them.
 pub(super) fn has_singles(trust: &Trust) -> bool {
     trust.iter().any(|anchor| matches!(anchor, Anchor::Single(_)))
 }
@@ -50,7 +52,7 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
     here && who_does_not(w, |peer| has_dropped(&peer.port_trust)).is_none()
 }
 
-/// At which ports this unit's server trusts the server CA although its files no longer do.
+/// The ports at which this unit's running server still trusts the server CA, although its files no longer do.
 pub(super) fn dropping(w: &World) -> Trust {
     let before = UnitPortTrust::read(&w.peers.own);
     let is_loaded = |port: &Anchor| before.trusted.contains(port) || before.dropping.contains(port);
@@ -61,7 +63,8 @@ pub(super) fn dropping(w: &World) -> Trust {
         .collect()
 }
 
-/// Whether no member trusts the server CA at this port, or has to.
+/// Whether the server CA is out of use at this port: no member trusts it there, and no unit needs it to be trusted. A
+/// possible member that has not published its port trust counts as trusting it.
 pub(crate) fn has_left(w: &World, port: &Anchor) -> bool {
     let may_trust = |peer: &Peer| {
         let UnitPortTrust { trusted, dropping, needed, .. } = &peer.port_trust;

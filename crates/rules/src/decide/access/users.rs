@@ -1,8 +1,8 @@
-//! etcd's users and roles, which the leader keeps with `client_access=by_role`: one user for each grant. It changes
-//! only what differs, since each change fails the requests that are under way.
+//! etcd's users and roles, which the leader keeps with `client_access=by_role`: one user for each client's grant. The
+//! leader changes only what differs, since each change fails the requests that are under way.
 //!
-//! What is the charm's is marked by roles in etcd itself, so that is still known after a restore. Other users are
-//! never touched, and users and roles are turned off only if the charm has turned them on.
+//! Roles in etcd itself mark which users are the charm's, so that is still known after a restore. Other users are never
+//! touched, and users and roles are turned off only if the charm has turned them on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,37 +18,41 @@ use crate::world::World;
 
 /// A role without permissions that each of the charm's users has.
 const MARK: &str = "etcd-charm/managed";
-/// A role that exists from before a user is added until it has that mark, since a hook may die between the two; the
-/// user's name follows.
+/// The prefix of a role that exists from before a user is added until the user has the role `MARK`, since a hook may
+/// die between the two. The user's name follows.
 const ADDING: &str = "etcd-charm/adding-";
 /// A role that exists while the charm has turned users and roles on.
 const SWITCH: &str = "etcd-charm/enabled";
-/// The role with a user's prefixes; its name follows.
+/// The prefix of the role that permits a confined user its keys. The user's name follows.
 const KEYS_OF: &str = "etcd-charm/keys-of-";
 
-/// The prefixes to which a grant is confined; `None` for the role `root`. Prometheus reads no keys.
+/// The prefixes to which the options confine a grant; `None` if its user gets the role `root`. The set is empty for
+/// Prometheus, which reads no keys.
 pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String>> {
     match grant.holder {
         Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
         Holder::Prometheus if grant.name.contains("prometheus-") => Some(BTreeSet::new()),
-        // One from the time of the Python charm shares its user.
+        // A Prometheus from the time of the Python charm shares its user with other clients.
         Holder::Prometheus | Holder::Shared | Holder::Unit => None,
         _ if grant.name == SHARED_NAME => None,
         Holder::Db | Holder::Proxy | Holder::Person => access.prefixes_of(names(grant)).cloned(),
     }
 }
 
-/// By which `client_prefixes` may name it: that of its user counts too, unless it is the shared one.
+/// The names by which `client_prefixes` may confine a grant: its user's, unless that is the shared one, and its
+/// owner's.
 fn names(grant: &Grant) -> impl Iterator<Item = &String> {
     [&grant.name, &grant.owner].into_iter().filter(|name| **name == grant.owner || *name != SHARED_NAME)
 }
 
-/// Whether there is such a user, and the charm has not added it.
+/// Whether this user is the operator's: it exists, and the charm has not added it.
 pub(super) fn is_operators(users: &Users, name: &str) -> bool {
     users.users.get(name).is_some_and(|roles| !roles.contains(MARK))
         && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
+/// Makes etcd's users and roles match the grants with `client_access=by_role`. Otherwise removes the charm's users and
+/// roles, once no server trusts a single certificate any more.
 pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
@@ -62,7 +66,8 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     if changes.is_empty() { None } else { Next::unless_failed(w, Step::ChangeUsers(changes)) }
 }
 
-/// What restored data with these users needs before any client can reach it; `None` if no data needs anything.
+/// A function that, given the users in restored data, returns the changes that they need before any client can reach
+/// that data. `None` if the charm confines nobody, so that no data needs any.
 pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
@@ -70,7 +75,8 @@ pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>
     (by_role || is_enforced).then_some(move |users: &Users| enforce(w, access_list, users))
 }
 
-/// The prefixes that a grant is to have. While the options are invalid, those are the ones that it last had.
+/// The prefixes that a grant is to have; `None` for the role `root`. While the options are invalid, a request on
+/// `etcd-client` has its own prefix, and any other grant those that it last had.
 fn wanted(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
     match &w.options {
         Ok(options) => prefixes(&options.access, grant),
@@ -79,13 +85,16 @@ fn wanted(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
     }
 }
 
+/// Whether this unit's files have a single certificate, or its server may still trust one.
 fn trusts_singles(w: &World) -> bool {
     trust::has_singles(&w.host.port_trust.record.trust)
         || trust::has_singles(&UnitPortTrust::read(&w.peers.own).trusted)
 }
 
-/// Whoever can get a certificate from the server CA can be any user, so users and roles are turned on only once that is
-/// no longer trusted, or if a single certificate is.
+/// The groups of changes that give each grant its user, and then turn users and roles on.
+///
+/// Whoever can get a certificate from the server CA can be any user. So users and roles are turned on only once no
+/// client port trusts that CA, or if a single certificate is trusted, which could otherwise do everything.
 fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
     let mut all = keep(w, access_list, users);
     if !users.is_on && (trust::has_left(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
@@ -101,7 +110,8 @@ fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserCh
     all
 }
 
-/// The changes for each user, which depend on no other's. An earlier grant shares the user of a current one.
+/// The changes that add, update and remove the charm's users, in one group for each user, which depends on no other
+/// user's. An earlier grant shares the user of a current one.
 fn keep(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
     let current =
         access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
@@ -119,6 +129,7 @@ fn keep(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChang
     all.filter(|some| !some.is_empty()).collect()
 }
 
+/// The changes that delete a user, if it is the charm's, and the roles that the charm has made for it.
 fn end_user(users: &Users, name: &str) -> Vec<UserChange> {
     let is_own = users.users.contains_key(name) && !is_operators(users, name);
     let roles = [ADDING, KEYS_OF].map(|kind| format!("{kind}{name}"));
@@ -126,7 +137,8 @@ fn end_user(users: &Users, name: &str) -> Vec<UserChange> {
     is_own.then(|| UserChange::DeleteUser(name.to_owned())).into_iter().chain(roles).collect()
 }
 
-/// A user gets its new rights before it loses the old ones.
+/// The changes that give a user exactly these prefixes, or the role `root` for `None`, and add it if it is missing. The
+/// user gets its new rights before it loses the old ones.
 fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> Vec<UserChange> {
     let (mut all, none) = (Vec::new(), BTreeSet::new());
     let (own, adding) = (format!("{KEYS_OF}{name}"), format!("{ADDING}{name}"));
@@ -155,8 +167,10 @@ fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> 
     all
 }
 
-/// If the operator had turned users and roles on, they stay on, and the charm's users become the operator's with
-/// the role `root`. The switch goes last: while it is there, the next run repeats this.
+/// The changes that remove the charm's users and roles, and turn users and roles off.
+///
+/// If the operator had turned them on, they stay on, and the charm's users become the operator's with the role `root`.
+/// The role `SWITCH` is deleted last: while it is there, the next run repeats these changes.
 fn take_back(users: &Users) -> Vec<UserChange> {
     let stays_on = users.is_on && !users.roles.contains_key(SWITCH);
     let mut all = Vec::from_iter((users.is_on && !stays_on).then_some(UserChange::Disable));
@@ -176,8 +190,8 @@ fn take_back(users: &Users) -> Vec<UserChange> {
     all
 }
 
-/// Notes in the ledger what etcd enforces. A watch goes on after its user has lost the right to it, so whenever a
-/// client that may have one is confined anew, the members restart.
+/// Records in each grant the prefixes to which etcd confines it. A watch goes on after its user has lost the right to
+/// it. So whenever a client that may have a watch loses keys, the epoch grows, and the members restart.
 pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let (Ok(options), Some(users)) = (&w.options, w.etcd.users.known()) else { return };
     let (access, Some(cluster)) = (&options.access, w.cluster()) else { return };
@@ -204,6 +218,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     access_list.epoch += u64::from(narrows);
 }
 
+/// On the leader, with `client_access=by_role`: the first reason why clients are not confined as the options say.
 pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
     let access = &w.options.as_ref().ok().filter(|options| options.access.by_role && w.leads())?.access;
     let Some(users) = w.etcd.users.known() else {

@@ -28,7 +28,7 @@ pub(crate) fn enforce(w: &World, next: &Next) {
     }
 }
 
-/// The same for the leader's last steps, given the ledger that they go into.
+/// Fails the running test if one of the leader's last steps is unsafe, given the access list that they go into.
 pub(crate) fn enforce_last(w: &World, access: &AccessList, steps: &[LastStep]) {
     if let Err(fault) = steps.iter().try_for_each(|step| access::check_last(w, access, step)) {
         panic!("{fault}\ndecided: {steps:?}\nin: {w:?}");

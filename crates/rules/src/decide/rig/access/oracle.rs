@@ -69,7 +69,7 @@ impl Cluster {
             }
             client.pairs.push(Held { leaf, cas, unit: Some(at), until_s: u64::MAX, has_worked: false });
         }
-        // The ledger cannot know of rights that only a discarded hook has given.
+        // The access list cannot know of rights that only a discarded hook has given.
         for (one, unit) in
             (0..self.clients.len()).flat_map(|one| (0..self.units.len()).map(move |unit| (one, unit)))
         {
@@ -163,7 +163,8 @@ impl Cluster {
         }
     }
 
-    /// Whatever has worked goes on working for as long as the client may use it. `is_quiet`: no hook has anything to do.
+    /// Whatever has worked goes on working for as long as the client may use it. `is_quiet`: no hook has anything to
+    /// do.
     pub fn judge_service(&mut self, at: usize, is_quiet: bool) {
         let hosts = self.units.iter().filter(|unit| unit.server.is_some()).map(|unit| &unit.world.host);
         let servers: Vec<Certificate> = hosts
