@@ -1,8 +1,12 @@
-//! The service `etcd-monitor`: this same program, started by systemd with the argument [`ARGUMENT`]. It needs
-//! neither Juju nor etcd, so it goes on while hooks fail.
+//! The service `etcd-monitor`: this same program, started by systemd with the argument [`ARGUMENT`]. It needs neither
+//! Juju nor etcd, so it goes on while hooks fail.
 //!
-//! Its other arguments: `local=ADDRESS` and `remote=ADDRESS` serve the metrics without and with TLS, `etcd=URL`
-//! follows the health that etcd reports there, `backups` says that there should be some, and `log` copies etcd's log.
+//! Its other arguments:
+//!
+//! - `local=ADDRESS` serves the metrics without TLS, and `remote=ADDRESS` with TLS.
+//! - `etcd=URL` follows the health that etcd reports there.
+//! - `backups` says that the operator has asked for backups.
+//! - `log` copies etcd's log from the journal to a file.
 
 mod health;
 mod log;
@@ -12,10 +16,10 @@ mod server;
 use anyhow::{Result, bail};
 use futures_util::future::try_join_all;
 
-/// What makes `dispatch` the service.
+/// The argument that makes `dispatch` run as this service.
 pub const ARGUMENT: &str = "monitor";
 
-/// Runs until systemd stops it.
+/// Runs the tasks that the arguments name, until systemd stops the service.
 pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
     let (flags, tasks): (Vec<_>, Vec<_>) = arguments.partition(|argument| argument == "backups");
     let has_store = !flags.is_empty();

@@ -8,6 +8,7 @@ use crate::host::{self, directory, files, record};
 use crate::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, WAITING, WORK};
 use crate::world::backups::{Location, Settings};
 
+/// Starts the backup service with these settings, and hands it any log that has waited for a store.
 pub(super) async fn start(settings: &Settings) -> Result<()> {
     let share = match &settings.location {
         Location::Directory(path) => Some(path.as_str()),
@@ -17,14 +18,15 @@ pub(super) async fn start(settings: &Settings) -> Result<()> {
         files::make_dir(WORK, 0o700).with_context(|| format!("cannot create {WORK}"))?;
         move_log(WAITING, WORK)?;
         drop_waiting_log()?;
-        // Its last report was about other settings.
+        // The service's last report was about other settings.
         files::remove_if_exists(Path::new(REPORTS).join(REPORT))?;
         record::write(SETTINGS, settings)
     };
-    // Tried without the directory: a share that hangs would hold up the hook.
+    // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
     host::BACKUPS.start(&unit(share), &unit(None), prepare).await
 }
 
+/// The text of the service's systemd unit file, which lets it write to this directory if that is the store.
 fn unit(directory: Option<&str>) -> String {
     let lines = |path| (format!("RequiresMountsFor=\"{path}\"\n"), format!("ReadWritePaths=\"-{path}\"\n"));
     let (mounts, writable) = directory.map(lines).unwrap_or_default();
@@ -33,7 +35,8 @@ fn unit(directory: Option<&str>) -> String {
         .replace("{writable}", &writable)
 }
 
-/// The keys go first. `keeps_log`: what has not reached the store waits for the next one.
+/// Removes the backup service, and first of all its settings, which have the keys. With `keeps_log`, log that has not
+/// reached the store is kept for the next store.
 pub(super) async fn remove(keeps_log: bool) -> Result<()> {
     record::remove(SETTINGS)?;
     let keep = || {

@@ -28,7 +28,7 @@ use crate::paths::{COMMON, backups};
 use crate::world::Host;
 use crate::world::backups::{PrivateKeys, Settings};
 
-/// What to do about that.
+/// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";
 
 /// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
@@ -48,7 +48,7 @@ impl Opened<'_> {
         Ok(Opened { settings, store: Store::open(settings)? })
     }
 
-    /// This unit's member.
+    /// Connects to this unit's member.
     pub async fn client(&self) -> Result<Client> {
         member::connect(Path::new(COMMON), self.settings.cluster).await
     }
@@ -71,7 +71,8 @@ impl Opened<'_> {
         }
     }
 
-    /// Ends the reports about all that is lost, and returns it in words.
+    /// Marks in the store that the operator accepts all holes and failed drills, and the loss of all backups, so that
+    /// they are no longer reported. Returns the flaws that are newly accepted, in words.
     async fn accept_loss(&self) -> Result<Vec<String>> {
         let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
         let (histories, first) =
@@ -90,12 +91,12 @@ impl Opened<'_> {
         Ok(accepted)
     }
 
-    /// The keys that the parameter `identity` names, or else those of the option.
+    /// The private keys that the parameter `identity` names, or else those of the option `backup_identity`.
     pub async fn keys(&self, identity: &str, tools: &Tools) -> Result<Keys> {
         let given = match KeyPlace::parse(&expanded(identity)).map_err(Error::msg).context("identity")? {
             None => {
                 let keys = Keys::load(self.settings.keys.as_ref());
-                // Backups that are not encrypted open without them.
+                // Unreadable keys are no error here: backups that are not encrypted open without them.
                 if let Err(error) = &keys {
                     tools.progress(&format!("backup_identity: {error:#}")).await;
                 }
@@ -119,13 +120,14 @@ pub(super) fn scratch_dir() -> Result<ScratchDir> {
     ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))
 }
 
-/// Otherwise the service's report is outdated for some seconds, which is no failure of the action.
+/// Asks the backup service to list the store again. Without that its report is only outdated for some seconds, so a
+/// failure here does not fail the action.
 fn tell_service() {
     let _ = host::files::write_atomic(Path::new(backups::WORK).join(backups::LOOK_AGAIN), b"", 0o600);
 }
 
-/// Waits until the log, if there is one, has this revision, which is about to be compacted. Returns a warning if it
-/// does not get there.
+/// Waits until the backups' log, if there is one, has this revision, which is about to be compacted. Returns a warning
+/// if the log does not get there in time.
 pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<String> {
     record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
     let (since, mut has_said) = (Instant::now(), false);

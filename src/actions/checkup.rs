@@ -10,7 +10,7 @@ use crate::world::{Reading, World};
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
 const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400];
-/// Each measurement ends after this time.
+/// For how long syncs are timed. A measurement that takes twice as long is given up.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(world: &World) -> Report {
@@ -32,7 +32,8 @@ pub(super) async fn run(world: &World) -> Report {
     Report::of(results)
 }
 
-/// A disk that hangs, or a share that has gone away, blocks its thread.
+/// Runs a measurement on a thread of its own and with a time limit, since a disk that hangs, or a share that has gone
+/// away, blocks its thread.
 async fn measure<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Reading<T> {
     match tokio::time::timeout(2 * PATIENCE, tokio::task::spawn_blocking(work)).await {
         Ok(Ok(Ok(found))) => Reading::Known(found),
@@ -41,7 +42,8 @@ async fn measure<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send 
     }
 }
 
-/// The 99th percentile of small writes like those to etcd's log, in a file without a name.
+/// The 99th percentile of the time to write and sync as little as etcd does in its log. It is measured in this
+/// directory, in a file without a name.
 fn sync_time(directory: &str) -> io::Result<Duration> {
     let (mut file, begun, mut times) = (tempfile::tempfile_in(directory)?, Instant::now(), Vec::new());
     while times.is_empty() || (times.len() < 200 && begun.elapsed() < PATIENCE) {

@@ -35,7 +35,7 @@ impl Default for Parameters {
     }
 }
 
-/// In milliseconds since 1970. A length of time means so long ago.
+/// Parses the parameter `name` into Unix time, in milliseconds. A length of time, such as `30m`, means that long ago.
 fn time(name: &str, text: &str, now_ms: u64) -> Result<u64> {
     let ago = typed::duration(text).map(|ago| now_ms.saturating_sub(ago.as_secs().saturating_mul(1000)));
     ago.or_else(|| moment::parse(text, now_ms)).with_context(|| {

@@ -23,9 +23,9 @@ use crate::host::directory;
 use crate::juju::Tools;
 use crate::world::World;
 
-/// For one request, which has up to a hundred keys.
+/// The time limit for one request to etcd, which has up to a hundred keys.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// For so many days a run can be taken back.
+/// For how many days a run can be taken back.
 const RECEIPT_DAYS: i64 = 7;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -76,11 +76,12 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     telling(Box::pin(work), &progress, tools).await
 }
 
-/// Keys of an earlier revision, each with what the cluster has.
+/// Keys as they were at an earlier revision, each with the same key as the cluster has it, if it does.
 type Batch = Vec<(Stored, Option<Stored>)>;
 
 impl Run<'_> {
-    /// Gives `take` the keys that were rebuilt in this directory, compared with the cluster at `revision`.
+    /// Gives `take` the keys that were rebuilt in this directory, batch by batch, each with the cluster's key at
+    /// `revision`; 0 means the current revision. `phase` names the work in the progress messages.
     async fn each_batch(
         &self,
         directory: &Path,
@@ -111,6 +112,7 @@ impl Run<'_> {
         )
     }
 
+    /// The receipts that earlier runs for these keys and this revision have left in etcd, by which they are taken back.
     async fn receipts(&self, revision: i64) -> Result<Receipts> {
         let mut receipts = Receipts::of(&self.selection, revision);
         self.client.receipts(&receipts.prefix).await?.iter().for_each(|(key, at)| receipts.add(key, *at));
@@ -126,6 +128,8 @@ impl Run<'_> {
         Ok(directory)
     }
 
+    /// What would become of each key, compared with the cluster at the revision `seen`, and the sizes that say whether
+    /// the keys fit into the quota. Changes nothing.
     async fn preview(&self, seen: i64) -> Result<(Preview, Sizes)> {
         let (mut preview, overwrite) = (Preview::default(), self.given.overwrite);
         let note = async |batch: Batch| {
@@ -142,6 +146,7 @@ impl Run<'_> {
         Ok((preview, sizes))
     }
 
+    /// Puts back the keys that were rebuilt for `revision`. Without `confirm=true` it only reports what it would do.
     async fn put(&self, revision: i64) -> Result<Report> {
         let (seen, selection) = (self.client.confirm_quorum().await?, &self.selection);
         let (preview, sizes) = self.preview(seen).await.context("nothing was changed")?;
@@ -258,7 +263,8 @@ impl Run<'_> {
         Ok(Report::of(Results::from([("output".to_owned(), output), ("changed".to_owned(), outcome)])))
     }
 
-    /// Gives keys their values of the revision `seen`, if each still has the revision that `keys` has for it.
+    /// Gives keys the values that they had at the revision `seen`, and returns how many got them. A key is written only
+    /// if it still has the revision that `keys` has for it.
     async fn give_back(&self, seen: i64, keys: &HashMap<Vec<u8>, i64>) -> Result<u64> {
         let (directory, mut given) = (self.rebuild_own(seen).await?, 0);
         let write = async |batch: Batch| {

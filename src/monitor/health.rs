@@ -9,15 +9,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+/// The pause between two questions to etcd, and the time limit of each.
 const EVERY: Duration = Duration::from_secs(5);
 
 static LATEST: Mutex<Option<bool>> = Mutex::new(None);
 
-/// The latest verdict, once there is one.
+/// Whether the member was healthy when etcd was last asked; `None` before the first verdict.
 pub(super) fn latest() -> Option<bool> {
     *LATEST.lock().ok()?
 }
 
+/// Asks etcd at this URL for its health, for ever, and keeps the latest verdict. No answer counts as unhealthy.
 pub(super) async fn follow(url: &str) -> Result<()> {
     let address = url.strip_prefix("http://").with_context(|| format!("cannot ask {url:?}"))?;
     loop {

@@ -14,6 +14,7 @@ use crate::paths::LOGS;
 const EVERY: Duration = Duration::from_secs(5);
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
+/// Appends the journal's new lines to the file, for ever. Of failures in a row, only the first is logged.
 pub(super) async fn copy() -> Result<()> {
     let (directory, cursor, mut has_failed) = (Path::new(LOGS), Path::new(LOGS).join("cursor"), false);
     loop {
@@ -35,7 +36,8 @@ pub(super) async fn copy() -> Result<()> {
     }
 }
 
-/// The predecessor's name does not end in `log`, or a collector would read it again.
+/// Appends these lines to the file, which replaces its predecessor whenever it would exceed `bytes_max`. The
+/// predecessor's name does not end in `log`, or a collector would read it again.
 fn append(path: &Path, lines: &[u8], bytes_max: u64) -> std::io::Result<()> {
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
         if fs::metadata(path).is_ok_and(|file| file.len() + line.len() as u64 > bytes_max) {

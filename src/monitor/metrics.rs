@@ -14,11 +14,12 @@ use crate::world::backups::BackupReport;
 struct Facts {
     has_store: bool,
     report: Option<BackupReport>,
-    /// Each with the name of its file.
+    /// The certificates in use, each with the name of its file.
     certificates: Vec<(&'static str, Certificate)>,
 }
 
-/// `has_store`: the operator has asked for backups, whether or not their service could be set up.
+/// The text of all metrics at this moment. `has_store` says that the operator has asked for backups, whether or not
+/// their service could be set up.
 pub(super) fn now(has_store: bool) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
@@ -43,6 +44,7 @@ fn head(name: &str, help: &str) -> String {
     format!("# HELP etcd_charm_{name} {help}\n# TYPE etcd_charm_{name} gauge\n")
 }
 
+/// The text of one gauge; `None` if its value is unknown.
 fn gauge((name, help, value): (&str, &str, Option<u64>)) -> Option<String> {
     Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
 }

@@ -20,10 +20,12 @@ use crate::tls;
 
 const CONNECTIONS_MAX: usize = 32;
 const REQUEST_BYTES_MAX: u64 = 16 << 10;
+/// The time limit for one connection.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// With TLS it presents etcd's own certificate, and admits those whom etcd's client port trusts. A port that is
-/// taken is tried again, so that the other one is still served.
+/// Serves the metrics at this address, for ever. With TLS the server presents etcd's own certificate, and admits those
+/// whom etcd's client port trusts. A port that is taken is tried again without an error, so that the service's other
+/// port is still served.
 pub(super) async fn serve(address: SocketAddr, has_tls: bool, has_store: bool) -> Result<()> {
     let listener = loop {
         match TcpListener::bind(address).await {
@@ -48,7 +50,8 @@ pub(super) async fn serve(address: SocketAddr, has_tls: bool, has_store: bool) -
     }
 }
 
-/// The files are read for each connection, since hooks replace them.
+/// Answers one connection, after a TLS handshake if `has_tls`. The certificates are read for each connection, since
+/// hooks replace them.
 async fn converse(stream: TcpStream, has_tls: bool, has_store: bool) -> Result<()> {
     if !has_tls {
         return answer(stream, has_store).await;

@@ -16,6 +16,7 @@ pub(super) async fn backups() -> Result<Option<BackupService>> {
     }))
 }
 
+/// Since when log has waited for the next store (Unix time, in seconds); `None` if no log waits.
 pub(super) fn waiting_log_s() -> Option<u64> {
     let changed = std::fs::metadata(WAITING).and_then(|directory| directory.modified()).ok()?;
     Some(changed.duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs())

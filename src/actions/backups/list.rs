@@ -13,9 +13,9 @@ use crate::etcd::Version;
 use crate::times;
 use crate::world::Host;
 
-/// Juju keeps an action's results in one document of limited size.
+/// The most lines of output. Juju keeps an action's results in one document of limited size.
 const LINES_MAX: usize = 2000;
-/// For so many timelines of a source a manifest is read.
+/// For how many of a source's newest histories a manifest is read, to show etcd's version.
 const VERSIONS_MAX: usize = 20;
 
 pub(in crate::actions) async fn run(host: &Host) -> Result<Report> {
@@ -49,6 +49,8 @@ pub(in crate::actions) async fn run(host: &Host) -> Result<Report> {
     ])))
 }
 
+/// The lines for one source: its histories, oldest first, each with its full backups and spans, and then the last
+/// drill.
 async fn describe(store: &Store, source: &Source, is_own: bool) -> Vec<String> {
     let mut histories = history::all(source);
     histories.retain(|history| !history.fulls.is_empty());

@@ -1,4 +1,5 @@
-//! A restore from the store: reads what the operator wishes for, and rebuilds that as a snapshot in the workshop.
+//! A restore from the store: reads which state the operator asks for, and rebuilds that as a snapshot in the scratch
+//! directory.
 
 use std::path::Path;
 
@@ -49,19 +50,20 @@ impl Default for StoredState {
     }
 }
 
-/// What was rebuilt.
+/// What the action reports and needs to know about a rebuilt snapshot.
 pub(crate) struct Rebuilt {
     /// Result keys and their values.
     pub facts: Vec<(&'static str, String)>,
     pub warning: Option<String>,
-    /// What the cluster has changed since, in words, if it is the cluster of these backups.
+    /// What the cluster has changed since the rebuilt revision, in words, if it is the cluster of these backups.
     pub given_up: Option<String>,
     /// The public keys that this application's backups have to inherit.
     pub recipients: Vec<String>,
 }
 
 impl StoredState {
-    /// Whether it names anything in the store; otherwise the attached file is meant.
+    /// Whether the parameters name a state in the store; otherwise the attached file is meant. Fails if they give only
+    /// `source` or `identity`.
     pub fn is_given(&self) -> Result<bool> {
         let is_given = self.names_a_state()?;
         ensure!(
@@ -71,22 +73,22 @@ impl StoredState {
         Ok(is_given)
     }
 
-    /// The last state of this application in the store, or of another.
+    /// The parameters for the last state of `source` in the store, or of this application if `source` is empty.
     pub fn latest(source: &str) -> StoredState {
         StoredState { revision: LATEST.into(), source: source.to_owned(), ..StoredState::default() }
     }
 
-    /// A revision of this application, with the same private key.
+    /// The parameters for this revision of this application, with the same `identity` as these.
     pub fn of_this_cluster(&self, revision: i64) -> StoredState {
         StoredState { revision: revision.into(), identity: self.identity.clone(), ..StoredState::default() }
     }
 
-    /// Whether it says which state is meant.
+    /// Whether `backup-id`, `revision` or `time` is given. Fails if the revision or the time is invalid.
     pub fn names_a_state(&self) -> Result<bool> {
         Ok(self.until()? != Until::Backup || !self.backup_id.is_empty())
     }
 
-    /// These parameters as they follow in another command.
+    /// The parameters `source` and `identity` as text to append to a suggested command; empty ones are left out.
     pub fn words(source: &str, identity: &str) -> String {
         let word = |(name, value): (&str, &str)| Some(format!(" {name}={}", shlex::try_quote(value).ok()?));
         [("source", source), ("identity", identity)]
@@ -96,12 +98,13 @@ impl StoredState {
             .collect()
     }
 
-    /// Its own, and the backup that it names.
+    /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.
     pub fn own_words(&self) -> String {
         let backup = self.backup().ok().flatten().map(|id| format!(" backup-id={id}"));
         StoredState::words(&self.source, &self.identity) + &backup.unwrap_or_default()
     }
 
+    /// How far the log is to be replayed, by `revision` or `time`.
     fn until(&self) -> Result<Until> {
         if !self.time.is_empty() {
             ensure!(self.revision == "", "give either revision or time");
@@ -122,13 +125,13 @@ impl StoredState {
         Ok(compact::revision(&self.revision)?.map_or(Until::Backup, Until::Revision))
     }
 
-    /// The full backup that it names, unless that is the latest.
+    /// The full backup that `backup-id` names; `None` if that is empty or `latest`.
     fn backup(&self) -> Result<Option<Point>> {
         let id = &self.backup_id;
         if id.is_empty() || id.eq_ignore_ascii_case(LATEST) {
             return Ok(None);
         }
-        // The name of its object will do too.
+        // The name of the backup's object in the store is accepted too.
         let name = id.rsplit('/').next().unwrap_or(id);
         let point = Point::parse(name.split(".db").next().unwrap_or(name).trim_end_matches(".json"));
         point
@@ -136,14 +139,16 @@ impl StoredState {
             .with_context(|| format!("backup-id: {id:?}; accepted: latest, or an id from list-backups"))
     }
 
-    /// What the store has of the application that is meant, and what this unit's member says about it.
+    /// What the store has of the application that is meant, and the state of the running cluster, if these are its
+    /// backups and this unit's member answers.
     pub async fn source(&self, opened: &Opened<'_>, world: &World) -> Result<(Source, Option<Living>)> {
         let mut source = self.find(opened, self.backup()?).await?;
         let living = living(opened, &mut source, self.until()?, world).await?;
         Ok((source, living))
     }
 
-    /// How to get there, and a warning if that may not be what was meant.
+    /// The full backup and the segments that lead to the state asked for, and a warning if that state may not be what
+    /// the operator meant.
     async fn plan(
         &self,
         source: &Source,
@@ -156,7 +161,8 @@ impl StoredState {
         choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)
     }
 
-    /// Leaves a database with only these keys in the workshop. Returns their revision, and perhaps a warning.
+    /// Rebuilds a database with only the selected keys in the scratch directory. Returns the revision that it has
+    /// reached, and a warning if that may not be what the operator meant.
     pub async fn keys(
         &self,
         world: &World,
@@ -174,7 +180,8 @@ impl StoredState {
         Ok((plan.revision, warning))
     }
 
-    /// Leaves the snapshot in the workshop. `counts`: also read the log of what would be given up.
+    /// Rebuilds the state asked for as a snapshot in the scratch directory. With `counts`, it also reads the later log,
+    /// to count the changes that a restore would give up.
     pub async fn rebuild(
         &self,
         world: &World,
@@ -194,7 +201,7 @@ impl StoredState {
             }
             None => None,
         };
-        // On the day of the disaster the new application has backups too, and they are the latest.
+        // After a disaster the new application soon has backups of its own. They are the latest, but have no keys.
         if self.source.is_empty() && backup.is_none() && etcd::count_keys(&scratch_dir.join(DATABASE))? == 0 {
             let others = others(&opened).await.unwrap_or_else(|_| vec!["see list-backups".to_owned()]);
             ensure!(
@@ -214,7 +221,8 @@ impl StoredState {
         Ok(Rebuilt { facts, warning, given_up, recipients: inherited(&rebuild, &plan, world).await? })
     }
 
-    /// The application to restore from. Only a backup's id that its own folder lacks is looked for in the others.
+    /// Lists the source to restore from: the one that is named, or else this application's. If none is named and this
+    /// application lacks `backup`, the other sources are searched for it.
     async fn find(&self, opened: &Opened<'_>, backup: Option<Point>) -> Result<Source> {
         let (store, named) = (&opened.store, self.source.trim_matches('/'));
         let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
@@ -242,8 +250,9 @@ fn installed(world: &World) -> Result<etcd::Version> {
     world.installed_version().context("etcd is not installed on this unit yet")
 }
 
-/// The changes after a plan's revision, if the cluster has gone on from there. They are only `counted` and located on
-/// request, which reads the rest of the log. A failure to do so is no reason to refuse a restore.
+/// The changes that a restore to the plan's revision gives up, in words; `None` unless the running cluster has gone on
+/// from that revision. They are counted and located only if `is_counted`, since that reads the rest of the log. A
+/// failure to count them is no reason to refuse a restore.
 async fn given_up(
     rebuild: &Rebuild<'_>,
     source: &Source,
@@ -295,7 +304,8 @@ async fn others(opened: &Opened<'_>) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// What this unit's member says, if these are its backups. Its last seconds may still be on their way to the store.
+/// The state of the running cluster, if `source` has its backups and this unit's member answers. The cluster's last
+/// seconds may still be on their way to the store, so this waits for them if they are needed, and updates `source`.
 async fn living(
     opened: &Opened<'_>,
     source: &mut Source,
@@ -332,6 +342,7 @@ async fn living(
     Ok(Some(Living { cluster: own.cluster, revision, is_proved }))
 }
 
+/// For a restore to a time, reads the times of the revisions in the segments around it. Otherwise reads nothing.
 async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Until) -> Result<Read> {
     let mut read = Read::new();
     if let (Until::Time(at_ms), Some(history)) = (until, histories.first()) {
@@ -342,8 +353,9 @@ async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Unt
     Ok(read)
 }
 
-/// Data that came encrypted must not reach a store in plain unless the operator says so. Only keys count that the
-/// operator has given: a manifest may name anybody's.
+/// The public keys to which this application has to encrypt its backups after this restore. Data that came encrypted
+/// must not reach a store in plain, unless the operator says so in `backup_recipients`. Only the public halves of the
+/// operator's private keys count, since a manifest may name anybody's.
 async fn inherited(rebuild: &Rebuild<'_>, plan: &Plan, world: &World) -> Result<Vec<String>> {
     let is_said =
         world.options.as_ref().is_ok_and(|it| it.backups.wants_plain || !it.backups.recipients.is_empty());

@@ -17,13 +17,18 @@ use crate::times;
 use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
+/// What should become of the backup service on this unit.
 enum Wanted {
+    /// No service should run.
     Nothing,
-    /// Whatever is there; with the reason, if the operator has to know.
+    /// The service stays as it is, or absent; with the reason, if the operator has to know.
     Unchanged(Option<String>),
+    /// The service should run with these settings.
     Service(Box<Settings>),
 }
 
+/// Starts the backup service, gives it new settings, or removes it. Without a service, deletes log that has waited too
+/// long for the next store.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (have, settings) = match (w.host.backups.as_ref(), wanted(w)) {
         (Some(_), Wanted::Nothing) => return Next::unless_failed(w, Step::RemoveBackupService),
@@ -35,14 +40,14 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         (have, Wanted::Service(settings)) => (have, settings),
     };
     let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && have.state.is_set_up;
-    // Once in a run: a service that does not stay up is reported.
+    // The service is started only once in a run; if it does not stay up, the status says so.
     if have.is_some_and(is_so) || w.attempts.done(StepKind::StartBackupService) {
         return None;
     }
     Next::unless_failed(w, Step::StartBackupService(settings))
 }
 
-/// When log that waits for the next store is deleted.
+/// When the log that waits for the next store is deleted (Unix time, in seconds); `None` if no log waits.
 pub(crate) fn drop_s(w: &World) -> Option<u64> {
     w.host.waiting_log_s.map(|since_s| since_s + WAITING_S)
 }
@@ -52,11 +57,12 @@ pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
     service.state.is_set_up && service.trouble(now_s).is_none()
 }
 
-/// Whether the operator has asked for backups.
+/// Whether the operator has asked for backups: the service is there, or a store is configured, even an unusable one.
 pub(crate) fn are_expected(w: &World) -> bool {
     w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(None))
 }
 
+/// The first warning about backups that the operator has to see.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let failed = [StepKind::StartBackupService, StepKind::RemoveBackupService];
     let failed = failed.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
@@ -64,7 +70,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         Wanted::Unchanged(why) => why,
         Wanted::Nothing | Wanted::Service(_) => None,
     };
-    // A status stays until the next hook, so only the regular check repeats what a start may explain.
+    // A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
     let lasts = |service: &&BackupService| {
         w.event == Event::UpdateStatus
             || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
@@ -90,20 +96,23 @@ pub(crate) fn request(w: &World) -> Changes {
     s3::request(wished_bucket(w), w.juju.version.has_secrets())
 }
 
-/// A name that S3 accepts, and that nobody else has.
+/// The name of the bucket to ask for. S3 accepts it, and the model's UUID makes it unique.
 fn wished_bucket(w: &World) -> String {
     format!("etcd-{}", w.model).trim_end_matches('-').to_owned()
 }
 
 fn wanted(w: &World) -> Wanted {
     match &w.event {
-        // The keys go with the unit. Until then its member may be the raft leader.
+        // The store's keys are removed in the unit's last hook. Until then the service stays, since this unit's member
+        // may be the raft leader.
         Event::Leaving(LeavingHook::Stop) => Wanted::Nothing,
         Event::Leaving(_) => Wanted::Unchanged(None),
         _ => settings(w).unwrap_or_else(Wanted::Unchanged),
     }
 }
 
+/// The service with its settings, or `Wanted::Nothing` if there is no store. An error means that the settings cannot be
+/// known now; it has a reason unless the status explains that anyway.
 fn settings(w: &World) -> Result<Wanted, Option<String>> {
     let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
     let Options { backups: options, quota_backend_bytes, .. } = w.options.as_ref().map_err(|_| None)?;
@@ -140,6 +149,7 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
     })))
 }
 
+/// The private keys from a Juju secret that the service has in its current settings.
 fn given_keys(w: &World) -> Option<PrivateKeys> {
     let keys = w.host.backups.as_ref()?.settings.as_ref()?.keys.clone();
     keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
@@ -153,7 +163,8 @@ fn why_no_key(w: &World) -> Option<String> {
     w.host.backups.as_ref().map(|_| why)
 }
 
-/// The store, if there is one. An error without a reason: the status names it anyway.
+/// The store, if there is one. An error means that it is unknown or unusable; the error has a reason unless the status
+/// explains that anyway.
 fn location(w: &World) -> Result<Option<Location>, Option<String>> {
     let directory = w.options.as_ref().map_err(|_| None)?.backups.directory.clone();
     if w.why_unread(Endpoint::S3.name()).is_some() {

@@ -7,27 +7,27 @@ use super::error::OptionError;
 use super::typed;
 use crate::times::DAY_S;
 
-/// Each adds up to 2 KiB to every object.
+/// The most public keys in `backup_recipients`. Each adds up to 2 KiB to every object in the store.
 const RECIPIENTS_MAX: usize = 20;
-/// Where etcd or the charm keep their own files.
+/// The directories where etcd or the charm keep their own files, and where the store therefore must not be.
 const TAKEN: [&str; 3] = ["/var/snap/etcd", "/var/lib/etcd-charm", "/media/etcd"];
 
 /// The options that start with `backup_`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backups {
-    /// A directory as the store.
+    /// The directory that is the store, if `backup_directory` names one.
     pub directory: Option<String>,
     /// When full backups are taken: the text of a [`Calendar`].
     pub schedule: String,
-    /// How many of them are kept at least.
+    /// How many full backups are kept at least.
     pub keep: usize,
     /// How far back the log reaches, in seconds; 0: there is none.
     pub log_window_s: u64,
-    /// Public keys of age, sorted.
+    /// The public keys of age to which backups are encrypted, sorted.
     pub recipients: Vec<String>,
     /// The operator has said that backups are not to be encrypted, whatever a restore has brought.
     pub wants_plain: bool,
-    /// Where a private key is.
+    /// Where the private keys are that open encrypted backups.
     pub identity: Option<KeyPlace>,
 }
 
@@ -41,7 +41,8 @@ pub enum KeyPlace {
 }
 
 impl KeyPlace {
-    /// `None` for an empty text. An error never repeats the text, which may be a key.
+    /// Parses `backup_identity` or the parameter `identity`; `None` for an empty text. An error never repeats the text,
+    /// which may be a private key.
     pub fn parse(text: &str) -> Result<Option<KeyPlace>, &'static str> {
         let id = text.strip_prefix("secret:").unwrap_or(text);
         let is_id = |id: &str| id.len() == 20 && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -67,7 +68,8 @@ fn is_private_key(text: &str) -> bool {
     text.to_uppercase().contains(PRIVATE_KEY)
 }
 
-/// `text`: an option's value. Invalid ones are added to `errors`.
+/// Reads the options about backups. `text` returns an option's value by its name, and `keep` is `backup_keep`. Each
+/// invalid option is added to `errors`.
 pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<OptionError>) -> Backups {
     let wants_plain = ["none", "off"].contains(&text("backup_recipients").to_lowercase().as_str());
     let mut all = Checked { text: &text, errors };
@@ -83,6 +85,7 @@ pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<Op
     }
 }
 
+/// Reads options and collects their errors; an invalid option reads as its type's default.
 struct Checked<'a> {
     text: &'a dyn Fn(&str) -> String,
     errors: &'a mut Vec<OptionError>,
@@ -95,7 +98,7 @@ impl Checked<'_> {
     }
 }
 
-/// The path goes into a unit file, where some characters have a meaning.
+/// Parses `backup_directory`. The path goes into a systemd unit file, so characters with a meaning there are refused.
 fn directory(text: &str) -> Result<Option<String>, String> {
     let path = text.strip_prefix("file://").unwrap_or(text);
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
@@ -122,6 +125,7 @@ fn schedule(text: &str) -> Result<String, String> {
     Calendar::parse(text).map(|_| text.to_owned()).ok_or_else(wrong)
 }
 
+/// Parses `backup_log_window` into seconds; 0 means no log.
 fn window(text: &str) -> Result<u64, String> {
     let seconds = match text.to_lowercase().as_str() {
         "" => Some(7 * DAY_S),
@@ -133,14 +137,15 @@ fn window(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("{text:?}; accepted: a time up to 60 days such as 7d or 36h, or 0 for no log"))
 }
 
-/// A public key of age, post-quantum or classic.
+/// Parses a public key of age, post-quantum or classic.
 #[expect(deprecated, reason = "the `age` of today's distributions knows only classic keys")]
 pub fn recipient(text: &str) -> Option<Box<dyn age::Recipient>> {
     let classic = || text.parse::<age::x25519::Recipient>().ok().map(|key| Box::new(key) as _);
     text.parse::<age::pq::Recipient>().ok().map(|key| Box::new(key) as _).or_else(classic)
 }
 
-/// Also as `age-keygen` prints one, and as a file of recipients has them.
+/// Parses `backup_recipients` into sorted keys. The text may also be the output of `age-keygen`, or a file of
+/// recipients with comments.
 fn recipients(text: &str) -> Result<Vec<String>, String> {
     if is_private_key(text) {
         return Err(EXPOSED.to_owned());

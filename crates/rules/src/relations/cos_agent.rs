@@ -19,25 +19,27 @@ use crate::yaml;
 pub(super) const ENDPOINT: Description =
     Description { name: "cos-agent", role: Role::Provides, reads: &[], credentials: None };
 
-/// A file that a plain Prometheus can load as it is.
+/// The alert rules, from a file that a plain Prometheus can load as it is.
 static RULES: LazyLock<Option<Value>> =
     LazyLock::new(|| yaml::from_str(include_str!("../../../../templates/alert-rules.yaml")).ok());
-/// How that file selects its cluster, and how it writes the number of voters.
+/// The matcher with which the file of rules selects its cluster.
 const PLAIN_MATCHER: &str = "juju_application=\"etcd\"";
+/// How the file of rules writes the number of voters.
 const PLAIN_VOTERS: &str = "vector(3)";
 
 static DASHBOARD: LazyLock<Option<String>> = LazyLock::new(encoded_dashboard);
-/// COS keeps only a uid of 40 hex digits. Of the dashboards with one uid it shows the highest `version`.
+/// The dashboard's uid. COS keeps only a uid of 40 hex digits, and of the dashboards with one uid it shows the highest
+/// `version`.
 const DASHBOARD_UID: &str = "7c1e5b0d94a3f6288be04d17c9a25f30e6d8b471";
 
 /// The cluster to watch.
 #[derive(Debug, Clone, Copy)]
 pub struct Watched<'a> {
-    /// Its model's UUID and its application.
+    /// The UUID of the cluster's model, and its application.
     pub origin: Origin<'a>,
-    /// Its model's name.
+    /// The name of the cluster's model.
     pub model_name: &'a str,
-    /// How many voters it has, running or not.
+    /// How many voters the cluster has, running or not.
     pub voters: usize,
     /// Where each member serves metrics to its own machine, as `host:port`.
     pub target: &'a str,
@@ -45,7 +47,8 @@ pub struct Watched<'a> {
     pub charm_port: u16,
 }
 
-/// To this unit's databag; `None` if a template cannot be filled in, which a test rules out.
+/// The changes to this unit's databag: scrape jobs, alert rules and the dashboard. `None` if a template cannot be
+/// filled in, which a test rules out.
 pub fn publish(watched: Watched<'_>) -> Option<Changes> {
     let job = |name: &str, target: &str| {
         json!({
@@ -65,7 +68,8 @@ pub fn publish(watched: Watched<'_>) -> Option<Changes> {
     Some(Changes::from([("config".to_owned(), Some(config.to_string()))]))
 }
 
-/// A rule without these labels would get the collector's, and match none of etcd's series.
+/// The alert rules for this cluster, each with its Juju labels. A rule without these labels would get the collector's,
+/// and match none of etcd's series.
 fn rule_group(watched: Watched<'_>) -> Option<Value> {
     let Watched { origin: Origin { model: uuid, application }, model_name, voters, .. } = watched;
     let topology = [("juju_model", model_name), ("juju_model_uuid", uuid), ("juju_application", application)];
@@ -83,7 +87,7 @@ fn rule_group(watched: Watched<'_>) -> Option<Value> {
     Some(json!({ "name": name, "rules": rules }))
 }
 
-/// Base64 of an XZ stream. COS defines the variables.
+/// The dashboard as base64 of an XZ stream. COS defines the variables that it uses.
 fn encoded_dashboard() -> Option<String> {
     let labels = ["juju_model", "juju_model_uuid", "juju_application"];
     let cluster = labels.map(|label| format!("{label}=~\"${label}\"")).join(",");

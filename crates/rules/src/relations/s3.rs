@@ -30,25 +30,26 @@ impl fmt::Debug for Secret {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Bucket {
-    /// A URL without a final slash.
+    /// The URL of the S3 server, without a final slash.
     pub endpoint: String,
-    /// The endpoint's host name includes the bucket's; otherwise that goes into each path.
+    /// The endpoint's host name includes the bucket's name; otherwise that name goes into the path of each request.
     pub is_in_host_name: bool,
-    /// What requests are signed for.
+    /// The region for which requests are signed.
     pub region: String,
     /// The bucket's name.
     pub name: String,
-    /// A folder in it, without slashes at its ends; may be empty.
+    /// A folder in the bucket, without slashes at its ends; may be empty.
     pub path: String,
-    /// Authorities to trust beside the machine's, PEM.
+    /// The CAs to trust beside the machine's, PEM.
     pub authorities: String,
-    /// The name of the key.
+    /// The id of the key with which requests are signed.
     pub access_key: Secret,
-    /// The key.
+    /// The secret part of that key.
     pub secret_key: Secret,
 }
 
-/// What the leader asks for. The provider's own bucket wins over this wish.
+/// The changes to the application's databag with which the leader asks for a bucket. A bucket that is configured in the
+/// provider wins over this one.
 pub fn request(bucket: String, has_secrets: bool) -> Changes {
     Changes::from([
         ("bucket".to_owned(), Some(bucket)),
@@ -57,14 +58,15 @@ pub fn request(bucket: String, has_secrets: bool) -> Changes {
     ])
 }
 
-/// The Juju secret with the keys, unless they are in the databag itself.
+/// The id of the Juju secret with the access keys; `None` if they are in the databag itself.
 pub fn secret_id(bag: &Databag) -> Option<&str> {
     bag.get("secret-extra").map(|id| id.trim()).filter(|id| id.starts_with("secret:"))
 }
 
 impl Bucket {
-    /// From the provider's databag and whatever has its `keys`; `wished`: the bucket that was asked for. An error
-    /// names the provider's option to correct.
+    /// Reads the provider's databag. `keys` has the access keys, and is either a secret's content or that same databag.
+    /// `wished` is the bucket that was asked for, which counts if the provider names none. An error names the
+    /// provider's option to correct.
     pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Bucket, String> {
         let text = |bag: &Databag, key: &str| {
             bag.get(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
@@ -76,7 +78,7 @@ impl Bucket {
         let endpoint = text(bag, "endpoint").unwrap_or("s3.amazonaws.com".to_owned());
         let (scheme, host) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
         let (scheme, host) = (scheme.to_lowercase(), host.trim_end_matches('/'));
-        // The bucket's own URL will do.
+        // The endpoint may also be the bucket's own URL.
         let (host, region) =
             regional(host.strip_suffix(&format!("/{name}")).unwrap_or(host), text(bag, "region"));
         let host = host.as_str();
@@ -136,7 +138,7 @@ impl Bucket {
 /// region's signature, so each of the two follows from the other.
 fn regional(host: &str, region: Option<String>) -> (String, String) {
     let front = host.strip_suffix(".amazonaws.com").or(host.strip_suffix(".amazonaws.com.cn"));
-    // Load balancers and machines have names there too.
+    // Load balancers and machines have names below `amazonaws.com` too.
     let front = front.filter(|front| front.split('.').any(|label| label == "s3" || label.starts_with("s3-")));
     let last = front.and_then(|front| front.rsplit('.').next());
     let is_region =

@@ -8,19 +8,19 @@ use crate::juju::Proxies;
 use crate::relations::s3::{Bucket, Secret};
 use crate::world::limits::BACKUP_SERVICE_SILENT_S;
 
-/// One that has just been started reports within this many.
+/// For how many seconds a service that has just been started may go without a report.
 const STARTING_S: u64 = 60;
-/// For how many seconds log that no store has taken waits for the next one.
+/// For how many seconds log that no store has taken is kept for the next store.
 pub const WAITING_S: u64 = 7 * 86_400;
 
-/// The service, as far as it is there.
+/// The backup service, as it was found on this machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupService {
-    /// `None` if they are missing, or another revision of the charm wrote them in another form.
+    /// The service's settings; `None` if they are missing, or another revision of the charm wrote them in another form.
     pub settings: Option<Settings>,
-    /// Whether it runs.
+    /// Whether the service is set up, and for how long it has run.
     pub state: DaemonState,
-    /// Its last report.
+    /// The service's last report.
     pub report: Option<BackupReport>,
 }
 
@@ -54,24 +54,24 @@ pub struct Settings {
     /// How many restores and recoveries of the quorum the application has been through.
     #[serde(default)]
     pub era: u32,
-    /// Goes into the fingerprints of revisions. All units have the same, and the store never sees it.
+    /// A value that goes into the fingerprints of revisions. All units have the same one, and the store never sees it.
     #[serde(default)]
     pub salt: Secret,
     /// The store.
     pub location: Location,
-    /// etcd's quota in bytes, for the room that a directory on its disk must leave.
+    /// etcd's quota in bytes, from which follows how much room a store on etcd's own disk must leave free.
     pub quota_bytes: u64,
     /// The model's proxies.
     pub proxies: Proxies,
-    /// See [`crate::options::Backups`], also for the next three.
+    /// When full backups are taken, as `schedule` in [`crate::options::Backups`] gives it.
     pub schedule: String,
     /// How many full backups are kept at least.
     pub keep: usize,
     /// How far back the log reaches, in seconds; 0: there is none.
     pub log_window_s: u64,
-    /// Public keys.
+    /// The public keys of age to which backups are encrypted; empty if they are not encrypted.
     pub recipients: Vec<String>,
-    /// For drills, and for restores that name no others.
+    /// The private keys for drills, and for restores that name no others.
     pub keys: Option<PrivateKeys>,
 }
 
@@ -97,13 +97,13 @@ pub enum PrivateKeys {
 }
 
 impl PrivateKeys {
-    /// From a Juju secret, whatever its keys are called.
+    /// The private keys in a Juju secret: all its values, whatever their names are.
     pub fn of_secret(content: &crate::juju::Databag) -> PrivateKeys {
         PrivateKeys::Given(Secret(content.values().cloned().collect::<Vec<_>>().join("\n")))
     }
 }
 
-/// How the backups stand, as the service sees them in the store. Its [`Display`](std::fmt::Display) is one line.
+/// The state of the backups, as the service sees it in the store. Its [`Display`](std::fmt::Display) is one line.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 #[display(
@@ -111,9 +111,10 @@ impl PrivateKeys {
     trouble.as_ref().map(|trouble| format!("{trouble}; ")).unwrap_or_default()
 )]
 pub struct BackupReport {
-    /// When it was reported (Unix time, in seconds).
+    /// When the service wrote this report (Unix time, in seconds).
     pub at_s: u64,
-    /// Until when it vouches for the backups; `None` if it has trouble, or has not confirmed them yet.
+    /// Until when the report vouches for the backups (Unix time, in seconds); `None` if there is trouble, or the
+    /// service has not confirmed them yet.
     #[serde(default)]
     pub well_until_s: Option<u64>,
     /// The age of the last good full backup, in words.
@@ -122,19 +123,19 @@ pub struct BackupReport {
     pub log: String,
     /// The outcome and age of the last drill, in words.
     pub last_drill: String,
-    /// What is wrong.
+    /// What is wrong with the backups, in words.
     pub trouble: Option<String>,
     /// Data would be lost if the cluster were lost now.
     pub is_critical: bool,
-    /// The service or its member has only just started, which may be all the trouble.
+    /// The service or its member has only just started, which may be the only cause of the trouble.
     #[serde(default)]
     pub may_pass: bool,
-    /// The same in numbers.
+    /// The state of the backups in numbers, for the metrics.
     pub figures: Figures,
 }
 
 impl BackupReport {
-    /// Whether the service that has reported this still works.
+    /// Whether this report is recent enough to show that the service still works.
     pub fn is_fresh(&self, now_s: u64) -> bool {
         now_s.abs_diff(self.at_s) < BACKUP_SERVICE_SILENT_S
     }
@@ -146,7 +147,7 @@ impl BackupReport {
 pub struct Figures {
     /// When the last good full backup was taken.
     pub backup_s: Option<u64>,
-    /// When the next one is due.
+    /// When the next full backup is due.
     pub due_s: Option<u64>,
     /// How far the log is behind, in seconds.
     pub behind_s: u64,

@@ -10,7 +10,7 @@ use crate::world::backups::Location;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
 
-/// etcd's own advice for the 99th percentile.
+/// The longest time that a sync should take: etcd's own advice for the 99th percentile.
 const SYNC_MAX: Duration = Duration::from_millis(10);
 
 /// What the action measures on this unit.
@@ -22,7 +22,7 @@ pub struct Measured {
     pub is_store_shared: bool,
 }
 
-/// What to do, if anything.
+/// What the operator should do about a topic; `None` if it is in order.
 type Advice = Option<String>;
 
 /// Each topic with its advice.
@@ -50,6 +50,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<(&'static str, Advice)> {
     cluster.into_iter().chain(backups(w, measured)).chain(rest).collect()
 }
 
+/// The advice for a topic that cannot be judged without an answer from the cluster.
 fn unknown(w: &World) -> Advice {
     Some(format!("unknown, since the cluster does not answer: juju run {} health", w.unit))
 }
@@ -76,6 +77,7 @@ fn voters(w: &World) -> Advice {
     }
 }
 
+/// Advice if the loss of one zone would take the quorum, or if a voter's zone is unknown.
 fn zones(w: &World) -> Advice {
     let (Some(members), application) = (w.members(), w.unit.application()) else { return unknown(w) };
     let others = w.peers.existing().map(|(unit, peer)| (unit, &peer.record.zone));
@@ -150,6 +152,7 @@ fn disk(w: &World, measured: &Measured) -> Advice {
     }
 }
 
+/// Advice if a database is near its quota, or this unit's disk has no room for a database at its quota.
 fn room(w: &World) -> Advice {
     let (Some(largest), Some(free)) = (w.etcd.largest_database_bytes, w.host.room.free.known()) else {
         return unknown(w);

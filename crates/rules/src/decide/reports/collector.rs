@@ -8,7 +8,7 @@ use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
 use crate::world::World;
 
-/// For this unit's databag; `None` leaves what is there.
+/// The changes to this unit's databag on `cos-agent`; `None` leaves what is there.
 pub(super) fn wanted(w: &World) -> Option<Changes> {
     let url = monitor::configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
     let target = url.strip_prefix("http://")?;
@@ -17,8 +17,8 @@ pub(super) fn wanted(w: &World) -> Option<Changes> {
     cos_agent::publish(Watched { origin, model_name, voters: voters(w), target, charm_port })
 }
 
-/// Members that are down count, or their loss would silence its own alert. If no server answers, the units'
-/// records say who votes.
+/// How many voters the alert rules expect. Members that are down count, or the loss of a member would silence the alert
+/// about it. If no server answers, the units' records say who votes.
 fn voters(w: &World) -> usize {
     let listed = w.last_known().iter().filter(|member| !member.learner).count();
     if listed > 0 {

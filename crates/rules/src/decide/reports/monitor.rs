@@ -14,14 +14,15 @@ use crate::world::World;
 /// Where the charm's metrics are served.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ports {
-    /// To this machine, without credentials.
+    /// The port for this machine, without credentials.
     pub local: u16,
-    /// To a related Prometheus, with TLS.
+    /// The port for a related Prometheus, with TLS.
     pub remote: u16,
 }
 
-/// Those after etcd's own port for metrics. While the options are invalid the service stays where it is, but a new
-/// voter or certificate must still be published.
+/// The ports for the charm's metrics: the next two free ones after etcd's own port for metrics. While the options are
+/// invalid they follow from etcd's configuration file: the service stays where it is, but a new voter or certificate
+/// must still be published.
 pub(super) fn ports(w: &World) -> Option<Ports> {
     let Ok(options) = &w.options else {
         let port = port_of(&configured_url(w)?)?;
@@ -31,12 +32,15 @@ pub(super) fn ports(w: &World) -> Option<Ports> {
     Some(Ports { local: free.next()?, remote: free.next()? })
 }
 
-/// Where etcd serves its metrics. An option that the server has not followed yet changes nothing.
+/// The URL at which etcd serves its metrics by its configuration file, so an option that the server has not followed
+/// yet changes nothing.
 pub(super) fn configured_url(w: &World) -> Option<String> {
     let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
     urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
+/// Starts, changes or removes the monitor service. While a relation or the options cannot be read, the service keeps
+/// its arguments.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let is_unread =
         [Endpoint::CosAgent, Endpoint::Prometheus].iter().any(|it| w.why_unread(it.name()).is_some());
@@ -57,6 +61,7 @@ fn is_related(w: &World, endpoint: Endpoint) -> bool {
     w.related.iter().any(|one| one.endpoint == endpoint)
 }
 
+/// The text of the service's systemd unit file, with the arguments for whoever is related.
 fn unit(w: &World) -> Option<String> {
     let Ports { local, remote } = ports(w)?;
     let mut arguments =
@@ -73,7 +78,7 @@ fn unit(w: &World) -> Option<String> {
     Some(include_str!("../../../../../templates/etcd-monitor.service").replace("{arguments}", &arguments))
 }
 
-/// On the same addresses as etcd's client port.
+/// Where the service listens for a related Prometheus: at this port, on the same addresses as etcd's client port.
 fn listener(w: &World, port: u16) -> Option<SocketAddr> {
     let is_everywhere = w.options.as_ref().ok()?.bind_to_all_interfaces;
     let address = match addresses::client_bind(w).filter(|_| !is_everywhere) {
