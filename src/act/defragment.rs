@@ -59,9 +59,10 @@ async fn unless_joined(world: &World, status: &MemberStatus) -> Result<(), StepE
 /// etcd writes a second database with the data in use, and it stops if the disk is full.
 pub(crate) fn why_no_room_to_defragment(data: &Path, status: &MemberStatus) -> Option<String> {
     let needed = status.db_in_use_bytes.unsigned_abs() + room::DEFRAGMENTATION_SPARE_BYTES;
-    disk::check(data, needed, "free some space on this unit and try again")
-        .err()
-        .map(|why| format!("{why:#}"))
+    let exists = data.metadata().with_context(|| format!("cannot read {}; check its disk", data.display()));
+    let checked =
+        exists.and_then(|_| disk::check(data, needed, "free some space on this unit and try again"));
+    checked.err().map(|why| format!("{why:#}"))
 }
 
 /// Returns the new size. Never retried automatically: after a timeout the server is still defragmenting, and a

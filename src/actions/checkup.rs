@@ -21,7 +21,7 @@ pub(super) async fn run(world: &World) -> Report {
         Some(Location::Bucket(_)) | None => Ok(false),
     };
     let sync = measure(move || sync_time(&data)).await;
-    let measured = Measured { sync, is_store_shared: measure(is_shared).await == Reading::Known(true) };
+    let measured = Measured { sync, is_store_shared: measure(is_shared).await };
     let all = checkup::all(world, &measured);
     let open = all.iter().filter(|(_, advice)| advice.is_some()).count();
     let line = |(topic, advice): (&str, Option<String>)| {
@@ -37,7 +37,7 @@ pub(super) async fn run(world: &World) -> Report {
 async fn measure<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Reading<T> {
     match tokio::time::timeout(2 * PATIENCE, tokio::task::spawn_blocking(work)).await {
         Ok(Ok(Ok(found))) => Reading::Known(found),
-        Ok(Ok(Err(error))) => Reading::Unknown(format!("cannot write beside etcd's data: {error}")),
+        Ok(Ok(Err(error))) => Reading::Unknown(error.to_string()),
         Ok(Err(_)) | Err(_) => Reading::Unknown("the disk does not answer".to_owned()),
     }
 }

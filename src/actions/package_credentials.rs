@@ -76,7 +76,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
 async fn named(world: &World, Parameters { name, days }: &Parameters, tools: &Tools) -> Result<Pair> {
     let whole = days.as_f64().filter(|days| days.fract() == 0.0);
     let days = whole.with_context(|| format!("days: {days} is not a whole number"))? as i64;
-    let (ca, until_s) = people::admit(world, name, days).map_err(Error::msg)?;
+    let (ca, until_s) = people::signing_ca_and_expiry(world, name, days).map_err(Error::msg)?;
     let pair = issuing::client(&ca, name, Some(until_s))?;
     let access = people::with_certificate(world, name, &pair.certificate);
     clients::record(world, &access, tools).await?;

@@ -65,8 +65,10 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let run =
         Run { world, given, selection, client, scratch_dir: scratch_dir.path(), progress: &progress, tools };
     let work = async {
-        let rebuilt =
-            given.stored_state.keys(world, &run.selection, run.scratch_dir, run.progress, tools).await;
+        let rebuilt = given
+            .stored_state
+            .rebuild_keys(world, &run.selection, run.scratch_dir, run.progress, tools)
+            .await;
         let (revision, warning) = rebuilt.context("nothing was changed")?;
         let mut report = if given.undo { run.undo(revision).await? } else { run.put(revision).await? };
         report.results.insert("source-revision".to_owned(), revision.to_string());
@@ -106,7 +108,7 @@ impl Run<'_> {
     /// The command that repeats this one for that revision, with more parameters.
     fn command(&self, revision: i64, more: &str) -> String {
         let (unit, keys) = (&self.world.unit, self.selection.parameter().unwrap_or_default());
-        let store = self.given.stored_state.own_words();
+        let store = self.given.stored_state.as_arguments();
         format!(
             "juju run {unit} restore-keys {keys} revision={revision}{store}{more} confirm=true --wait=30m"
         )
@@ -124,7 +126,7 @@ impl Run<'_> {
         let (directory, stored_state) =
             (self.scratch_dir.join(revision.to_string()), self.given.stored_state.of_this_cluster(revision));
         std::fs::create_dir(&directory)?;
-        stored_state.keys(self.world, &self.selection, &directory, self.progress, self.tools).await?;
+        stored_state.rebuild_keys(self.world, &self.selection, &directory, self.progress, self.tools).await?;
         Ok(directory)
     }
 

@@ -57,14 +57,22 @@ fn backups(facts: &Facts, now_s: u64) -> String {
     let all = [
         ("backups_configured", "Whether there is a store for backups.", Some(facts.has_store.into())),
         ("backup_service_up", "Whether the backup service reports.", is_up.map(u64::from)),
-        ("backups_failing", "Whether it reports trouble.", report.map(|it| it.trouble.is_some().into())),
+        (
+            "backups_failing",
+            "Whether the backup service reports trouble.",
+            report.map(|it| it.trouble.is_some().into()),
+        ),
         ("backups_lost", "Whether the store has lost all backups.", figures.map(|it| it.is_lost.into())),
         (
             "backup_age_seconds",
             "Age of the last good full backup.",
             figures.and_then(|it| it.backup_s).map(since),
         ),
-        ("backup_overdue_seconds", "How late the next one is.", figures.and_then(|it| it.due_s).map(since)),
+        (
+            "backup_overdue_seconds",
+            "How late the next full backup is.",
+            figures.and_then(|it| it.due_s).map(since),
+        ),
         ("backup_log_lag_seconds", "How far the log in the store is behind.", figures.map(|it| it.behind_s)),
         ("drill_age_seconds", "Age of the last drill.", drill.map(|(at_s, _)| since(at_s))),
         (
@@ -86,7 +94,7 @@ fn certificates(facts: &Facts, now_s: i64) -> String {
     };
     let life_s = |one: &Certificate| one.not_after_s.saturating_sub(one.not_before_s);
     gauge("certificate_days_left", "Days until a certificate in use expires.", |_| 86_400)
-        + &gauge("certificate_life_left_ratio", "The same as a part of its lifetime.", life_s)
+        + &gauge("certificate_life_left_ratio", "The part of a certificate's lifetime that is left.", life_s)
 }
 
 #[cfg(test)]

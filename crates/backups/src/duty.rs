@@ -1,4 +1,4 @@
-//! Everything that the backup service of a unit decides. Pure: the service tells `Duty` what it has seen, and asks what
+//! Everything that the backup service of a unit decides. Pure. The service tells `Duty` what it has seen, and asks what
 //! to do. This file draws the conclusions from a listing of the store. `log` decides who records the change log, `jobs`
 //! who does the long work, and `report` how healthy the backups are.
 //!

@@ -123,8 +123,8 @@ impl Taker<'_> {
             // A new backup would hide that the earlier ones are gone.
             let is_missing = memory.misses_backups(settings, &source);
             ensure!(self.accepts_loss || !is_missing, "{}", kinship::MISSING);
-            let home =
-                kinship::home(&source, &memory, settings, id.revision).filter(|_| settings.log_window_s > 0);
+            let home = kinship::timeline_for_backup(&source, &memory, settings, id.revision)
+                .filter(|_| settings.log_window_s > 0);
             let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
             ensure!(answer.revision >= id.revision, "the cluster was set back during the backup");
             if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {

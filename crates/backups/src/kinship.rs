@@ -48,7 +48,7 @@ pub fn of(newest: &Timeline, settings: &Settings, era: u32, answer: Answer) -> K
 
 /// The timeline for a full backup of this revision, and the tip that the member must then prove to have. `None` until
 /// the change log has got that far: only then is the backup known to be of the same history.
-pub fn home(
+pub fn timeline_for_backup(
     source: &Source,
     memory: &Memory,
     settings: &Settings,

@@ -80,7 +80,13 @@ async fn directory_appears(location: &Location) {
 async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
     let looks = &Looks::new(shared);
     let others = async {
-        tokio::join!(follow(shared), look(shared, looks), list(shared, looks), upload(shared), report(shared))
+        tokio::join!(
+            poll_member(shared),
+            list_new_objects(shared, looks),
+            list_all_objects(shared, looks),
+            upload(shared),
+            report(shared)
+        )
     };
     let jobs = async {
         tokio::select! {
@@ -99,7 +105,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
 }
 
 /// Asks this unit's member for the cluster's revision every second, and now and then the other voters for their time.
-async fn follow(shared: &Shared) {
+async fn poll_member(shared: &Shared) {
     let mut compared: Option<(Instant, Vec<etcd::Member>)> = None;
     loop {
         let asked = async {
@@ -145,7 +151,7 @@ async fn time_of(client: &Client, voter: &etcd::Member) -> Option<Moment> {
 }
 
 /// Lists what is new in the store whenever that is due, or an action has asked for it.
-async fn look(shared: &Shared, looks: &Looks<'_>) {
+async fn list_new_objects(shared: &Shared, looks: &Looks<'_>) {
     loop {
         if std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_ok() {
             shared.duty().look_again();
@@ -159,7 +165,7 @@ async fn look(shared: &Shared, looks: &Looks<'_>) {
 }
 
 /// Lists all of the store whenever that is due.
-async fn list(shared: &Shared, looks: &Looks<'_>) {
+async fn list_all_objects(shared: &Shared, looks: &Looks<'_>) {
     loop {
         sleep(15 * SECOND).await;
         let is_wanted = shared.duty().wants_thorough_look();

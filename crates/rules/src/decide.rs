@@ -100,7 +100,7 @@ fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
-        .or_else(|| port_trust::mend(w))
+        .or_else(|| port_trust::update_revocation_list(w))
         .or_else(|| nagios_checks::next(w))
         .or_else(|| monitor::next(w))
         .or_else(|| backups::next(w))

@@ -99,7 +99,7 @@ impl StoredState {
     }
 
     /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.
-    pub fn own_words(&self) -> String {
+    pub fn as_arguments(&self) -> String {
         let backup = self.backup().ok().flatten().map(|id| format!(" backup-id={id}"));
         StoredState::words(&self.source, &self.identity) + &backup.unwrap_or_default()
     }
@@ -163,7 +163,7 @@ impl StoredState {
 
     /// Rebuilds a database with only the selected keys in the scratch directory. Returns the revision that it has
     /// reached, and a warning if that may not be what the operator meant.
-    pub async fn keys(
+    pub async fn rebuild_keys(
         &self,
         world: &World,
         selection: &Selection,

@@ -50,8 +50,8 @@ impl Duty {
     }
 
     /// The job of a full backup, if one is due and this unit's turn has come.
-    pub fn full(&mut self) -> Option<Job> {
-        let why = self.ready().and_then(|(view, member)| self.why_full(view, member));
+    pub fn due_full_backup(&mut self) -> Option<Job> {
+        let why = self.ready().and_then(|(view, member)| self.why_full_backup_is_due(view, member));
         self.full_due_s = why.map(|_| self.full_due_s.unwrap_or(self.now_s()));
         let rank = if self.is_in_charge() { 0 } else { self.ranks().0 + 1 };
         let turn_s = FULL_TURN_S + self.member.as_ref().map_or(0, |member| member.db_bytes / SLOWEST);
@@ -79,7 +79,7 @@ impl Duty {
     }
 
     /// Why a full backup is due; `None` if none is.
-    fn why_full(&self, view: &View, member: &Member) -> Option<&'static str> {
+    fn why_full_backup_is_due(&self, view: &View, member: &Member) -> Option<&'static str> {
         let Some(full) = view.own_full() else { return Some("there is none") };
         if self.taken_s.is_some_and(|taken_s| self.now_s() < taken_s + APART_S) {
             return None;

@@ -126,7 +126,11 @@ impl Duty {
             && run.is_published
             && (own.era < Some(era) || is_outranked && self.has_turn())
         {
-            self.found(self.memory.position.map_or(run.origin.tip, |(_, tip)| tip), Some(own), writer);
+            self.found_timeline(
+                self.memory.position.map_or(run.origin.tip, |(_, tip)| tip),
+                Some(own),
+                writer,
+            );
             self.publish();
         } else if self.has_turn() {
             self.publish();
@@ -147,7 +151,7 @@ impl Duty {
 
     /// Founds a timeline that begins after `tip`. `continued` is the timeline that is known to have the same tip, if
     /// there is one.
-    fn found(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
+    fn found_timeline(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
         let number = self.memory.number.saturating_add(1);
         let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
         let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
@@ -191,8 +195,8 @@ impl Duty {
                 return false;
             }
             (Start::From(_), _) if self.open_run().is_some() => {}
-            (Start::From(tip), _) => self.found(tip, self.memory.position.map(|(id, _)| id), writer),
-            (Start::Present, Some(tip)) => self.found(tip, None, writer),
+            (Start::From(tip), _) => self.found_timeline(tip, self.memory.position.map(|(id, _)| id), writer),
+            (Start::Present, Some(tip)) => self.found_timeline(tip, None, writer),
             (Start::Present, None) => return false,
         }
         if self.has_turn() {

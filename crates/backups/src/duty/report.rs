@@ -33,8 +33,8 @@ impl Duty {
         // A history that has just been continued from an early tip may not have the last backup.
         let due_s =
             view.and_then(|view| Some(view.due_s?.max(view.taken_s))).filter(|_| sees && full.is_some());
-        let grave = self.grave(due_s, failure.map(|(_, why)| why));
-        let trouble = grave.clone().or_else(|| self.slight(failure, no_key));
+        let grave = self.critical_trouble(due_s, failure.map(|(_, why)| why));
+        let trouble = grave.clone().or_else(|| self.minor_trouble(failure, no_key));
         let well_for_s =
             lag.at_most_s(now_s).filter(|_| trouble.is_none()).map(|age_s| WELL_S.saturating_sub(age_s));
 
@@ -89,7 +89,7 @@ impl Duty {
 
     /// The first critical trouble, if any: data would be lost if the cluster were lost now, or has been lost. `due_s`
     /// is when the next full backup is due (Unix time), and `cause` the error of a failing task.
-    fn grave(&self, due_s: Option<u64>, cause: Option<&str>) -> Option<String> {
+    fn critical_trouble(&self, due_s: Option<u64>, cause: Option<&str>) -> Option<String> {
         let because = |what: &str| format!("{what}: {}", cause.unwrap_or("see journalctl -u etcd-backup"));
         let held = if self.is_missing { "; until then none are taken" } else { "" };
         let is_overdue = due_s.is_some_and(|due_s| self.time().earliest_ms / 1000 > due_s + BACKUP_OVERDUE_S);
@@ -114,7 +114,7 @@ impl Duty {
     }
 
     /// The first trouble that is only worth a warning, if any.
-    fn slight(&self, failure: Option<(u64, &str)>, no_key: Option<&str>) -> Option<String> {
+    fn minor_trouble(&self, failure: Option<(u64, &str)>, no_key: Option<&str>) -> Option<String> {
         let (lag, now_s, time) = (&self.memory.lag, self.now_s(), self.time());
         let (view, unconfirmed_s) = (self.view(), lag.unconfirmed_s(now_s));
         let is_silent = self.view.as_ref().is_none_or(|(_, at_s)| now_s >= at_s + BEHIND_S);

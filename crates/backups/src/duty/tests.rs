@@ -158,7 +158,7 @@ fn a_drill_counts_only_for_its_history_its_recipients_and_its_minor_version() {
 
 #[test]
 fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not() {
-    let full = |scene: &Scene, now_s| scene.minutes_until(now_s, Duty::full);
+    let full = |scene: &Scene, now_s| scene.minutes_until(now_s, Duty::due_full_backup);
     assert_eq!(full(&scene(0), 1000), None);
     let due = Job::Full("its time has come");
     assert_eq!([0, 2].map(|unit| full(&scene(unit), 6 * HOUR_S)), [Some((10, due)), Some((30, due))]);
@@ -188,7 +188,7 @@ fn only_the_unit_in_charge_takes_a_backup_for_its_own_version_or_recipients() {
             let mut scene = scene(unit);
             scene.settings.log_window_s = 0;
             change(&mut scene);
-            scene.minutes_until(1000, Duty::full)
+            scene.minutes_until(1000, Duty::due_full_backup)
         };
         assert_eq!([0, 1].map(full), [Some((0, Job::Full(why))), None]);
     }

@@ -73,7 +73,7 @@ fn due(shared: &Shared, task: Task) -> Option<Job> {
     let can_drill = task == Task::Drill && shared.keys().is_ok();
     let mut duty = shared.duty();
     match task {
-        Task::Full => duty.full(),
+        Task::Full => duty.due_full_backup(),
         Task::Drill => duty.drill(can_drill),
         _ => duty.reading_back(),
     }

@@ -364,10 +364,10 @@ impl<'a> Turn<'a> {
     }
 
     fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
-        let is_due = process.duty.full().is_some() || process.duty.drill(true).is_some();
+        let is_due = process.duty.due_full_backup().is_some() || process.duty.drill(true).is_some();
         if process.snapshot.is_none() && is_due && self.reaches_store() {
             self.look_thoroughly(process);
-            if process.duty.full().is_some() {
+            if process.duty.due_full_backup().is_some() {
                 process.snapshot = snapshot(self.stage, self.unit, process.duty.time().latest_ms, false);
             } else if process.duty.drill(true).is_some() {
                 self.drill(process);
@@ -407,7 +407,8 @@ impl<'a> Turn<'a> {
         let (source, member, settings, memory) =
             (self.shelf.list(), self.member().unwrap(), self.settings(), &self.disk.memory);
         let (is_missing, has_log) = (memory.misses_backups(&settings, &source), settings.log_window_s > 0);
-        let home = kinship::home(&source, memory, &settings, snapshot.id.revision).filter(|_| has_log);
+        let home = kinship::timeline_for_backup(&source, memory, &settings, snapshot.id.revision)
+            .filter(|_| has_log);
         let timeline = match home
             .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
         {

@@ -13,13 +13,14 @@ use rustix::io::Errno;
 /// A name that no file has.
 const ABSENT: &str = ".etcd-charm.absent";
 
-fn nearest(directory: &Path) -> &Path {
+/// The directory, or its nearest parent that exists.
+pub fn nearest(directory: &Path) -> &Path {
     directory.ancestors().find(|path| path.exists()).unwrap_or(directory)
 }
 
-/// Bytes that can still be written in a directory.
+/// Bytes that can still be written in a directory, which must exist.
 pub fn free_bytes(directory: impl AsRef<Path>) -> Result<u64> {
-    let system = rustix::fs::statvfs(nearest(directory.as_ref()))?;
+    let system = rustix::fs::statvfs(directory.as_ref())?;
     Ok(system.f_bavail.saturating_mul(system.f_frsize))
 }
 
@@ -32,7 +33,8 @@ pub fn shortage(place: impl fmt::Display, needed_bytes: u64, free_bytes: u64) ->
 /// Fails unless this many bytes are free in a directory. The error says what is missing, and ends with the `remedy`.
 pub fn check(directory: impl AsRef<Path>, needed_bytes: u64, remedy: &str) -> anyhow::Result<()> {
     let place = directory.as_ref().display();
-    let free = free_bytes(&directory).with_context(|| format!("cannot read the free space of {place}"))?;
+    let free = free_bytes(nearest(directory.as_ref()))
+        .with_context(|| format!("cannot read the free space of {place}"))?;
     shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
 }
 
@@ -93,7 +95,7 @@ mod tests {
     fn a_missing_directory_is_on_the_disk_of_its_parent() {
         let home = tempfile::tempdir().unwrap();
         let missing = home.path().join("not/yet");
-        assert!(free_bytes(&missing).unwrap() > 0);
+        assert!(free_bytes(nearest(&missing)).unwrap() > 0 && free_bytes(&missing).is_err());
         assert!(check(&missing, 1, "").is_ok());
         let refusal = check(&missing, u64::MAX, "buy a disk").unwrap_err().to_string();
         assert!(

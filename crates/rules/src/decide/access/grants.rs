@@ -34,7 +34,7 @@ pub fn current(w: &World) -> AccessList {
         return access;
     }
     access.is_in_use |= w.host.port_trust.member.as_ref().is_some_and(|own| generation(own).is_some());
-    access.is_closing &= !trust::has_left(w, &Anchor::ServerCaForClients);
+    access.is_closing &= !trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients);
     if let Ok(options) = &w.options {
         let is_own = options.access.is_own.unwrap_or(access.has_own_clients && !access.is_closing);
         access.is_closing = is_own && (access.is_closing || !access.has_own_clients);

@@ -66,7 +66,7 @@ fn source(w: &World, access: &AccessList, one: &Related) -> Source {
         let server_ca = Anchor::ServerCaForClients;
         let mut others =
             w.peers.existing().map(|(_, peer)| &peer.port_trust).filter(|port_trust| port_trust.are_known());
-        let is_trusted = trust::here(w).contains(&server_ca)
+        let is_trusted = trust::trusted_by_own_server(w).contains(&server_ca)
             && others.all(|port_trust| port_trust.trusted.contains(&server_ca));
         return if is_trusted || is_of_server_ca == Some(true) {
             Source::ServerCa
@@ -130,7 +130,7 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
 
 /// What the ports must trust for the pairs that related applications have or may still be using, and the delay during
 /// which they may use their previous pairs, if one is running. Nothing is given up while a relation cannot be read.
-pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
+pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     let (before, now) = (UnitPortTrust::read(&w.peers.own), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
     let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
@@ -139,7 +139,7 @@ pub(super) fn lately(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
     // A CA that the access list keeps trusted anyway needs no delay.
-    let goal = trust::goal(w, access).map(|goal| goal.anchor());
+    let goal = trust::current_generation(w, access).map(|goal| goal.anchor());
     let stays = |it: &Anchor| {
         Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.has_own_clients)
     };
@@ -166,19 +166,19 @@ pub(super) fn replaced(w: &World) -> BTreeSet<String> {
 
 /// Whether members have to wait with their switch to the generation `goal`: a proxy may not know its member CA yet, and
 /// would then refuse them.
-pub(super) fn holds_members(w: &World, access: &AccessList, goal: &Anchor) -> bool {
+pub(super) fn proxy_delays_switch(w: &World, access: &AccessList, goal: &Anchor) -> bool {
     let endpoints =
         w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
     let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::ServerCaForClients;
     endpoints.into_iter().any(|endpoint| endpoint == Endpoint::Proxy)
-        && lately(w, access).0.iter().any(is_earlier)
+        && still_in_use(w, access).0.iter().any(is_earlier)
 }
 
 /// When the first of the running delays ends in which clients may load new pairs (Unix time, in seconds). The leader
 /// also counts those of earlier grants.
 pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
     let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
-    let own = lately(w, access).1.filter(|_| w.host.port_trust.are_used());
+    let own = still_in_use(w, access).1.filter(|_| w.host.port_trust.are_used());
     earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 

@@ -32,7 +32,7 @@ pub fn shared(w: &World) -> Result<Pair, String> {
 
 /// Checks a person's request for a pair that lasts `days`. Returns the CA that signs it and when the pair ends (Unix
 /// time, in seconds), or why the request is refused.
-pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
+pub fn signing_ca_and_expiry(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._@-".contains(letter);
     if name.len() > COMMON_NAME_CHARACTERS || !name.chars().all(is_plain) {
         return Err(format!("name: {name:?}; accepted: up to 64 letters, digits, dots, hyphens, _ and @"));
@@ -48,7 +48,9 @@ pub fn admit(w: &World, name: &str, days: i64) -> Result<(Pair, u64), String> {
     if !access.grants.contains_key(&key) && w.related.iter().any(|one| one.application == name) {
         return Err(format!("name: {name} is a related application; choose another"));
     }
-    let own = trust::goal(w, access).filter(|own| trust::is_everywhere(w, &own.anchor())).ok_or(NOT_YET)?;
+    let own = trust::current_generation(w, access)
+        .filter(|own| trust::is_everywhere(w, &own.anchor()))
+        .ok_or(NOT_YET)?;
     Ok((own.clients.clone(), w.now_s + days.unsigned_abs() * 86_400))
 }
 
@@ -98,8 +100,8 @@ pub fn revoke(w: &World, name: &str) -> Result<AccessList, String> {
         ));
     }
     let is_open = !grants::current(w).has_own_clients
-        || !trust::has_left(w, &Anchor::ServerCaForClients)
-        || (grant.holder == Holder::Proxy && !trust::has_left(w, &Anchor::ServerCaForMembers));
+        || !trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients)
+        || (grant.holder == Holder::Proxy && !trust::is_server_ca_dropped(w, &Anchor::ServerCaForMembers));
     if is_open && grant.holder != Holder::Person {
         return Err(format!(
             "name: {name} may have a pair from the server CA, which the members still admit; set client_authority=own, and run this action again once the action health says \"own authority\" for both ports"

@@ -18,7 +18,7 @@ use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
 /// this charm, and nothing may hold up a revocation. So this rule comes before any rule that can end the hook.
-pub(crate) fn mend(w: &World) -> Option<Next> {
+pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
     let port_trust = &w.host.port_trust;
     if !port_trust.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
         return None;
@@ -68,10 +68,10 @@ fn server(w: &World) -> Option<Certificate> {
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (port_trust, signed, server) = (&w.host.port_trust, w.host.credentials.as_ref()?, server(w)?);
     let access = grants::current(w);
-    if trust::goal(w, &access).is_none() && !port_trust.are_used() {
+    if trust::current_generation(w, &access).is_none() && !port_trust.are_used() {
         return None;
     }
-    let identity = identity(w, &access, &server);
+    let identity = due_identity(w, &access, &server);
     let trust = wanted(w, &access, identity.as_ref());
     let files = w.host.trust_files(&trust, signed);
     let record = PortTrustRecord {
@@ -124,10 +124,10 @@ fn is_fresh(w: &World) -> bool {
 /// - Its client pair is missing, or is of another generation than its member certificate.
 /// - Its member certificate is of the goal, but has other names than its server certificate.
 /// - Its member certificate is of another generation, and either is not valid now or the switch is safe.
-fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
-    let (port_trust, goal) = (&w.host.port_trust, trust::goal(w, access));
+fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
+    let (port_trust, goal) = (&w.host.port_trust, trust::current_generation(w, access));
     let may_switch = |goal: &&Authorities| {
-        trust::is_everywhere(w, &goal.anchor()) && !handed::holds_members(w, access, &goal.anchor())
+        trust::is_everywhere(w, &goal.anchor()) && !handed::proxy_delays_switch(w, access, &goal.anchor())
     };
     let Some(own) = own_member(w) else {
         let is_lost =
@@ -160,8 +160,8 @@ fn identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Iden
 /// - the server CA at the client port, unless only the client CA signs for clients;
 /// - each generation that has issued this unit's member certificate, or a person's valid certificate.
 fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
-    let mut all = handed::lately(w, access).0;
-    all.extend(trust::goal(w, access).map(Authorities::anchor));
+    let mut all = handed::still_in_use(w, access).0;
+    all.extend(trust::current_generation(w, access).map(Authorities::anchor));
     let is_of_server_ca = identity
         .map_or(own_member(w).is_none() && w.host.port_trust.member.is_some(), |it| *it == Identity::Copied);
     if is_of_server_ca {
@@ -194,7 +194,7 @@ fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust 
         w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.port_trust.trusted.clone()),
     );
     let is_certain = w.own_voter().is_some() && rotation::who_needs_more(w, &all).is_none();
-    let may_drop = is_certain && identity.is_none() && trust::goal(w, access).is_some();
+    let may_drop = is_certain && identity.is_none() && trust::current_generation(w, access).is_some();
     let begins = is_fresh(w) && w.host.service.is_stopped();
     if !may_drop && !begins {
         all.extend(w.host.port_trust.record.trust.iter().cloned());
@@ -231,14 +231,14 @@ fn revoked(w: &World, access: &AccessList) -> BTreeSet<String> {
 }
 
 /// What this unit publishes about its port trust in its peer databag; `None` until it uses port trust.
-pub(crate) fn own(w: &World) -> Option<UnitPortTrust> {
+pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
     if !w.host.port_trust.are_used() {
         return None;
     }
     let access = grants::current(w);
-    let (handed, delay) = handed::lately(w, &access);
+    let (handed, delay) = handed::still_in_use(w, &access);
     Some(UnitPortTrust {
-        trusted: trust::here(w),
+        trusted: trust::trusted_by_own_server(w),
         is_restart_due: w.host.restart_due.is_some(),
         dropping: trust::dropping(w),
         needed: needs(w, &access, None),

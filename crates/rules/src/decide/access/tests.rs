@@ -101,7 +101,7 @@ fn a_new_unit_starts_with_what_the_cluster_uses() {
     let own = Identity::Own(w.peers.access.authorities.clone().unwrap());
     assert_eq!((&change.record.trust, change.identity), (&used, Some(own)));
     w.host.port_trust.record = change.record;
-    assert_eq!(port_trust::mend(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
+    assert_eq!(port_trust::update_revocation_list(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
 }
 
 #[test]

@@ -10,13 +10,13 @@ use crate::world::{Peer, World};
 
 /// The generation that everybody is to use: that of the access list. `None` if it is not valid by this unit's clock,
 /// since using it would lock this unit out.
-pub(crate) fn goal<'a>(w: &World, access: &'a AccessList) -> Option<&'a Authorities> {
+pub(crate) fn current_generation<'a>(w: &World, access: &'a AccessList) -> Option<&'a Authorities> {
     access.authorities.as_ref().filter(|own| PairState::of(&own.members.certificate, w.now_s).is_valid())
 }
 
 /// What this unit's server trusts and will go on trusting. A server that has not loaded the current files yet counts as
 /// trusting only what is in them and was also trusted before.
-pub(crate) fn here(w: &World) -> Trust {
+pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
     let (host, written) = (&w.host, &w.host.port_trust.record.trust);
     let names_them = host.config_text().map_or(host.service.is_stopped(), |text| text.contains(MEMBER));
     if names_them && (host.restart_due.is_none() || host.service.is_stopped()) {
@@ -30,7 +30,9 @@ pub(crate) fn here(w: &World) -> Trust {
 /// then on, so the generation of this unit's member certificate counts as trusted even while a member is missing.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
-    is_used || (here(w).contains(anchor) && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
+    is_used
+        || (trusted_by_own_server(w).contains(anchor)
+            && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
 }
 
 /// Whether every member admits this certificate from a member CA or a client CA.
@@ -65,7 +67,7 @@ pub(super) fn dropping(w: &World) -> Trust {
 
 /// Whether the server CA is out of use at this port: no member trusts it there, and no unit needs it to be trusted. A
 /// possible member that has not published its port trust counts as trusting it.
-pub(crate) fn has_left(w: &World, port: &Anchor) -> bool {
+pub(crate) fn is_server_ca_dropped(w: &World, port: &Anchor) -> bool {
     let may_trust = |peer: &Peer| {
         let UnitPortTrust { trusted, dropping, needed, .. } = &peer.port_trust;
         [trusted, dropping, needed].iter().any(|it| it.contains(port))

@@ -96,8 +96,8 @@ fn trusts_singles(w: &World) -> bool {
 /// Whoever can get a certificate from the server CA can be any user. So users and roles are turned on only once no
 /// client port trusts that CA, or if a single certificate is trusted, which could otherwise do everything.
 fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
-    let mut all = keep(w, access_list, users);
-    if !users.is_on && (trust::has_left(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
+    let mut all = changes_per_user(w, access_list, users);
+    if !users.is_on && (trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
         last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
         last.extend(
@@ -112,7 +112,7 @@ fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserCh
 
 /// The changes that add, update and remove the charm's users, in one group for each user, which depends on no other
 /// user's. An earlier grant shares the user of a current one.
-fn keep(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+fn changes_per_user(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
     let current =
         access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
     let wanted: BTreeMap<&str, _> = current

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::decide::backups;
 use crate::etcd::{self, quota_bytes};
 use crate::relations::Endpoint;
 use crate::relations::port_trust::Anchor;
@@ -19,7 +20,7 @@ pub struct Measured {
     /// The 99th percentile of the time for a write to reach the data's disk.
     pub sync: Reading<Duration>,
     /// The directory for backups is on a network file system.
-    pub is_store_shared: bool,
+    pub is_store_shared: Reading<bool>,
 }
 
 /// What the operator should do about a topic; `None` if it is in order.
@@ -106,21 +107,23 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
     let topics = ["backups-taken", "backups-off-the-machines", "backups-encrypted", "backups-drilled"];
     let Some((service, settings)) = w.host.backups.as_ref().and_then(|it| Some((it, it.settings.as_ref()?)))
     else {
-        return topics.map(|topic| {
-            (topic, Some(format!("there is no store: juju integrate {application} s3-integrator")))
-        });
+        let advice = match backups::are_expected(w) {
+            true => format!("the store is not in use yet: juju status {application} says why"),
+            false => format!("there is no store: juju integrate {application} s3-integrator"),
+        };
+        return topics.map(|topic| (topic, Some(advice.clone())));
     };
     let taken = (!service.is_well(w.now_s)).then(|| {
         let trouble = service.trouble(w.now_s).unwrap_or_else(|| "they are not confirmed yet".to_owned());
         format!("{trouble}: juju run {} health", w.unit)
     });
-    let is_near = matches!(settings.location, Location::Directory(_)) && !measured.is_store_shared;
-    let near = is_near.then(|| {
-        format!(
-            "{} is on this machine: mount a share there, or juju config {application} --reset backup_directory and juju integrate {application} s3-integrator",
-            settings.location
-        )
-    });
+    let near = match (&settings.location, &measured.is_store_shared) {
+        (Location::Bucket(_), _) | (_, Reading::Known(true)) => None,
+        (Location::Directory(path), Reading::Unknown(why)) => Some(format!("unknown: {path}: {why}")),
+        (Location::Directory(path), Reading::Known(false)) => Some(format!(
+            "{path} is on this machine: mount a share there, or juju config {application} --reset backup_directory and juju integrate {application} s3-integrator"
+        )),
+    };
     let plain = settings
         .recipients
         .is_empty()
@@ -148,7 +151,7 @@ fn disk(w: &World, measured: &Measured) -> Advice {
             };
             Some(format!("a sync takes up to {time_ms} ms on {unit}, and etcd wants 10: {remedy}"))
         }
-        Reading::Unknown(why) => Some(format!("unknown: {why}")),
+        Reading::Unknown(why) => Some(format!("unknown: cannot write beside etcd's data: {why}")),
     }
 }
 
@@ -181,8 +184,10 @@ mod tests {
         let zone = |at: u32| Some(zones[at as usize].to_owned()).filter(|zone| !zone.is_empty());
         w.zone = zone(0);
         w.peers.units.iter_mut().for_each(|(unit, peer)| peer.record.zone = zone(unit.number()));
-        let measured =
-            Measured { sync: Reading::Known(Duration::from_millis(sync_ms)), is_store_shared: false };
+        let measured = Measured {
+            sync: Reading::Known(Duration::from_millis(sync_ms)),
+            is_store_shared: Reading::Known(false),
+        };
         all(&w, &measured).into_iter().find(|(name, _)| *name == topic).unwrap().1.unwrap_or("ok".to_owned())
     }
 

@@ -99,7 +99,7 @@ fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
         .chain([request])
         .chain(slow_restart(w))
         .chain(trust)
-        .chain(port_trust::own(w).map(|own| own.write()))
+        .chain(port_trust::to_publish(w).map(|own| own.write()))
         .collect();
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &own)))
 }

@@ -169,7 +169,7 @@ fn nobody_is_given_the_charms_own_pair_or_name() {
     w.related[0].application = "calico".to_owned();
     let shared = people::shared(&w).unwrap();
     assert_eq!(Certificate::leaf(&shared.certificate).unwrap().common_name.as_deref(), Some("client"));
-    assert!(people::admit(&w, "alice", 30).is_ok());
+    assert!(people::signing_ca_and_expiry(&w, "alice", 30).is_ok());
     for (name, days) in [
         ("calico", 1),
         ("alice", -1),
@@ -179,7 +179,7 @@ fn nobody_is_given_the_charms_own_pair_or_name() {
         ("alice", 0),
         ("alice", 1096),
     ] {
-        assert!(people::admit(&w, name, days).is_err(), "{name} {days}");
+        assert!(people::signing_ca_and_expiry(&w, name, days).is_err(), "{name} {days}");
     }
     assert!(people::revoke(&w, "etcd/1").is_err() && people::revoke(&w, "").is_err());
     assert!(

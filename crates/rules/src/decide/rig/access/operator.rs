@@ -154,7 +154,7 @@ impl Cluster {
     pub fn pack(&mut self, name: &str) {
         self.await_leader();
         let w = self.world(self.leader);
-        let Ok((ca, until_s)) = people::admit(w, name, 1000) else { return };
+        let Ok((ca, until_s)) = people::signing_ca_and_expiry(w, name, 1000) else { return };
         let pem = issuing::client(&ca, name, Some(until_s)).unwrap().certificate;
         let access = people::with_certificate(w, name, &pem);
         write(&mut self.application, access.write());
