@@ -32,7 +32,8 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
         "no private key for backup_recipients is given: name its Juju secret or file in backup_identity, or in identity="
     );
     let bytes = client.status().await?.db_size_bytes;
-    room::check(rebuild.scratch_dir, 3 * bytes.unsigned_abs())?;
+    // Two copies exist at a time: the backup and the result, then the result and the scratch server's data.
+    room::check(rebuild.scratch_dir, 2 * bytes.unsigned_abs())?;
     // Without a change log only a new backup has a revision that the cluster can still hash.
     let taken = if settings.log_window_s == 0 { Some(taker.take().await?.id) } else { None };
     client.confirm_quorum().await?;

@@ -321,8 +321,13 @@ async fn living(
     let confirmed = confirmed.await.ok();
     let revision = confirmed.as_ref().map_or(own.revision, |(revision, _)| *revision);
     let newest = source.timelines.last();
+    // After a restore the newest timeline begins above all earlier revisions, and may have no backup yet.
+    let is_past = |wanted| {
+        source.fulls().any(|full| full.id.revision >= wanted)
+            || newest.and_then(|it| it.origin).is_some_and(|origin| origin.tip.revision >= wanted)
+    };
     let wanted = match until {
-        Until::Revision(wanted) if source.fulls().any(|full| full.id.revision >= wanted) => None,
+        Until::Revision(wanted) if is_past(wanted) => None,
         Until::Revision(wanted) => Some(wanted.min(revision)),
         Until::Time(at_ms) if newest.is_some_and(|it| it.segments.iter().any(|it| it.last.at_ms > at_ms)) => {
             None
