@@ -37,8 +37,8 @@ restore:
       type: string
       default: ""
       description: |
-        A full backup from list-backups, or latest. Together with revision or time: the one from which the log is
-        replayed.
+        A full backup from list-backups, or latest. Together with revision or time: the one that the restore
+        starts from.
     revision:
       type: [string, integer]
       default: ""
@@ -185,7 +185,7 @@ list-backups:
   additionalProperties: false
 verify-backup:
   description: |
-    Do a drill now: rebuild the cluster's present revision from the store in a scratch etcd on this unit, and compare
+    Do a drill now: rebuild the cluster's present revision from the store, open it in a scratch etcd here, and compare
     the hashes of both. The cluster is not changed.
   params:
     identity:
