@@ -21,7 +21,6 @@ use super::{member, pack, remembered, room};
 use crate::data::snapshot::while_locked;
 use crate::etcd::{self, Client, SnapshotSummary};
 use crate::host::files;
-use crate::retry::time_to_copy;
 use crate::world::backups::Settings;
 
 /// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
@@ -42,7 +41,7 @@ async fn save<T>(
     room::check(path.parent().unwrap_or(path), copies * total)?;
     let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
     let saving = stream.save(&mut file, |bytes| progress.bytes("saving the snapshot", bytes, total));
-    let saved = tokio::time::timeout(time_to_copy(total), saving).await;
+    let saved = tokio::time::timeout(2 * etcd::patience(total.cast_signed()), saving).await;
     Ok((saved.context("the snapshot takes too long")??, noted))
 }
 
