@@ -3,7 +3,8 @@
 //! The keys are rebuilt into a database of their own, and compared with the cluster at one revision. Each is written
 //! only if it has not changed since then, so the action needs no lock and can be repeated. [`Fate`] decides.
 
-use std::collections::{BTreeMap, HashMap};
+mod undo;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::report::{Report, Results};
 use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
 use crate::backups::progress::Progress;
-use crate::backups::put_back::{Fate, Preview, Receipts, Sizes, Undo};
+use crate::backups::put_back::{Fate, Preview, Receipts, Sizes};
 use crate::backups::selection::{self, Selection};
 use crate::data::restoring::archive::DATABASE;
 use crate::etcd::{self, Client, Receipt, Stored, Swap, quota_bytes};
@@ -45,6 +46,8 @@ struct Run<'a> {
     given: &'a Parameters,
     selection: Selection,
     client: Client,
+    /// The cluster's revision when the action began. A key that was written later is never overwritten.
+    begun: i64,
     scratch_dir: &'a Path,
     progress: &'a Progress,
     tools: &'a Tools,
@@ -61,9 +64,18 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         "say from when: revision= or time=; the action list-changes finds it"
     );
     let client = Opened::of(&world.host)?.client().await?.with_timeout(PATIENCE);
+    let begun = client.confirm_quorum().await.context("nothing was changed")?;
     let (scratch_dir, progress) = (scratch_dir()?, Progress::default());
-    let run =
-        Run { world, given, selection, client, scratch_dir: scratch_dir.path(), progress: &progress, tools };
+    let run = Run {
+        world,
+        given,
+        selection,
+        client,
+        begun,
+        scratch_dir: scratch_dir.path(),
+        progress: &progress,
+        tools,
+    };
     let work = async {
         let rebuilt = given
             .stored_state
@@ -109,9 +121,7 @@ impl Run<'_> {
     fn command(&self, revision: i64, more: &str) -> String {
         let (unit, keys) = (&self.world.unit, self.selection.parameter().unwrap_or_default());
         let store = self.given.stored_state.as_arguments();
-        format!(
-            "juju run {unit} restore-keys {keys} revision={revision}{store}{more} confirm=true --wait=30m"
-        )
+        format!("juju run {unit} restore-keys {keys} revision={revision}{store}{more} --wait=30m")
     }
 
     /// The receipts that earlier runs for these keys and this revision have left in etcd, by which they are taken back.
@@ -130,28 +140,35 @@ impl Run<'_> {
         Ok(directory)
     }
 
-    /// What would become of each key, compared with the cluster at the revision `seen`, and the sizes that say whether
-    /// the keys fit into the quota. Changes nothing.
-    async fn preview(&self, seen: i64) -> Result<(Preview, Sizes)> {
-        let (mut preview, overwrite) = (Preview::default(), self.given.overwrite);
+    fn fate(&self, then: &Stored, now: Option<&Stored>) -> Fate {
+        Fate::of(then, now, self.given.overwrite && now.is_some_and(|now| now.revision <= self.begun))
+    }
+
+    /// What would become of each key, compared with the cluster at the revision `seen`. Changes nothing.
+    async fn preview(&self, seen: i64) -> Result<Preview> {
+        let mut preview = Preview::default();
         let note = async |batch: Batch| {
-            batch.iter().for_each(|(then, now)| preview.add(then, Fate::of(then, now.as_ref(), overwrite)));
+            batch.iter().for_each(|(then, now)| preview.add(then, self.fate(then, now.as_ref())));
             Ok(())
         };
         self.each_batch(self.scratch_dir, "comparing the keys", seen, note).await?;
+        Ok(preview)
+    }
+
+    /// The sizes that say whether more keys fit into the quota.
+    async fn sizes(&self) -> Result<Sizes> {
         let own = self.client.status().await?;
-        let sizes = Sizes {
+        Ok(Sizes {
             in_use: own.db_in_use_bytes.unsigned_abs(),
             file: own.db_size_bytes.unsigned_abs().max(self.world.etcd.largest_database_bytes.unwrap_or(0)),
             quota: quota_bytes(self.world.host.valid_config().map_or(0, |file| file.quota_backend_bytes)),
-        };
-        Ok((preview, sizes))
+        })
     }
 
     /// Puts back the keys that were rebuilt for `revision`. Without `confirm=true` it only reports what it would do.
     async fn put(&self, revision: i64) -> Result<Report> {
         let (seen, selection) = (self.client.confirm_quorum().await?, &self.selection);
-        let (preview, sizes) = self.preview(seen).await.context("nothing was changed")?;
+        let preview = self.preview(seen).await.context("nothing was changed")?;
         ensure!(
             !preview.fates.is_empty(),
             "nothing was changed: the {selection} had no keys at revision {revision}; check its name, or find an earlier revision with list-changes"
@@ -159,12 +176,12 @@ impl Run<'_> {
         let (wanted, undo) = (preview.count(Fate::is_put), self.command(revision, " undo=true"));
         let output = describe(&preview, selection, revision, self.given.confirm);
         let mut results = Results::from([("output".to_owned(), output)]);
-        if let Some(why) = preview.refusal(sizes) {
+        if let Some(why) = preview.refusal(self.sizes().await?) {
             return Ok(Report { results, failure: Some(format!("nothing was changed: {why}")) });
         }
         let receipts = self.receipts(revision).await?;
         if !self.given.confirm || wanted == 0 {
-            let more = if self.given.overwrite { " overwrite=true" } else { "" };
+            let more = if self.given.overwrite { " overwrite=true confirm=true" } else { " confirm=true" };
             let is_sound = wanted > 0 && preview.namespace.is_none();
             results.extend(is_sound.then(|| ("next".to_owned(), self.command(revision, more))));
             results.extend((!receipts.is_empty()).then(|| ("undo".to_owned(), undo)));
@@ -194,7 +211,7 @@ impl Run<'_> {
     async fn write(&self, receipts: &Receipts, seen: i64, put: &mut u64) -> Result<()> {
         let (lease, mut batches, mut too_large) = (self.client.grant(RECEIPT_DAYS * 86_400).await?, 0, None);
         let write = async |mut batch: Batch| {
-            batch.retain(|(then, now)| Fate::of(then, now.as_ref(), self.given.overwrite).is_put());
+            batch.retain(|(then, now)| self.fate(then, now.as_ref()).is_put());
             let only = (batch.len() == 1).then(|| selection::shown(&batch[0].0.key));
             let swaps = batch.into_iter().map(|(then, now)| Swap {
                 key: then.key,
@@ -204,7 +221,7 @@ impl Run<'_> {
             batches += 1;
             match self
                 .client
-                .swap(swaps.collect(), Some(Receipt { key: receipts.key(seen, batches), lease }))
+                .swap(swaps.collect(), Some(Receipt { key: receipts.key(seen, lease, batches), lease }))
                 .await
             {
                 Ok(made) => *put += made,
@@ -221,66 +238,6 @@ impl Run<'_> {
                 "keys such as {key} are too large for a guarded request, and are not back; all others are"
             ))
         })
-    }
-
-    /// Deletes the keys that the runs for this revision have created, and gives those that they have overwritten
-    /// their earlier values.
-    async fn undo(&self, revision: i64) -> Result<Report> {
-        let (receipts, confirm) = (self.receipts(revision).await?, self.given.confirm);
-        ensure!(
-            !receipts.is_empty(),
-            "nothing was changed: no run for the {} and revision {revision} is left to take back from the last {RECEIPT_DAYS} days",
-            self.selection
-        );
-        let (mut overwritten, mut created, mut undone) = (BTreeMap::<i64, HashMap<_, _>>::new(), 0, 0);
-        let delete = async |batch: Batch| {
-            let mut swaps = Vec::new();
-            for now in batch.into_iter().filter_map(|(_, now)| now) {
-                match receipts.undo(&now) {
-                    Some(Undo::Delete) => swaps.push(Swap { key: now.key, seen: now.revision, value: None }),
-                    Some(Undo::ValueOf(seen)) => {
-                        overwritten.entry(seen).or_default().insert(now.key, now.revision);
-                    }
-                    None => {}
-                }
-            }
-            created += swaps.len() as u64;
-            undone += if confirm { self.client.swap(swaps, None).await? } else { 0 };
-            Ok(())
-        };
-        let again = "not all keys are taken back; run the same command again";
-        self.each_batch(self.scratch_dir, "comparing the keys", 0, delete).await.context(again)?;
-        let count = overwritten.values().map(|keys| keys.len() as u64).sum::<u64>();
-        let output = format!(
-            "Of the keys that were put back and have not changed since:\n  {created} were absent, and are deleted\n  {count} were overwritten, and get their earlier values"
-        );
-        let mut outcome = "nothing; add confirm=true".to_owned();
-        if confirm {
-            for (seen, keys) in &overwritten {
-                undone += self.give_back(*seen, keys).await.context(again)?;
-            }
-            self.client.drop_receipts(&receipts.prefix).await?;
-            outcome = changed(undone, created + count, "taken back");
-        }
-        Ok(Report::of(Results::from([("output".to_owned(), output), ("changed".to_owned(), outcome)])))
-    }
-
-    /// Gives keys the values that they had at the revision `seen`, and returns how many got them. A key is written only
-    /// if it still has the revision that `keys` has for it.
-    async fn give_back(&self, seen: i64, keys: &HashMap<Vec<u8>, i64>) -> Result<u64> {
-        let (directory, mut given) = (self.rebuild_own(seen).await?, 0);
-        let write = async |batch: Batch| {
-            let back = |then: Stored| {
-                Some(Swap { seen: *keys.get(&then.key)?, key: then.key, value: Some(then.value) })
-            };
-            given += self
-                .client
-                .swap(batch.into_iter().filter_map(|(then, _)| back(then)).collect(), None)
-                .await?;
-            Ok(())
-        };
-        self.each_batch(&directory, "giving the keys their earlier values", 0, write).await?;
-        Ok(given)
     }
 }
 
@@ -301,7 +258,7 @@ fn describe(preview: &Preview, selection: &Selection, revision: i64, is_confirme
         ),
         (
             preview.has_unreadable_namespace,
-            "The namespace's value is encrypted, so it is unknown whether it was already being deleted then.",
+            "The namespace's value is encrypted, so it is unknown whether Kubernetes had begun to delete it, or is doing so now.",
         ),
         (
             preview.has_objects && !is_confirmed,

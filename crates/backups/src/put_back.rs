@@ -70,7 +70,7 @@ pub struct Preview {
     pub has_services: bool,
     /// The fate of a namespace's own key, if that bears on its objects.
     pub namespace: Option<Fate>,
-    /// A namespace comes back whose value is encrypted, so that it may have been marked for deletion.
+    /// A namespace is gone or has changed, and its value is encrypted, so a mark for deletion cannot be seen.
     pub has_unreadable_namespace: bool,
 }
 
@@ -90,14 +90,15 @@ impl Preview {
         if is_namespace && matches!(fate, Fate::Terminating | Fate::Doomed) {
             self.namespace = Some(fate);
         }
+        self.has_unreadable_namespace |= is_namespace
+            && fate != Fate::Same
+            && selection::is_being_deleted(&then.key, &then.value).is_none();
         if fate.is_put() {
             let object = Object::of(&then.key);
             // Pages are half full at worst.
             self.bytes += 2 * (then.key.len() + then.value.len() + 64) as u64;
             self.has_objects |= object.is_some();
             self.has_services |= object.is_some_and(|it| it.resource == b"services");
-            self.has_unreadable_namespace |=
-                is_namespace && selection::is_being_deleted(&then.key, &then.value).is_none();
         }
     }
 
@@ -128,8 +129,8 @@ impl Preview {
 /// this is exact also after a run was killed, and whatever clients have written meanwhile.
 #[derive(Debug)]
 pub struct Receipts {
-    /// The prefix of the receipts' keys. The revision at which the run read the cluster and the batch's number follow
-    /// it.
+    /// The prefix of the receipts' keys. The revision at which the run read the cluster, the run's lease and the
+    /// batch's number follow it.
     pub prefix: String,
     /// For the revision of each batch, the revision at which its run read the cluster.
     batches: BTreeMap<i64, i64>,
@@ -156,9 +157,10 @@ impl Receipts {
         }
     }
 
-    /// The key of the receipt for a batch of a run that read the cluster at the revision `seen`.
-    pub fn key(&self, seen: i64, batch: u64) -> String {
-        format!("{}{seen}/{batch}", self.prefix)
+    /// The key of the receipt for a batch of a run that read the cluster at the revision `seen`. The lease tells
+    /// apart runs that did so at once.
+    pub fn key(&self, seen: i64, lease: i64, batch: u64) -> String {
+        format!("{}{seen}/{lease:x}-{batch}", self.prefix)
     }
 
     /// Adds a receipt that was found in the cluster, with the revision at which it was written.
@@ -169,6 +171,11 @@ impl Receipts {
 
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
+    }
+
+    /// Whether one of the runs has created this key, whoever has written it since.
+    pub fn has_created(&self, now: &Stored) -> bool {
+        self.batches.contains_key(&now.created)
     }
 
     /// How this key is taken back; `None` unless one of the runs has put it, and nobody has changed it since.
@@ -223,11 +230,12 @@ mod tests {
     fn only_what_a_batch_has_written_is_taken_back() {
         let mut receipts = Receipts::of(&Selection::Prefix("a".into()), 3);
         for (seen, revision) in [(8, 10), (20, 21)] {
-            receipts.add(&receipts.key(seen, 0), revision);
+            receipts.add(&receipts.key(seen, 7, 0), revision);
         }
         let undo = |created, revision| receipts.undo(&Stored { created, revision, ..stored("a", b"1", 0) });
         assert_eq!([undo(10, 10), undo(2, 21)], [Some(Undo::Delete), Some(Undo::ValueOf(20))]);
         assert_eq!([undo(10, 11), undo(15, 15)], [None, None]);
+        assert_ne!(receipts.key(8, 1, 0), receipts.key(8, 2, 0));
         assert_ne!(receipts.prefix, Receipts::of(&Selection::Namespace("a".into()), 3).prefix);
     }
 

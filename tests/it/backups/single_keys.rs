@@ -79,14 +79,16 @@ fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
     // A client's write stays, even if it has the value that was put back.
     put(&model, "/app/users/000001 changed");
     model.etcdctl(UNIT, "put /app/users/000002 < <(printf '\\xff\\x002\\n')");
-    assert_eq!(follow(&model, &done["undo"])["changed"], format!("{} keys were taken back", KEYS - 2));
+    let undo = follow(&model, &done["undo"]);
+    assert!(undo["changed"] == "nothing" && text(&undo["output"]).contains("2 were written since"), "{undo}");
+    assert_eq!(follow(&model, &undo["next"])["changed"], format!("{} keys were taken back", KEYS - 2));
     assert_eq!(count().trim(), "2");
 
     let one = ["restore-keys", "prefix=/app/users/000001", &format!("revision={last}"), "confirm=true"];
     assert_eq!(model.run_action(UNIT, &one)["changed"], "nothing");
     let overwritten = model.run_action(UNIT, &[&one[..], &["overwrite=true"]].concat());
     assert_eq!(overwritten["put"], "1");
-    follow(&model, &overwritten["undo"]);
+    follow(&model, &follow(&model, &overwritten["undo"])["next"]);
     assert_eq!(model.get(UNIT, "/app/users/000001"), "changed");
     bad_input_changes_nothing(&model, &last);
     model.assert_no_hook_failed();
