@@ -7,6 +7,7 @@ mod api;
 mod charm;
 pub mod cli;
 mod controller;
+mod digest;
 mod duration;
 mod files;
 pub mod machine;

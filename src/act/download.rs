@@ -3,22 +3,20 @@
 //! its version.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufReader, Read, Write};
+use std::io::{BufReader, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Component, Path};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use sha1::Sha1;
-use sha2::{Digest, Sha256};
 
+use crate::digest::{self, SHA1, SHA256};
 use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
 use crate::host::directory::ScratchDir;
 use crate::host::{Release, Releases, disk, files};
 use crate::juju::Proxies;
 use crate::options::{Checksum, ReleaseSource, WantedRelease};
 use crate::process::{ProcessError, Run};
-use crate::tls::hex;
 use crate::world::room::SPARE_BYTES;
 
 /// What is taken from a tarball, and whether it is required: `etcdutl` was added in etcd 3.5.
@@ -143,10 +141,7 @@ async fn too_large(file: &Path) {
 }
 
 fn check(archive: &Path, wanted: &Checksum) -> Result<()> {
-    let found = match wanted {
-        Checksum::Sha256(_) => Checksum::Sha256(digest::<Sha256>(archive)?),
-        Checksum::Sha1(_) => Checksum::Sha1(digest::<Sha1>(archive)?),
-    };
+    let found = checksum(archive, wanted)?;
     ensure!(
         found == *wanted,
         "source-sum: the file has {found}, not {}; use the checksum from its publisher",
@@ -155,11 +150,14 @@ fn check(archive: &Path, wanted: &Checksum) -> Result<()> {
     Ok(())
 }
 
-fn digest<D: Digest + Write>(file: &Path) -> Result<String> {
-    let mut digest = D::new();
-    let read = File::open(file).and_then(|mut from| std::io::copy(&mut from, &mut digest));
-    read.context("cannot read the tarball back")?;
-    Ok(hex(&digest.finalize()))
+/// The file's checksum, of the same kind as `wanted`.
+fn checksum(file: &Path, wanted: &Checksum) -> Result<Checksum> {
+    let of = |kind| digest::of_all(kind, File::open(file)?, drop).map(|(_, sum)| sum);
+    let sum = match wanted {
+        Checksum::Sha256(_) => of(&SHA256).map(Checksum::Sha256),
+        Checksum::Sha1(_) => of(&SHA1).map(Checksum::Sha1),
+    };
+    sum.context("cannot read the tarball back")
 }
 
 /// Takes the programs from the top of the tarball or from a directory there.

@@ -12,6 +12,7 @@ use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
 use crate::data::archive;
+use crate::digest::{hex, sha256};
 use crate::host::{self, disk, files};
 use crate::juju::Context;
 use crate::observe::{self, Local};
@@ -32,7 +33,7 @@ pub(super) async fn run(context: &Context, look: &Result<Local>) -> Result<Repor
     let packed = pack(&parts(context, look, now_s).await, &secrets(look))?;
     hand_out(&path, &packed)?;
     Ok(Report::of(Results::from([
-        ("sha256".to_owned(), archive::sha256(&packed)),
+        ("sha256".to_owned(), hex(sha256(&packed))),
         ("copy.cmd".to_owned(), format!("juju scp {}:{path} .", context.unit)),
         ("path".to_owned(), path),
     ])))

@@ -9,6 +9,7 @@ use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 use crate::data::archive;
 use crate::decide::access::people;
+use crate::digest::{hex, sha256};
 use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::certificates::Pair;
@@ -66,7 +67,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     Ok(Report::of(Results::from([
         ("expires".to_owned(), leaf.as_ref().and_then(clients::last_day).unwrap_or_default()),
         ("path".to_owned(), ARCHIVE.to_owned()),
-        ("sha256".to_owned(), archive::sha256(&packed)),
+        ("sha256".to_owned(), hex(sha256(&packed))),
         ("endpoints".to_owned(), endpoints.join(",")),
         ("copy.cmd".to_owned(), format!("juju scp {}:etcd_credentials.tar.gz .", world.unit)),
     ])))

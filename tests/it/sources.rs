@@ -5,7 +5,8 @@ use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use sha2::{Digest as _, Sha256};
+
+use ring::digest::{SHA256, digest};
 
 use crate::sim::{Model, Writer, given, run_script, wait_until};
 use crate::{OLD, PRESENT};
@@ -18,7 +19,7 @@ fn pack(folder: &Path, top: &str) -> (String, String) {
     let (name, bytes) = (format!("{top}.tar.gz"), tar.into_inner().unwrap().finish().unwrap());
     fs::write(folder.join(&name), &bytes).unwrap();
     fs::remove_dir_all(folder.join(top)).unwrap();
-    (name, format!("{:x}", Sha256::digest(bytes)))
+    (name, digest(&SHA256, &bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// A tarball in upstream's layout, with the real programs and a note; returns its name and SHA-256.

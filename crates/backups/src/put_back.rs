@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::bursts::Tally;
 use super::selection::{self, Object, Selection};
-use crate::data::archive::sha256;
+use crate::digest::{hex, sha256};
 use crate::etcd::Stored;
 use crate::options::OWN_KEYS;
 
@@ -146,11 +146,11 @@ pub enum Undo {
 
 impl Receipts {
     pub fn of(selection: &Selection, revision: i64) -> Receipts {
-        let keys = sha256(&match selection {
+        let keys = hex(sha256(match selection {
             Selection::All => Vec::new(),
             Selection::Prefix(prefix) => [b"prefix=", &prefix[..]].concat(),
             Selection::Namespace(name) => [b"namespace=", &name[..]].concat(),
-        });
+        }));
         Receipts {
             prefix: format!("{OWN_KEYS}put-back/{revision}-{}/", &keys[..16]),
             batches: BTreeMap::new(),

@@ -20,6 +20,7 @@
 )]
 
 pub mod clock;
+pub mod digest;
 pub mod etcd;
 pub mod host;
 pub mod json;

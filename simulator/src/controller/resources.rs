@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha384};
 
 use crate::agent::Engine;
 use crate::charm::Declared;
@@ -84,9 +82,6 @@ pub fn list(engine: &Engine, name: &str) -> Result<Value, String> {
 }
 
 fn fingerprint(file: &Path) -> Result<String, String> {
-    let mut hash = Sha384::new();
-    fs::File::open(file)
-        .and_then(|mut file| io::copy(&mut file, &mut hash))
-        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    crate::digest::of_file(&ring::digest::SHA384, file)
+        .map_err(|error| format!("cannot read {}: {error}", file.display()))
 }

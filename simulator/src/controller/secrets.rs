@@ -1,7 +1,6 @@
 //! Secrets from the operator's point of view: they manage user secrets, and can see those of charms too.
 
 use serde_json::{Map, Value, json};
-use sha2::{Digest as _, Sha256};
 
 use crate::agent::Engine;
 use crate::api::SecretRequest;
@@ -162,8 +161,7 @@ fn show(
     let mut shown = Value::Object(summary(secret));
     if reveal {
         let latest = json!(revision_of(secret, secret.latest)?.content).to_string();
-        let digits = Sha256::digest(latest).into_iter().map(|byte| format!("{byte:02x}"));
-        shown["checksum"] = digits.collect::<String>().into();
+        shown["checksum"] = crate::digest::sha256(latest).into();
         shown["content"] = json!({"Data": revision_of(secret, revision.unwrap_or(secret.latest))?.decoded()});
     }
     if revisions {

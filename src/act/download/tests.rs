@@ -1,6 +1,6 @@
 //! Tarballs in upstream's format, and malicious ones.
 
-use std::io::BufRead as _;
+use std::io::{BufRead as _, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ fn tarball(path: &Path, entries: &[Entry<'_>]) -> Checksum {
         }
     }
     tar.into_inner().unwrap().finish().unwrap();
-    Checksum::Sha256(digest::<Sha256>(path).unwrap())
+    checksum(path, &Checksum::Sha256(String::new())).unwrap()
 }
 
 /// The result, and everything left in the directory of releases.
@@ -69,7 +69,7 @@ async fn a_release_is_complete_and_named_by_version_and_checksum() {
     let files: Vec<(String, &str)> = upstream();
     let entries: Vec<Entry<'_>> = files.iter().map(|(name, text)| (name.as_str(), FILE, *text)).collect();
     let sum = tarball(&path, &entries);
-    let sha1 = Checksum::Sha1(digest::<Sha1>(&path).unwrap());
+    let sha1 = checksum(&path, &Checksum::Sha1(String::new())).unwrap();
     let releases = Releases::at(home.path().join("releases"));
     for sum in [sum.clone(), sum, sha1] {
         let wanted = WantedRelease { source: ReleaseSource::File(path.clone()), sum: sum.clone() };
@@ -138,7 +138,7 @@ async fn a_sha1_sum_is_accepted_with_a_warning() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("etcd.tar.gz");
     let sha256 = tarball(&path, &[("etcd", FILE, ETCD), ("etcdctl", FILE, ETCD)]);
-    let sha1 = Checksum::Sha1(digest::<Sha1>(&path).unwrap());
+    let sha1 = checksum(&path, &Checksum::Sha1(String::new())).unwrap();
     let releases = Releases::at(home.path().join("releases"));
     let (log, juju) = (LogBuffer::default(), FakeTools::new().tool("juju-log", "exit 0"));
     // With a single subscriber, tracing lets the first thread that reaches a log line turn it off for all.

@@ -2,7 +2,6 @@
 //! content gives the same archive.
 
 use anyhow::{Context as _, Result};
-use sha2::{Digest as _, Sha256};
 
 /// An archive of these files, given as names and texts.
 pub fn pack<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Vec<u8>> {
@@ -16,11 +15,6 @@ pub fn pack<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result
         tar.append_data(&mut header, name, text.as_bytes()).with_context(|| format!("cannot add {name}"))?;
     }
     Ok(tar.into_inner()?.finish()?)
-}
-
-/// As `sha256sum` prints it.
-pub fn sha256(bytes: &[u8]) -> String {
-    crate::tls::hex(&Sha256::digest(bytes))
 }
 
 #[cfg(test)]

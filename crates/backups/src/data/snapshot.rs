@@ -14,15 +14,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
-use sha2::{Digest as _, Sha256};
 
 use crate::data::packer::Packer;
+use crate::digest::{self, SHA256};
 use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
 use crate::host::{directory, disk, files};
 use crate::progress::Progress;
 use crate::retry::time_to_copy;
 use crate::times;
-use crate::tls::hex;
 use crate::world::room::SPARE_BYTES;
 
 pub use v2::{V2Source, etcdctl_backup, save_v2};
@@ -37,7 +36,7 @@ const PARTIAL: &str = ".etcd-snapshot.tar.gz.partial";
 const NAMES: u64 = 5;
 /// Size of tar's blocks.
 const BLOCK: u64 = 512;
-/// Bytes to read or write at a time. Unpacking is slower in pieces smaller than gzip's window of 32 KiB.
+/// Bytes to read or write at a time.
 const BUFFER: usize = 256 << 10;
 
 /// An archive that was read back and found complete.
@@ -211,24 +210,14 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
         let entry = entry?;
         let name = entry.path()?.display().to_string();
         let total = entry.size();
-        found.insert(name, hashed(entry, |done| progress.bytes("checking the snapshot", done, total))?);
+        found.insert(
+            name,
+            digest::of_all(&SHA256, entry, |done| progress.bytes("checking the snapshot", done, total))?,
+        );
     }
     // The end of the gzip stream, with its checksum, comes after what tar reads.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
-    Ok((found, hashed(File::open(path)?, drop)?))
-}
-
-/// Size and SHA-256 of all that can be read.
-fn hashed(from: impl Read, tell: impl Fn(u64)) -> io::Result<(u64, String)> {
-    let mut from = BufReader::with_capacity(BUFFER, from);
-    let (mut hash, mut bytes) = (Sha256::new(), 0);
-    loop {
-        match io::copy(&mut from.by_ref().take(1 << 20), &mut hash)? {
-            0 => return Ok((bytes, hex(&hash.finalize()))),
-            count => bytes += count,
-        }
-        tell(bytes);
-    }
+    Ok((found, digest::of_all(&SHA256, File::open(path)?, drop)?))
 }
 
 #[cfg(test)]

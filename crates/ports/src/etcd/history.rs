@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use etcd_client::proto::{PbEvent, PbKeyValue};
 use etcd_client::{EventType, GetOptions};
-use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
@@ -19,6 +18,7 @@ use super::Result;
 use super::client::Client;
 use super::error::Error;
 use super::raw::Watch;
+use crate::digest::{Context, SHA256};
 
 /// The most leases whose lifetimes are remembered.
 const LEASES_MAX: usize = 50_000;
@@ -85,17 +85,19 @@ pub enum Arrival {
 }
 
 /// An open watch.
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
 pub struct History {
     client: Client,
     watch: Watch,
     /// Has taken in the salt.
-    salted: Sha256,
+    #[debug(skip)]
+    salted: Context,
     /// The revision at which it has started, and the last one that was passed on.
     from: i64,
     last: i64,
     /// The revision whose events are arriving, and an event of the one after it.
-    begun: Option<(Recorded, Sha256)>,
+    #[debug(skip)]
+    begun: Option<(Recorded, Context)>,
     waiting: Option<PbEvent>,
     /// That event is the last of its message.
     ends_message: bool,
@@ -121,7 +123,7 @@ impl Client {
         let mut history = History {
             client: self.clone(),
             watch: self.watch_from(from).await?,
-            salted: Sha256::new_with_prefix(salt),
+            salted: Context::new(&SHA256),
             from,
             last: from - 1,
             begun: None,
@@ -131,6 +133,7 @@ impl Client {
             cancelled: None,
             lifetimes: HashMap::new(),
         };
+        history.salted.update(salt.as_bytes());
         let mut first = history.next(wait).await?;
         if matches!(first, Arrival::Nothing) && history.begun.is_some() {
             first = history.next(FIRST).await?;
@@ -156,7 +159,7 @@ impl History {
         loop {
             if let Some((recorded, sum)) = self.begun.take_if(|_| self.is_whole) {
                 self.last = recorded.number;
-                let fingerprint = sum.finalize().first_chunk().copied().map_or(0, u64::from_be_bytes);
+                let fingerprint = sum.finish().as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes);
                 return Ok(Arrival::Revision(Recorded { fingerprint, ..recorded }));
             }
             if let Some(event) = self.waiting.take() {

@@ -7,13 +7,12 @@
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use ring::digest::{Context, SHA256};
-
 use super::Result;
 use super::client::Client;
 use super::error::Error;
 use super::member::MemberStatus;
 use super::version::Version;
+use crate::digest::{Context, SHA256, hex};
 
 /// Length of the SHA-256 after the database, in bytes.
 const DIGEST: usize = 32;
@@ -128,7 +127,6 @@ pub fn has_digest(bytes: u64) -> bool {
 
 /// Hashes everything seen so far except the last 32 bytes, since those may be the digest.
 struct Digester {
-    /// This library is twice as fast as `sha2` on processors without instructions for SHA.
     hash: Context,
     tail: Vec<u8>,
     bytes: u64,
@@ -163,20 +161,20 @@ impl Digester {
             return broken("its digest does not match its content");
         }
         self.hash.update(&self.tail);
-        Ok((self.bytes, self.hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()))
+        Ok((self.bytes, hex(self.hash.finish())))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use sha2::{Digest as _, Sha256};
 
     use super::*;
+    use crate::digest::sha256;
 
     /// Structured like etcd's: pages, then their digest.
     fn snapshot(pages: usize) -> Vec<u8> {
         let mut file: Vec<u8> = (0..pages * 512).map(|place| (place % 251) as u8).collect();
-        let digest = Sha256::digest(&file);
+        let digest = sha256(&file);
         file.extend_from_slice(&digest);
         file
     }
@@ -185,7 +183,7 @@ mod tests {
     fn a_complete_file_passes_in_parts_of_any_size() {
         let file = snapshot(9);
         let whole = check_snapshot(file.as_slice()).unwrap();
-        assert_eq!(whole, (file.len() as u64, format!("{:x}", Sha256::digest(&file))));
+        assert_eq!(whole, (file.len() as u64, hex(sha256(&file))));
         for size in [1, 7, 31, 32, 33, 512, 1000] {
             let mut reader = Digester::default();
             file.chunks(size).for_each(|part| reader.add(part));

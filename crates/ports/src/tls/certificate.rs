@@ -8,9 +8,10 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use sha2::{Digest as _, Sha256};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use crate::digest::{hex, sha256};
 
 /// The object identifier of RSA keys.
 pub(super) const RSA: &str = "1.2.840.113549.1.1.1";
@@ -101,8 +102,8 @@ impl Certificate {
             for_servers: usage.as_ref().is_none_or(|usage| usage.value.server_auth),
             for_clients: usage.as_ref().is_none_or(|usage| usage.value.client_auth),
             is_ca: x509.is_ca(),
-            serial: hex(&x509.serial.to_bytes_be()),
-            fingerprint: hex(&Sha256::digest(der)),
+            serial: hex(x509.serial.to_bytes_be()),
+            fingerprint: hex(sha256(der)),
             public_key: x509.public_key().raw.to_vec(),
             has_rsa_key: x509.public_key().algorithm.algorithm.to_id_string() == RSA,
             der: der.to_vec(),
@@ -157,11 +158,6 @@ impl Certificate {
 /// A canonical form for each name and address.
 pub(super) fn normal(name: &str) -> String {
     name.parse::<std::net::IpAddr>().map_or_else(|_| name.to_ascii_lowercase(), |address| address.to_string())
-}
-
-/// Bytes in lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn bad(cause: impl ToString) -> PemError {

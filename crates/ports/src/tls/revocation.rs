@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 use rcgen::{CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber};
-use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
-use super::certificate::hex;
 use super::request::params;
+use crate::digest::{hex, sha256};
 
 /// A list of these serial numbers. etcd checks neither its signature nor its dates, so it is signed with a key
 /// that is thrown away: writing it depends on nothing.
@@ -33,12 +32,12 @@ pub fn revocation_list(serials: &BTreeSet<String>) -> Result<Vec<u8>> {
 pub fn revoked(der: &[u8]) -> Option<BTreeSet<String>> {
     let (rest, list) = x509_parser::parse_x509_crl(der).ok()?;
     rest.is_empty()
-        .then(|| list.iter_revoked_certificates().map(|one| hex(&one.serial().to_bytes_be())).collect())
+        .then(|| list.iter_revoked_certificates().map(|one| hex(one.serial().to_bytes_be())).collect())
 }
 
 /// A serial number that depends only on this text: 20 bytes, positive.
 pub fn serial_for(text: impl AsRef<[u8]>) -> String {
-    let mut bytes = Sha256::digest(text)[..20].to_vec();
+    let mut bytes = sha256(text)[..20].to_vec();
     bytes[0] = bytes[0] & 0x7f | 0x40;
     hex(&bytes)
 }

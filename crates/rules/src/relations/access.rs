@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use super::Changes;
 use super::certificates::Pair;
 use super::port_trust::{Anchor, OF_MEMBERS};
+use crate::digest::{hex, sha256};
 use crate::etcd::ClusterId;
 use crate::juju::Databag;
 use crate::tls::{Certificate, shows_only};
@@ -145,7 +145,7 @@ pub struct Answer {
 impl Answer {
     /// The digest of this content.
     pub fn digest(contents: &[Databag; 2]) -> String {
-        format!("{:x}", Sha256::digest(serde_json::json!(contents).to_string()))
+        hex(sha256(serde_json::json!(contents).to_string()))
     }
 }
 

@@ -6,10 +6,10 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
 use super::Changes;
+use crate::digest::sha256;
 use crate::json;
 use crate::juju::{Databag, RelationId};
 
@@ -21,10 +21,8 @@ pub type RequestId = Uuid;
 
 /// For all requests of `application`, in the model with this UUID, on `relation`.
 pub fn id(model: &str, application: &str, relation: &RelationId) -> RequestId {
-    let digest = Sha256::digest(format!("etcd-charm request\n{model}\n{application}\n{relation}"));
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&digest[..16]);
-    uuid::Builder::from_custom_bytes(bytes).into_uuid()
+    let digest = sha256(format!("etcd-charm request\n{model}\n{application}\n{relation}"));
+    uuid::Builder::from_custom_bytes(digest.first_chunk().copied().unwrap_or_default()).into_uuid()
 }
 
 /// To this unit's databag: this request and no other. Requests with other ids come from an earlier charm.

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use sha2::{Digest, Sha256};
 
 use super::Done;
 use crate::files;
@@ -62,7 +61,5 @@ fn known_hash(file: &Path) -> Result<String> {
 
 /// SHA-256 in hex.
 pub fn hash(file: &Path) -> Result<String> {
-    let mut digest = Sha256::new();
-    std::io::copy(&mut File::open(file)?, &mut digest)?;
-    Ok(format!("{:x}", digest.finalize()))
+    Ok(crate::digest::of_file(&ring::digest::SHA256, file)?)
 }

@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::Command;
 
 use super::*;
+use crate::digest::{hex, sha256};
 use crate::etcd::test_server::{Pki, Server, binaries};
 
 /// 2024-02-29 12:34:56 UTC.
@@ -13,7 +14,7 @@ const NOW_S: u64 = 1_709_210_096;
 async fn filled(client: &Client, keys: u32) {
     for place in 0..keys {
         // Incompressible, so that the archive is not small by chance.
-        let value: Vec<u8> = Sha256::digest(place.to_be_bytes()).repeat(300);
+        let value: Vec<u8> = sha256(place.to_be_bytes()).repeat(300);
         client.put(format!("key{place}").as_bytes(), &value).await.unwrap();
     }
 }
@@ -41,10 +42,7 @@ async fn a_snapshot_is_complete_and_private() {
         let unpacked = Command::new("tar").arg("-xzf").arg(&saved.path).arg("-C").arg(home.path()).status();
         assert!(unpacked.unwrap().success());
         let db = std::fs::read(home.path().join("db")).unwrap();
-        assert_eq!(
-            (db.len() as u64, hex(&Sha256::digest(&db))),
-            (saved.snapshot.bytes, saved.snapshot.sha256)
-        );
+        assert_eq!((db.len() as u64, hex(sha256(&db))), (saved.snapshot.bytes, saved.snapshot.sha256));
     }
 }
 

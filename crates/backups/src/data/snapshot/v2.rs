@@ -10,8 +10,9 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::{
     Content, PARTIAL, Partial, Progress, SPARE_BYTES, Saved, cannot_write, check, check_space, create,
-    finish, hashed, name,
+    finish, name,
 };
+use crate::digest::{self, SHA256};
 use crate::host::{directory, files};
 use crate::process::Run;
 use crate::retry::time_to_copy;
@@ -101,7 +102,7 @@ fn pack(from: &Path, to: &Path, now_s: u64) -> Result<Content> {
             header.set_mode(0o600);
             header.set_mtime(now_s);
             tar.append_data(&mut header, &name, File::open(&path)?)?;
-            packed.insert(name, hashed(File::open(path)?, drop)?);
+            packed.insert(name, digest::of_all(&SHA256, File::open(path)?, drop)?);
         }
     }
     ensure!(packed.keys().any(|name| name.ends_with(".wal")), "etcdctl wrote no log");

@@ -6,10 +6,9 @@ use std::collections::HashSet;
 use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 use std::path::Path;
 
-use sha2::{Digest as _, Sha256};
-
 use super::pages::{Item, Pages, damaged};
 use super::revisions::{RECORDS, Revision, compacted};
+use crate::digest::sha256;
 use crate::etcd::batch::{BATCH_BYTES, BATCH_KEYS, Stored};
 use crate::etcd::records::{KeyValue, decode};
 
@@ -100,7 +99,7 @@ pub(super) fn count_in_shares(database: &Path, share: u64) -> io::Result<u64> {
     let mut files = (0..shares).map(create).collect::<io::Result<Vec<_>>>()?;
     pages.walk(&top, &mut |record| {
         let Some(key) = content(&record)?.key else { return Ok(()) };
-        let hash = Sha256::digest(key);
+        let hash = sha256(key);
         let file = &mut files[usize::from(u16::from_le_bytes([hash[30], hash[31]])) % shares as usize];
         file.write_all(&hash[..16])?;
         file.write_all(&[u8::from(Revision::read(record.key)?.is_deletion)])

@@ -11,12 +11,12 @@ use std::io;
 use std::path::Path;
 
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 
 use super::keys::{BUCKETS_MAX, content};
 use super::pages::{Pages, Visitor, damaged};
 use super::revisions::{self, COMPACTIONS, RECORDS};
 use super::writer::Writer;
+use crate::digest::sha256;
 use crate::etcd::history::{Change, Revision};
 use crate::etcd::records::{KeyValue, Lease, decode};
 
@@ -39,7 +39,7 @@ struct Live {
 struct Keys(HashMap<[u8; 16], Live>);
 
 fn hashed(key: &[u8]) -> [u8; 16] {
-    Sha256::digest(key).first_chunk().copied().unwrap_or_default()
+    sha256(key).first_chunk().copied().unwrap_or_default()
 }
 
 impl Keys {

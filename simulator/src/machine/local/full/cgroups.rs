@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use sha2::{Digest as _, Sha256};
 
 use crate::files;
 
@@ -20,8 +19,8 @@ const HIERARCHIES: [&str; 4] = ["unified", "systemd", "freezer", "pids"];
 
 /// The control group of the model in this directory; it has the same name in every hierarchy.
 pub fn of_model(dir: &Path) -> PathBuf {
-    let digest = Sha256::digest(dir.as_os_str().as_encoded_bytes());
-    PathBuf::from(format!("juju-sim-{digest:.16x}"))
+    let digest = crate::digest::sha256(dir.as_os_str().as_encoded_bytes());
+    PathBuf::from(format!("juju-sim-{digest:.16}"))
 }
 
 /// The roots of the hierarchies of this host.

@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
-use sha2::{Digest as _, Sha256};
 
 use crate::files;
 
@@ -69,6 +68,5 @@ pub(super) fn is_complete(path: &Path) -> bool {
 fn recipe() -> String {
     let release = std::fs::read_to_string("/etc/os-release").unwrap_or_default();
     let codename = release.lines().find(|line| line.starts_with("VERSION_CODENAME=")).unwrap_or_default();
-    let digest = Sha256::new().chain_update(BASE).chain_update(SNAPS).chain_update(codename).finalize();
-    format!("{digest:.12x}")
+    crate::digest::sha256([BASE, SNAPS, codename].concat())[..12].to_owned()
 }

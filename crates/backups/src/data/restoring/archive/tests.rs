@@ -4,12 +4,12 @@ use std::io::{self, Cursor, Read as _, Write as _};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use sha2::{Digest as _, Sha256};
 use tar::EntryType;
 use zip::write::SimpleFileOptions;
 
 use super::search::{BESIDE_BYTES_MAX, ENTRIES_MAX, HEADERS_BYTES};
 use super::*;
+use crate::digest::sha256;
 use crate::etcd::fixtures::{self, put};
 
 const LIMIT: u64 = 1 << 20;
@@ -25,7 +25,7 @@ fn database() -> Vec<u8> {
 }
 
 fn with_digest(database: Vec<u8>) -> Vec<u8> {
-    [&database[..], &Sha256::digest(&database)].concat()
+    [&database[..], &sha256(&database)].concat()
 }
 
 fn snapshot() -> Vec<u8> {
