@@ -3,12 +3,11 @@
 //! The other members must be healthy, and raft leadership is handed over first. The lock expires with its
 //! lease, and is held through another member's server, which stays up.
 
-use std::time::{Duration, Instant};
-
+use super::first_answer::{KeepsExiting, first_answer};
 use super::membership::{another, move_leadership, own};
 use super::{StepError, restart_lock};
 use crate::etcd::{self, Taken};
-use crate::host::{self, Active};
+use crate::host;
 use crate::observe;
 use crate::state::StateFile;
 use crate::state::upgrade::PendingUpgrade;
@@ -17,9 +16,6 @@ use crate::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
 };
 use crate::world::{Etcd, Health, World};
-
-/// A server that has exited this often since it was started will not recover.
-const RESTARTS_MAX: u32 = 4;
 
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.
@@ -124,25 +120,17 @@ async fn hand_over(world: &World) -> Result<(), StepError> {
 
 /// Waits until this unit's server, which has just been started, serves in its cluster.
 pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
-    let service = host::etcd_service();
     // A large database takes time to read. One that does not exist yet is small.
-    let database = world.host.place.database();
-    let bytes = std::fs::metadata(database).map_or(0, |meta| meta.len());
-    let deadline = Instant::now() + etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX));
-    let why = loop {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let state = service.state().await?;
-        if state.restarts > RESTARTS_MAX || state.active == Active::Failed {
-            break "etcd does not start";
-        }
-        if let Ok(client) = own(world).await
-            && client.prove_quorum().await.is_ok()
-        {
-            return Ok(StateFile::RestartDue.remove()?);
-        }
-        if Instant::now() > deadline {
-            break "etcd did not become healthy after its restart; last log message";
-        }
+    let bytes = std::fs::metadata(world.host.place.database()).map_or(0, |meta| meta.len());
+    let serves = async || Ok(own(world).await?.prove_quorum().await?);
+    let Err(error) = first_answer(etcd::patience(bytes.cast_signed()), serves).await else {
+        return Ok(StateFile::RestartDue.remove()?);
     };
-    Err(StepError::Failed(format!("{why}: {}", observe::log_excerpt().await)))
+    Err(StepError::Failed(match error.downcast::<KeepsExiting>() {
+        Ok(words) => format!("etcd does not start: {words}"),
+        Err(_) => format!(
+            "etcd did not become healthy after its restart; last log message: {}",
+            observe::log_excerpt().await
+        ),
+    }))
 }

@@ -20,8 +20,8 @@ impl Service {
     }
 }
 
-/// After more restarts in a row than this, waiting does not help.
-const RESTARTS_MAX: u32 = 2;
+/// After more exits in a row than this, the status says that the server does not start.
+const EXITS_MAX: u32 = 2;
 /// A server that was up for this many seconds has not exited because of how it was started.
 const STEADY_S: u64 = 60;
 
@@ -46,7 +46,7 @@ impl Lifetime {
     /// It keeps being restarted and exits again. A server that answers is not in this state, however often it
     /// has exited before.
     pub fn is_short(&self) -> bool {
-        self.is_retried && self.restarts > RESTARTS_MAX && self.up_s < STEADY_S
+        self.is_retried && self.restarts > EXITS_MAX && self.up_s < STEADY_S
     }
 
     /// It should have answered long ago.
