@@ -1,10 +1,8 @@
 //! How observation, steps and actions reach the cluster: which servers are asked, and whose answers count.
 
 mod lock;
-mod own;
 
 pub use lock::ClusterLock;
-pub use own::own_endpoints;
 
 use crate::etcd::{self, Client, ClusterId, Credentials, Member};
 use crate::world::recoveries::followed;
@@ -106,6 +104,13 @@ impl Servers {
     }
 }
 
+/// Where this unit's server answers, according to its configuration and, while a restart is due, to how it was started.
+pub fn own_endpoints(host: &Host) -> Vec<String> {
+    let urls = host.valid_config().map_or(&[][..], |config| &config.listen_client_urls);
+    let named: Vec<_> = host.certificates.iter().flat_map(|own| own.addresses.iter().copied()).collect();
+    etcd::own_urls(urls, &named, host.restart_due.and_then(|due| due.answers_at))
+}
+
 fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
     members.filter(|member| !member.learner).flat_map(|member| member.client_urls.clone()).collect()
 }
@@ -115,6 +120,18 @@ mod tests {
     use super::*;
     use crate::decide::rig::worlds::{member, settled, three};
     use crate::world::Membership;
+    use crate::world::RestartDue;
+
+    /// Another member may have the address by now, and would be taken for this unit's own server.
+    #[test]
+    fn a_server_that_waits_for_its_restart_is_asked_only_on_this_machine() {
+        use crate::decide::rig::worlds::{settled, three};
+        let mut host = settled(0, &three()).host;
+        (host.config, host.restart_due) = (None, Some(RestartDue::parse("https://192.0.2.1:2379")));
+        assert!(own_endpoints(&host).is_empty());
+        host.restart_due = Some(RestartDue::parse("https://127.0.0.1:3379"));
+        assert_eq!(own_endpoints(&host), ["https://127.0.0.1:3379"]);
+    }
 
     #[test]
     fn no_change_goes_through_a_member_from_before_a_recovery() {

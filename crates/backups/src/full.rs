@@ -18,32 +18,14 @@ use super::names::{Full, Point, TimelineId};
 use super::progress::Progress;
 use super::store::Store;
 use super::{member, pack, remembered, room};
-use crate::data::snapshot::while_locked;
-use crate::etcd::{self, Client, SnapshotSummary};
+use crate::data::snapshot::{receive, while_locked};
+use crate::etcd::{self, Client};
 use crate::host::files;
 use crate::world::backups::Settings;
 
 /// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
 /// over.
 const PATIENCE: Duration = Duration::from_secs(45);
-
-/// Saves a server's snapshot in this file, which is not synced. The disk must have room for `copies` times its size.
-/// `begun` is called as soon as the snapshot's content is settled, and its result is returned.
-async fn save<T>(
-    client: &Client,
-    path: &Path,
-    copies: u64,
-    progress: &Progress,
-    begun: impl FnOnce() -> T,
-) -> Result<(SnapshotSummary, T)> {
-    let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
-    let (total, noted) = (stream.bytes(), begun());
-    room::check(path.parent().unwrap_or(path), copies * total)?;
-    let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
-    let saving = stream.save(&mut file, |bytes| progress.bytes("saving the snapshot", bytes, total));
-    let saved = tokio::time::timeout(2 * etcd::patience(total.cast_signed()), saving).await;
-    Ok((saved.context("the snapshot takes too long")??, noted))
-}
 
 /// What this unit needs to take a full backup.
 #[derive(Clone, Copy)]
@@ -65,8 +47,15 @@ impl Taker<'_> {
     pub async fn take(&self) -> Result<Full> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
-        let (path, time) = (scratch_dir.join("full.db"), || remembered::time(self.work).latest_ms);
-        let (snapshot, at_ms) = while_locked(client, save(client, &path, 2, progress, time)).await?;
+        let (path, mut at_ms) = (scratch_dir.join("full.db"), 0);
+        let open = |bytes| {
+            at_ms = remembered::time(self.work).latest_ms;
+            // The packed copy needs room too.
+            room::check(scratch_dir, 2 * bytes)?;
+            Ok(BufWriter::with_capacity(1 << 18, File::create(&path)?))
+        };
+        let limit = |bytes: u64| 2 * etcd::patience(bytes.cast_signed());
+        let (snapshot, _) = while_locked(client, receive(client, progress, limit, open)).await?;
         let id =
             Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
 

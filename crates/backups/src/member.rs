@@ -9,6 +9,7 @@ use super::kinship::{self, Answer, Kinship};
 use super::names::Tip;
 use crate::etcd::{self, Client, ClusterId, Credentials, Error, History};
 use crate::host::record;
+use crate::tls::Certificate;
 use crate::world::backups::Settings;
 
 /// The most revisions that a watch starts back from the present. etcd reads all later revisions again for each thousand
@@ -24,10 +25,10 @@ pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
         key_pem: file("client.key")?.into(),
     };
     let config = etcd::read_config(&file("etcd.conf.yml")?)?;
-    let listeners = config.listen_client_urls.iter().filter_map(|url| etcd::tls_listener(url));
-    let near = listeners.filter(|at| at.ip().is_unspecified() || at.ip().is_loopback());
+    let server = file("server.crt").ok().and_then(|pem| Certificate::leaf(&pem));
+    let named = server.map(|server| server.addresses).unwrap_or_default();
     let mut causes = Vec::new();
-    for endpoint in near.map(|at| etcd::loopback(at.port())).chain(config.advertise_client_urls.clone()) {
+    for endpoint in etcd::own_urls(&config.listen_client_urls, &named, None) {
         let connected = async {
             let client = Client::connect(&endpoint, &credentials)?.of_cluster(Some(cluster));
             client.members().await.map(|_| client)

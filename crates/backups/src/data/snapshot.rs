@@ -17,7 +17,7 @@ use flate2::write::GzEncoder;
 
 use crate::data::packer::Packer;
 use crate::digest::{self, SHA256};
-use crate::etcd::{Client, SnapshotStream, SnapshotSummary};
+use crate::etcd::{Client, SnapshotSummary};
 use crate::host::{directory, disk, files};
 use crate::progress::Progress;
 use crate::retry::time_to_copy;
@@ -98,15 +98,15 @@ pub async fn while_locked<T>(client: &Client, saving: impl Future<Output = Resul
 async fn save_now(client: &Client, directory: &Path, now_s: u64, progress: &Progress) -> Result<Saved> {
     let partial = Partial(directory.join(PARTIAL));
     partial.remove().with_context(|| cannot_write(directory))?;
-    progress.say("saving the snapshot");
-    let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
-    let total = stream.bytes();
-    check_space(total, directory)?;
-    let limit = time_to_copy(total);
-    let written = tokio::time::timeout(limit, write(stream, &partial.0, now_s, progress))
-        .await
-        .with_context(|| format!("cannot save the snapshot within {} s", limit.as_secs()))?;
-    let snapshot = written.with_context(|| cannot_write(directory))?;
+    let open = |bytes| {
+        check_space(bytes, directory)?;
+        // The tar format is written by hand: its library wants to pull from a reader, but the stream pushes.
+        let mut gzip = create(&partial.0).with_context(|| cannot_write(directory))?;
+        gzip.write_all(header(bytes, now_s).as_bytes())?;
+        Ok(gzip)
+    };
+    let (snapshot, gzip) = receive(client, progress, time_to_copy, open).await?;
+    end(gzip, snapshot.bytes).await.with_context(|| cannot_write(directory))?;
     let (bytes, sha256) = read_again(&partial.0, &snapshot, progress).await?;
     let path = name(&partial.0, directory, now_s).await?;
     Ok(Saved { path, bytes, sha256, snapshot })
@@ -144,21 +144,29 @@ pub fn name_before(what: &str, data_dir: &Path, now_s: u64) -> Result<PathBuf> {
     directory::free_name(data_dir.join(name)).context("cannot choose a name for the previous data")
 }
 
-/// The tar format is written by hand: its library wants to pull from a reader, but the stream pushes.
-async fn write(
-    stream: SnapshotStream,
-    path: &Path,
-    now_s: u64,
+/// Streams the member's snapshot into the sink that `open` makes. `open` and `limit` get the snapshot's size in bytes;
+/// `open` is called as soon as the snapshot's content is settled.
+pub(crate) async fn receive<W: Write>(
+    client: &Client,
     progress: &Progress,
-) -> Result<SnapshotSummary> {
-    let mut gzip = create(path)?;
-    let bytes = stream.bytes();
-    gzip.write_all(header(bytes, now_s).as_bytes())?;
-    let snapshot = stream.save(&mut gzip, |done| progress.bytes("saving the snapshot", done, bytes)).await?;
+    limit: fn(u64) -> Duration,
+    open: impl FnOnce(u64) -> Result<W>,
+) -> Result<(SnapshotSummary, W)> {
+    progress.say("saving the snapshot");
+    let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
+    let (bytes, limit) = (stream.bytes(), limit(stream.bytes()));
+    let mut sink = open(bytes)?;
+    let saving = stream.save(&mut sink, |done| progress.bytes("saving the snapshot", done, bytes));
+    let saved = tokio::time::timeout(limit, saving).await;
+    let saved = saved.with_context(|| format!("cannot save the snapshot within {} s", limit.as_secs()))?;
+    Ok((saved.context("cannot save the snapshot")?, sink))
+}
+
+/// Completes an archive whose one entry has this many bytes.
+async fn end(mut gzip: Packer<File>, bytes: u64) -> Result<()> {
     let zeros = bytes.next_multiple_of(BLOCK) - bytes + 2 * BLOCK;
     io::copy(&mut io::repeat(0).take(zeros), &mut gzip)?;
-    tokio::task::spawn_blocking(move || finish(gzip)).await??;
-    Ok(snapshot)
+    Ok(tokio::task::spawn_blocking(move || finish(gzip)).await??)
 }
 
 fn create(path: &Path) -> Result<Packer<File>> {

@@ -67,10 +67,12 @@ async fn a_failure_leaves_nothing_behind() {
     filled(&server.client, 800).await;
     let home = tempfile::tempdir().unwrap();
     // The stream breaks in the middle.
-    let stream = server.client.open_snapshot().await.unwrap();
-    let partial = Partial(home.path().join(PARTIAL));
-    drop(server);
-    assert!(write(stream, &partial.0, NOW_S, &Progress::default()).await.is_err());
+    let (partial, client) = (Partial(home.path().join(PARTIAL)), server.client.clone());
+    let open = |_| {
+        drop(server);
+        create(&partial.0)
+    };
+    assert!(receive(&client, &Progress::default(), time_to_copy, open).await.is_err());
     assert!(partial.0.exists());
     drop(partial);
     assert!(files::list(home.path()).unwrap().is_empty());
