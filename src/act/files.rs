@@ -101,7 +101,7 @@ pub(super) async fn remove_leftovers(leftovers: &[Leftover]) -> Result<()> {
     if leftovers.iter().any(|one| one.kind == LeftoverKind::Authority) {
         TrustStore::of_host().renew(true).await.context("cannot update the host's trust store")?;
     }
-    kicker.daemon_reload().await.context("cannot reload systemd")?;
+    kicker.daemon_reload().await?;
     if has_kicker {
         files::remove_if_exists(KICKER_PROGRAM).with_context(|| format!("cannot remove {KICKER_PROGRAM}"))?;
     }

@@ -96,7 +96,7 @@ async fn take_over_service() -> Result<()> {
     for name in [RESTART_RULES, STORAGE_RULES] {
         new.copy_dropin(name, &old).context("cannot copy the service's rules")?;
     }
-    new.daemon_reload().await.context("cannot reload systemd")
+    new.daemon_reload().await
 }
 
 /// A server that needs a new unit file restarts when it is its turn.
@@ -106,8 +106,8 @@ pub(super) async fn write_unit(text: &str, world: &World) -> Result<()> {
     }
     // First: no later run would do it after a crash.
     fit_sandbox(text).await;
-    files::write(host::RELEASE_UNIT, text, 0o644)?;
-    host::etcd_service().daemon_reload().await.context("cannot reload systemd")
+    host::release_service().install(text)?;
+    host::etcd_service().daemon_reload().await
 }
 
 /// If that fails the sandbox stays as it is, and the server's own start shows whether it works.

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::files::write;
 use super::{StepError, download};
 use crate::etcd::{Channel, Track, Version};
 use crate::host::{self, Snap, SnapError, Written, files};
@@ -139,16 +138,12 @@ async fn store_behind(url: &str, world: &World) -> Result<String> {
 
 /// The units that the drop-in wants come first: they put the revocation list back without waiting for a hook.
 pub(super) async fn write_drop_in(text: &str) -> Result<()> {
-    write("/etc/systemd/system/etcd-revoked.path", include_str!("../../templates/etcd-revoked.path"), 0o644)?;
-    write(
-        "/etc/systemd/system/etcd-revoked.service",
-        include_str!("../../templates/etcd-revoked.service"),
-        0o644,
-    )?;
+    host::Service::new("etcd-revoked.path").install(include_str!("../../templates/etcd-revoked.path"))?;
+    host::Service::new("etcd-revoked").install(include_str!("../../templates/etcd-revoked.service"))?;
     let service = host::etcd_service();
     let written = service.write_dropin(RESTART_RULES, text).context("cannot write the restart rules")?;
     if written == Written::Changed {
-        service.daemon_reload().await.context("cannot reload systemd")?;
+        service.daemon_reload().await?;
     }
     Ok(())
 }

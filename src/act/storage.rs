@@ -49,8 +49,8 @@ pub(super) async fn mount(unit: &str, rules: &str, world: &World) -> Result<()> 
     let service = host::etcd_service();
     service.write_dropin(STORAGE_RULES, rules).context("cannot write the service's storage rules")?;
     let mount = MountUnit::new(STORAGE);
-    mount.write(unit)?;
-    service.daemon_reload().await.context("cannot reload systemd")?;
+    mount.service().install(unit)?;
+    service.daemon_reload().await?;
     if let Some(device) = world.storage.as_ref().and_then(|attached| attached.device.known()) {
         volume::make_findable(device).await;
     }
@@ -77,9 +77,9 @@ pub(super) async fn adopt(device: &Path, uuid: &str, label: bool) -> Result<()> 
 pub(super) async fn release() -> Result<()> {
     let service = host::etcd_service();
     service.remove_dropin(STORAGE_RULES).context("cannot remove the service's storage rules")?;
-    service.daemon_reload().await.context("cannot reload systemd")?;
+    service.daemon_reload().await?;
     MountUnit::new(STORAGE).remove().await?;
-    service.daemon_reload().await.context("cannot reload systemd")
+    service.daemon_reload().await
 }
 
 /// An interrupted copy is removed by the next attempt, before that checks the room. The old place stays unchanged until etcd's

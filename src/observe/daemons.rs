@@ -23,6 +23,6 @@ pub(super) fn waiting_log_s() -> Option<u64> {
 }
 
 pub(super) async fn monitor() -> Result<Option<MonitorService>> {
-    let unit = || record::text(host::MONITOR.unit_path()).ok().flatten();
+    let unit = || record::text(host::MONITOR.service().path()).ok().flatten();
     Ok(host::MONITOR.state().await?.map(|state| MonitorService { unit: unit(), state }))
 }

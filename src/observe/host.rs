@@ -110,7 +110,7 @@ fn releases() -> Result<Releases> {
     Ok(Releases {
         current: releases.current().with_context(|| format!("cannot tell which release in {home} runs"))?,
         ready: releases.all().with_context(|| format!("cannot list {home}"))?,
-        unit: text(host::RELEASE_UNIT)?,
+        unit: text(host::release_service().path())?,
     })
 }
 

@@ -30,7 +30,7 @@ pub(super) fn volume() -> Result<Volume> {
     });
     Ok(Volume {
         mounted,
-        unit: text(MountUnit::new(STORAGE).path())?,
+        unit: text(MountUnit::new(STORAGE).service().path())?,
         rules: text(etcd_service().dropin_path(STORAGE_RULES))?,
         adopted: StateFile::AdoptedVolumes.lines()?,
         used: StateFile::UsedVolumes.lines()?,

@@ -37,9 +37,6 @@ pub use v2_keys::v2_keys;
 /// Read by every login shell, so that etcdctl works in root's shells without changing anybody's own files.
 pub const SHELL_PROFILE: &str = "/etc/profile.d/etcd.sh";
 
-/// Where the unit file of [`etcd_service`] is when etcd comes from a release.
-pub const RELEASE_UNIT: &str = "/etc/systemd/system/etcd-release.service";
-
 /// Mark that the monitoring agent has not read its changed files yet. Lost at boot, when the agent reads them
 /// anyway.
 pub const NRPE_DUE: &str = "/run/etcd-charm.nrpe-due";

@@ -30,9 +30,9 @@ pub struct DaemonState {
 }
 
 impl Daemon {
-    /// The path of its unit file.
-    pub fn unit_path(self) -> String {
-        format!("/etc/systemd/system/{}.service", self.name)
+    /// The service as systemd knows it.
+    pub fn service(self) -> Service {
+        Service::new(self.name)
     }
 
     fn program(self) -> String {
@@ -46,7 +46,7 @@ impl Daemon {
         }
         let stamp = |path: &str| fs::metadata(path).and_then(|file| Ok((file.len(), file.modified()?))).ok();
         let is_current = stamp(&self.program()).is_some_and(|copy| stamp(OWN_PROGRAM) == Some(copy));
-        let state = Service::new(self.name).state().await.ok();
+        let state = self.service().state().await.ok();
         let up =
             state.filter(|it| matches!(it.active, Active::Active | Active::Activating) || it.job.is_some());
         Ok(Some(DaemonState {
@@ -62,10 +62,10 @@ impl Daemon {
     /// sandbox is tried with the unit file `trial`. It is stopped first and started last, so a run that is killed
     /// in between leaves it stopped, and the next one repeats everything.
     pub async fn start(self, unit: &str, trial: &str, prepare: impl FnOnce() -> Result<()>) -> Result<()> {
-        let (service, path) = (Service::new(self.name), self.unit_path());
+        let service = self.service();
         service.stop().await?;
         files::make_dir(self.home, 0o700).with_context(|| format!("cannot create {}", self.home))?;
-        files::write_atomic(&path, unit.as_bytes(), 0o644).with_context(|| format!("cannot write {path}"))?;
+        service.install(unit)?;
         self.copy_program().with_context(|| format!("cannot write {}", self.program()))?;
         prepare()?;
         sandbox::fit(&service, trial).await?;
@@ -85,10 +85,10 @@ impl Daemon {
     /// Removes it, with the directory to which it has written. Once it has stopped, `keep` saves what is to stay. Its
     /// home goes last: while that is there, the next run repeats this.
     pub async fn remove(self, output: &str, keep: impl FnOnce() -> Result<()>) -> Result<()> {
-        let service = Service::new(self.name);
+        let service = self.service();
         service.disable_now().await?;
         keep()?;
-        record::remove(&self.unit_path())?;
+        files::remove_if_exists(service.path()).context("cannot remove the unit file")?;
         service.remove_dropin(sandbox::DROP_IN)?;
         service.daemon_reload().await?;
         for directory in [output, self.home] {

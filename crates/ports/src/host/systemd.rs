@@ -94,10 +94,11 @@ pub struct Service {
 }
 
 impl Service {
-    /// `name` with or without `.service`.
+    /// `name` is a service's, with or without `.service`, or that of a `.mount` or `.path` unit.
     pub fn new(name: &str) -> Service {
-        let name = name.strip_suffix(".service").unwrap_or(name);
-        Service { unit: format!("{name}.service"), units: PathBuf::from(UNITS), program: "systemctl".into() }
+        let is_whole = [".service", ".mount", ".path"].iter().any(|kind| name.ends_with(kind));
+        let unit = if is_whole { name.to_owned() } else { format!("{name}.service") };
+        Service { unit, units: PathBuf::from(UNITS), program: "systemctl".into() }
     }
 
     /// The unit's full name.
@@ -160,8 +161,18 @@ impl Service {
 
     /// Makes systemd reload all unit files and drop-ins, without restarting anything.
     pub async fn daemon_reload(&self) -> Result<()> {
-        let run = self.systemctl().arg("daemon-reload").output().await;
-        run.map(drop).with_context(|| self.cannot("reload the unit files for"))
+        self.systemctl().arg("daemon-reload").output().await.map(drop).context("cannot reload systemd")
+    }
+
+    /// The path of its unit file, if the charm installs that.
+    pub fn path(&self) -> PathBuf {
+        self.units.join(&self.unit)
+    }
+
+    /// Writes its unit file, which takes effect after [`Service::daemon_reload`].
+    pub fn install(&self, text: &str) -> Result<()> {
+        let written = files::write_atomic(self.path(), text.as_bytes(), 0o644);
+        written.map(drop).with_context(|| format!("cannot write {}", self.path().display()))
     }
 
     /// The path of a drop-in with this name.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use super::Service;
 use super::files::{self, Written};
 use crate::process::Run;
 
@@ -195,9 +196,9 @@ impl MountUnit {
         MountUnit { name, place: place.to_owned() }
     }
 
-    /// The path of its file.
-    pub fn path(&self) -> PathBuf {
-        Path::new("/etc/systemd/system").join(&self.name)
+    /// The unit as systemd knows it.
+    pub fn service(&self) -> Service {
+        Service::new(&self.name)
     }
 
     /// The unit's text for the file system with this UUID.
@@ -208,13 +209,6 @@ impl MountUnit {
     /// The UUID in such a text.
     pub fn uuid(text: &str) -> Option<&str> {
         text.lines().find_map(|line| line.strip_prefix("What=")?.strip_prefix(BY_UUID)?.strip_prefix('/'))
-    }
-
-    /// Writes the file, which takes effect after a `daemon-reload`.
-    pub fn write(&self, text: &str) -> Result<Written> {
-        let path = self.path();
-        files::write_atomic(&path, text.as_bytes(), 0o644)
-            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Mounts it unless it is already mounted.
@@ -228,10 +222,10 @@ impl MountUnit {
     /// Unmounts it and removes the file. Fails while a program uses what is mounted there.
     pub async fn remove(&self) -> Result<()> {
         // systemd reports a unit that it does not know only as a failure.
-        if self.path().exists() || mounted_at(&self.place)?.is_some() {
+        if self.service().path().exists() || mounted_at(&self.place)?.is_some() {
             self.tell("stop").await?;
         }
-        files::remove_if_exists(self.path()).context("cannot remove the mount unit")
+        files::remove_if_exists(self.service().path()).context("cannot remove the mount unit")
     }
 
     async fn tell(&self, verb: &str) -> Result<()> {
@@ -301,7 +295,7 @@ mod tests {
     #[test]
     fn a_mount_unit_is_found_again_by_its_uuid() {
         let unit = MountUnit::new("/media/etcd");
-        assert_eq!(unit.path(), Path::new("/etc/systemd/system/media-etcd.mount"));
+        assert_eq!(unit.service().path(), Path::new("/etc/systemd/system/media-etcd.mount"));
         let text = unit.text("[Mount]\nWhat={what}\nWhere={where}\n", "7e6d-1");
         assert!(text.contains("Where=/media/etcd\n"), "{text}");
         assert_eq!(MountUnit::uuid(&text), Some("7e6d-1"));
