@@ -145,7 +145,7 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
     };
     let now_s = clock::now_s();
     let state = if service.is_well(now_s) { "ok" } else { "starting: the store is not confirmed yet" };
-    let mut all = vec![("state", service.trouble(now_s).unwrap_or(state.to_owned()))];
+    let mut all = vec![("state", service.trouble(now_s).map_or(state.to_owned(), |it| it.to_string()))];
     all.extend(service.settings.as_ref().map(|settings| ("store", settings.location.to_string())));
     if let Some(BackupReport { last_backup, log, last_drill, .. }) = service.report.clone() {
         all.extend([("last-backup", last_backup), ("log", log), ("last-drill", last_drill)]);

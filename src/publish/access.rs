@@ -5,6 +5,7 @@ use anyhow::{Context as _, Result};
 use super::secrets;
 use crate::decide::access::{grants, last_steps};
 use crate::juju::{Tools, one_line};
+use crate::reason::AccessTrouble;
 use crate::relations::changes;
 use crate::step::LastStep;
 use crate::world::World;
@@ -15,7 +16,7 @@ use crate::{issuing, sealing};
 /// open are sealed on the way.
 ///
 /// Returns which consumer could not be answered, and why. That is no error, since it must not hold up a revocation.
-pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<String>> {
+pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<AccessTrouble>> {
     let mut access = grants::current(world);
     if access.authorities.is_none() || !world.writes_for_application() {
         return Ok(None);
@@ -35,7 +36,10 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<St
                     Err(error) => {
                         let why = one_line(&format!("{error:#}"), 160);
                         tracing::error!(error = %why, "could not answer {}", grant.owner);
-                        trouble.get_or_insert(format!("{} is not served: {why}", grant.owner));
+                        trouble.get_or_insert(AccessTrouble::NotServed {
+                            application: grant.owner.clone(),
+                            why,
+                        });
                     }
                 }
             }

@@ -7,6 +7,7 @@
 pub mod access;
 pub(crate) mod backups;
 pub mod certificates;
+mod daemon;
 pub mod data;
 mod delay;
 pub mod disasters;

@@ -3,6 +3,8 @@
 //! Each file has the reasons of one topic, with their text, meaning and remedy. `docs/reference/status.md` is
 //! generated from them.
 
+mod access;
+mod backups;
 mod certificates;
 mod data;
 mod health;
@@ -19,6 +21,8 @@ mod warnings;
 
 use std::fmt;
 
+pub use access::AccessTrouble;
+pub use backups::BackupTrouble;
 pub use certificates::CertificateReason;
 pub use data::DataReason;
 pub use health::HealthReason;

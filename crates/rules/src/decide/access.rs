@@ -13,8 +13,8 @@ mod tests;
 pub(crate) mod trust;
 pub mod users;
 
-use crate::decide::certificates::internal_authority::why_unsigned;
-use crate::reason::Warning;
+use crate::decide::certificates::internal_authority::unsigned_request;
+use crate::reason::{AccessTrouble, Warning};
 use crate::step::StepKind;
 use crate::world::World;
 
@@ -22,12 +22,12 @@ use crate::world::World;
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let steps =
         [StepKind::MakeGeneration, StepKind::WritePortTrust, StepKind::WriteRevoked, StepKind::ChangeUsers];
-    let failed = steps.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
+    let failed = w.attempts.first_failure(&steps).map(|why| AccessTrouble::Failed { why });
     let access = grants::current(w);
-    let why = failed
+    let trouble = failed
         .or_else(|| handed::note(w, &access))
         .or_else(|| users::note(w, &access))
         .or_else(|| requests::note(w, &access))
-        .or_else(|| why_unsigned(w))?;
-    Some(Warning::Access { why })
+        .or_else(|| unsigned_request(w))?;
+    Some(Warning::Access { trouble })
 }

@@ -1,15 +1,15 @@
-//! Whether this unit runs the backup service, and with which settings. What the service does is decided in
-//! the crate `backups`.
+//! Whether this unit runs the backup service, and with which settings. What the service does is decided in the
+//! crate `backups`.
 //!
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
 
 use crate::decide::Next;
+use crate::decide::daemon::Wanted;
 use crate::etcd::quota_bytes;
 use crate::event::{Event, LeavingHook};
 use crate::juju::Databag;
 use crate::options::{KeyPlace, Options};
-use crate::paths::backups::WAITING;
-use crate::reason::Warning;
+use crate::reason::{BackupTrouble, Warning};
 use crate::relations::s3::{self, Bucket, Secret};
 use crate::relations::{Changes, Endpoint};
 use crate::step::{Step, StepKind};
@@ -17,34 +17,24 @@ use crate::times;
 use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
-/// What should become of the backup service on this unit.
-enum Wanted {
-    /// No service should run.
-    Nothing,
-    /// The service stays as it is, or absent; with the reason, if the operator has to know.
-    Unchanged(Option<String>),
-    /// The service should run with these settings.
-    Service(Box<Settings>),
+/// Why the service's settings cannot be known now.
+enum Unsettled {
+    /// The status explains that anyway.
+    Explained,
+    /// The operator has to be told.
+    Because(BackupTrouble),
 }
 
 /// Starts the backup service, gives it new settings, or removes it. Without a service, deletes log that has waited too
 /// long for the next store.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let (have, settings) = match (w.host.backups.as_ref(), wanted(w)) {
-        (Some(_), Wanted::Nothing) => return Next::unless_failed(w, Step::RemoveBackupService),
-        (None, Wanted::Nothing) if drop_s(w).is_some_and(|drop_s| drop_s <= w.now_s) => {
-            return Next::unless_failed(w, Step::DropWaitingLog);
-        }
-        (None, Wanted::Nothing) => return None,
-        (have, Wanted::Unchanged(_)) => (have, Box::new(have?.settings.clone()?)),
-        (have, Wanted::Service(settings)) => (have, settings),
-    };
-    let is_so = |have: &BackupService| have.settings.as_ref() == Some(&settings) && have.state.is_set_up;
-    // The service is started only once in a run; if it does not stay up, the status says so.
-    if have.is_some_and(is_so) || w.attempts.done(StepKind::StartBackupService) {
-        return None;
+    let (have, wanted) = (w.host.backups.as_ref(), wanted(w).unwrap_or(Wanted::Unchanged));
+    if have.is_none() && matches!(wanted, Wanted::Nothing) && drop_s(w)? <= w.now_s {
+        return Next::unless_failed(w, Step::DropWaitingLog);
     }
-    Next::unless_failed(w, Step::StartBackupService(settings))
+    let start = |settings| Step::StartBackupService(Box::new(settings));
+    let settings = have.and_then(|have| have.settings.as_ref());
+    wanted.next(w, have.map(|have| &have.state), settings, start, Step::RemoveBackupService)
 }
 
 /// When the log that waits for the next store is deleted (Unix time, in seconds); `None` if no log waits.
@@ -59,16 +49,15 @@ pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
 
 /// Whether the operator has asked for backups: the service is there, or a store is configured, even an unusable one.
 pub(crate) fn are_expected(w: &World) -> bool {
-    w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(None))
+    w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(Unsettled::Explained))
 }
 
 /// The first warning about backups that the operator has to see.
 pub(crate) fn note(w: &World) -> Option<Warning> {
-    let failed = [StepKind::StartBackupService, StepKind::RemoveBackupService];
-    let failed = failed.into_iter().find_map(|step| w.attempts.failed(step)).map(str::to_owned);
-    let waits = match wanted(w) {
-        Wanted::Unchanged(why) => why,
-        Wanted::Nothing | Wanted::Service(_) => None,
+    let failed = w.attempts.first_failure(&[StepKind::StartBackupService, StepKind::RemoveBackupService]);
+    let unsettled = || match wanted(w) {
+        Err(Unsettled::Because(trouble)) => Some(trouble),
+        Err(Unsettled::Explained) | Ok(_) => None,
     };
     // A status stays until the next hook. So trouble that a recent start may explain is shown only in `update-status`.
     let lasts = |service: &&BackupService| {
@@ -76,19 +65,10 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
             || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
     };
     let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
-    let waiting = || {
-        let until = times::text(drop_s(w)? * 1000);
-        Some(format!(
-            "log that the last store has not taken waits in {WAITING} for the next one, until {}",
-            &until[..10]
-        ))
-    };
-    failed
-        .or(waits)
-        .or_else(reported)
-        .or_else(|| why_no_key(w))
-        .or_else(waiting)
-        .map(|why| Warning::Backups { why })
+    let waiting = || Some(BackupTrouble::LogWaits { until: times::text(drop_s(w)? * 1000)[..10].to_owned() });
+    let failed = failed.map(|report| BackupTrouble::Reported { report });
+    let trouble = failed.or_else(unsettled).or_else(reported).or_else(|| missing_key(w)).or_else(waiting)?;
+    Some(Warning::Backups { trouble })
 }
 
 /// What the application asks of the provider of a bucket.
@@ -101,25 +81,22 @@ fn wished_bucket(w: &World) -> String {
     format!("etcd-{}", w.model).trim_end_matches('-').to_owned()
 }
 
-fn wanted(w: &World) -> Wanted {
+fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
     match &w.event {
         // The store's keys are removed in the unit's last hook. Until then the service stays, since this unit's member
         // may be the raft leader.
-        Event::Leaving(LeavingHook::Stop) => Wanted::Nothing,
-        Event::Leaving(_) => Wanted::Unchanged(None),
-        _ => settings(w).unwrap_or_else(Wanted::Unchanged),
+        Event::Leaving(LeavingHook::Stop) => return Ok(Wanted::Nothing),
+        Event::Leaving(_) => return Ok(Wanted::Unchanged),
+        _ => {}
     }
-}
-
-/// The service with its settings, or `Wanted::Nothing` if there is no store. An error means that the settings cannot be
-/// known now; it has a reason unless the status explains that anyway.
-fn settings(w: &World) -> Result<Wanted, Option<String>> {
     let Some(location) = location(w)? else { return Ok(Wanted::Nothing) };
-    let Options { backups: options, quota_backend_bytes, .. } = w.options.as_ref().map_err(|_| None)?;
-    let (relation, cluster) = w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(None)?;
+    let Options { backups: options, quota_backend_bytes, .. } =
+        w.options.as_ref().or(Err(Unsettled::Explained))?;
+    let (relation, cluster) =
+        w.peers.relation.as_ref().zip(w.peers.cluster.cluster).ok_or(Unsettled::Explained)?;
     // The service of a member that a recovery has replaced must not pass for one of the recovered cluster.
     if recoveries::may_predate_recovery(&w.peers, &w.host) {
-        return Err(None);
+        return Err(Unsettled::Explained);
     }
     let agreed = &w.peers.cluster;
     let recovered = recoveries::newest(&w.peers, &w.host).first().map_or(0, |mark| mark.number);
@@ -133,7 +110,7 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
         Some(KeyPlace::File(path)) => Some(PrivateKeys::File(path.clone())),
         None => None,
     };
-    Ok(Wanted::Service(Box::new(Settings {
+    Ok(Wanted::With(Settings {
         source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
         cluster,
         era: u32::try_from(recovered.saturating_add(agreed.replaced.len() as u64)).unwrap_or(u32::MAX),
@@ -146,7 +123,7 @@ fn settings(w: &World) -> Result<Wanted, Option<String>> {
         log_window_s: options.log_window_s,
         recipients: if inherits { &agreed.recipients } else { &options.recipients }.clone(),
         keys,
-    })))
+    }))
 }
 
 /// The private keys from a Juju secret that the service has in its current settings.
@@ -155,31 +132,27 @@ fn given_keys(w: &World) -> Option<PrivateKeys> {
     keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
 }
 
-/// Why the secret that `backup_identity` names cannot be read.
-fn why_no_key(w: &World) -> Option<String> {
+/// The trouble if the secret that `backup_identity` names cannot be read.
+fn missing_key(w: &World) -> Option<BackupTrouble> {
     let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
-    let why =
-        format!("backup_identity: {}: juju grant-secret {id} {}", secret(w, id).err()?, w.unit.application());
-    w.host.backups.as_ref().map(|_| why)
+    let (why, application) = (secret(w, id).err()?, w.unit.application().to_owned());
+    w.host.backups.as_ref().map(|_| BackupTrouble::NoKey { id: id.clone(), why, application })
 }
 
-/// The store, if there is one. An error means that it is unknown or unusable; the error has a reason unless the status
-/// explains that anyway.
-fn location(w: &World) -> Result<Option<Location>, Option<String>> {
-    let directory = w.options.as_ref().map_err(|_| None)?.backups.directory.clone();
+/// The store, if there is one.
+fn location(w: &World) -> Result<Option<Location>, Unsettled> {
+    let directory = w.options.as_ref().or(Err(Unsettled::Explained))?.backups.directory.clone();
     if w.why_unread(Endpoint::S3.name()).is_some() {
-        return Err(None);
+        return Err(Unsettled::Explained);
     }
-    match (w.related.iter().find(|one| one.endpoint == Endpoint::S3), directory) {
-        (Some(one), Some(_)) => Err(Some(format!(
-            "there are two stores: reset backup_directory, or remove the relation to {}",
-            one.application
-        ))),
-        (Some(one), None) => match bucket(w, one) {
-            Ok(bucket) => Ok(Some(Location::Bucket(Box::new(bucket)))),
-            Err(why) => Err(Some(format!("{}: {why}", one.application))),
-        },
-        (None, directory) => Ok(directory.map(Location::Directory)),
+    let Some(one) = w.related.iter().find(|one| one.endpoint == Endpoint::S3) else {
+        return Ok(directory.map(Location::Directory));
+    };
+    let provider = one.application.clone();
+    match (directory, bucket(w, one)) {
+        (Some(_), _) => Err(Unsettled::Because(BackupTrouble::TwoStores { provider })),
+        (None, Err(why)) => Err(Unsettled::Because(BackupTrouble::NoBucket { provider, why })),
+        (None, Ok(bucket)) => Ok(Some(Location::Bucket(Box::new(bucket)))),
     }
 }
 

@@ -11,14 +11,15 @@ pub(super) struct Row {
     pub remedy: &'static str,
 }
 
-/// The start of a message: its cause, without the next step; all of it if another one has the same cause.
-fn heading<'a>(message: &'a str, all: &'a [Row]) -> &'a str {
-    let cause = |message: &'a str| {
-        let is_whole = |start: &&str| start.matches('(').count() == start.matches(')').count();
-        message.match_indices("; ").map(|(end, _)| &message[..end]).find(is_whole).unwrap_or(message)
+/// The first clauses of a message: enough to say something, and to tell it from the others.
+fn heading<'a>(message: &'a str, all: &[Row]) -> &'a str {
+    let ends = message.match_indices([';', ':', ',']).filter(|(end, _)| message[end + 1..].starts_with(' '));
+    let is_enough = |start: &&str| {
+        let is_whole = start.matches('(').count() == start.matches(')').count();
+        let is_cause = message[start.len()..].starts_with(';') || start.len() >= 40;
+        is_whole && is_cause && all.iter().filter(|row| row.message.starts_with(start)).count() == 1
     };
-    let is_unique = all.iter().filter(|row| cause(&row.message) == cause(message)).count() == 1;
-    if is_unique { cause(message) } else { message }
+    ends.map(|(end, _)| &message[..end]).find(is_enough).unwrap_or(message)
 }
 
 /// A section for each reason, with its message between `before` and `after`.
@@ -48,6 +49,8 @@ fn page() -> String {
         obstacles = framed("channel 3.6/stable: ", Obstacle::rows(), ""),
         healthy = healthy,
         warnings = framed(&format!("{healthy} ("), Warning::rows(), ")"),
+        backups = framed(&format!("{healthy} (backups: "), BackupTrouble::rows(), ")"),
+        access = framed(&format!("{healthy} (access: "), AccessTrouble::rows(), ")"),
         steps = lines(StepReason::rows()),
     )
 }

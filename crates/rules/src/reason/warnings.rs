@@ -1,6 +1,7 @@
 //! Warnings for a unit that is serving.
 
 use super::table::reasons;
+use super::{AccessTrouble, BackupTrouble};
 use crate::world::Unread;
 
 reasons! {
@@ -55,19 +56,19 @@ reasons! {
             the log and snapd's copy of both",
         remedy: "nothing; the charm moves the data once there is \
             [room](../explanation/what-is-kept-where.md#room-on-the-disk), or storage";
-    Backups { why: String = "the log is behind; last backup: 3 h ago; log: 90 s behind; last drill: passed 2 days ago" }
-        Active: "backups: {why}",
+    Backups { trouble: BackupTrouble }
+        Active: "backups: {trouble}",
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
-        remedy: "[fix the cause](../how-to/back-up.md#when-backups-fail); they continue by themselves";
+        remedy: "see [the warnings about backups](#warnings-about-backups)";
     WindowSpent { option: String = "defrag_window" }
         Active: "{option} has no time to come: correct or reset it",
         meaning: "healthy; all times of that option have passed, so its work is never done",
         remedy: "set times that recur, or reset the option";
-    Access { why: String = "related applications have until 2026-03-14 09:30:00 UTC to load their new certificates" }
-        Active: "access: {why}",
+    Access { trouble: AccessTrouble }
+        Active: "access: {trouble}",
         meaning: "etcd serves, but a change of [who gets in](../how-to/control-access.md) is not complete, or a \
-            request on `etcd-client` is not granted; the reason follows",
-        remedy: "restart clients that read their files only once before that time; otherwise follow the status";
+            request on `etcd-client` is not granted",
+        remedy: "see [the warnings about access](#warnings-about-access)";
     Monitor { why: String }
         Active: "the service for the charm's metrics: {why}",
         meaning: "etcd is healthy, but Prometheus or COS may get no metrics about backups and certificates",

@@ -46,6 +46,11 @@ impl Attempts {
         self.failed.get(&step).map(String::as_str)
     }
 
+    /// The last error of the first of these kinds of step that was abandoned.
+    pub fn first_failure(&self, steps: &[StepKind]) -> Option<String> {
+        steps.iter().find_map(|step| self.failed.get(step)).cloned()
+    }
+
     /// Whether this kind of step was only refused temporarily.
     pub fn refused(&self, step: StepKind) -> bool {
         self.refused.contains(&step)

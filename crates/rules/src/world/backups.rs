@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::etcd::ClusterId;
 use crate::host::DaemonState;
 use crate::juju::Proxies;
+use crate::reason::BackupTrouble;
 use crate::relations::s3::{Bucket, Secret};
 use crate::world::limits::BACKUP_SERVICE_SILENT_S;
 
@@ -26,12 +27,14 @@ pub struct BackupService {
 
 impl BackupService {
     /// What is wrong with the backups, if anything is known to be.
-    pub fn trouble(&self, now_s: u64) -> Option<String> {
+    pub fn trouble(&self, now_s: u64) -> Option<BackupTrouble> {
         match self.report.as_ref().filter(|report| report.is_fresh(now_s)) {
-            Some(report) if report.trouble.is_some() => Some(report.to_string()),
+            Some(report) if report.trouble.is_some() => {
+                Some(BackupTrouble::Reported { report: report.to_string() })
+            }
             Some(report) if report.well_until_s.is_none_or(|until_s| now_s <= until_s) => None,
             _ if self.state.up_s.is_some_and(|up_s| up_s < STARTING_S) => None,
-            _ => Some("their service does not work: see journalctl -u etcd-backup".to_owned()),
+            _ => Some(BackupTrouble::Silent),
         }
     }
 

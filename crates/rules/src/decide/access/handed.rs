@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::trust;
 use crate::decide::certificates::client_certificates;
 use crate::decide::delay::Delay;
+use crate::reason::AccessTrouble;
 use crate::relations::Endpoint;
 use crate::relations::access::{AccessList, Holder, earlier};
 use crate::relations::certificates::Pair;
@@ -183,7 +184,6 @@ pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
 }
 
 /// Tells the operator until when related applications have to load their new pairs, while a delay is running.
-pub(super) fn note(w: &World, access: &AccessList) -> Option<String> {
-    let until = times::deadline(until_s(w, access)?);
-    Some(format!("related applications have until {until} to load their new certificates"))
+pub(super) fn note(w: &World, access: &AccessList) -> Option<AccessTrouble> {
+    Some(AccessTrouble::Delayed { until: times::deadline(until_s(w, access)?) })
 }

@@ -7,6 +7,7 @@ use super::handed::knows_its_relations;
 use super::{trust, users};
 use crate::etcd::ROOT;
 use crate::options::{ALL, OWN_KEYS, overlap};
+use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, earlier, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
@@ -279,7 +280,7 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
 }
 
 /// On the leader: the first application with a request that is not granted, and why.
-pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
+pub(super) fn note(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     askers(w).filter(|_| w.leads()).find_map(|one| {
         let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
             Verdict::Granted(_) => None,
@@ -287,6 +288,9 @@ pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
             Verdict::Unknown(why) => why,
         };
         let why = wishes(one).map_or_else(Some, |all| all.into_iter().find_map(why))?;
-        Some(format!("{} is not served: {}", one.application, crate::juju::one_line(&why, 160)))
+        Some(AccessTrouble::NotServed {
+            application: one.application.clone(),
+            why: crate::juju::one_line(&why, 160),
+        })
     })
 }

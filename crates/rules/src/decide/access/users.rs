@@ -10,6 +10,7 @@ use super::trust;
 use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::{ALL, Access};
+use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::port_trust::{Anchor, UnitPortTrust};
@@ -219,13 +220,13 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
 }
 
 /// On the leader, with `client_access=by_role`: the first reason why clients are not confined as the options say.
-pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
+pub(super) fn note(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     let access = &w.options.as_ref().ok().filter(|options| options.access.by_role && w.leads())?.access;
     let Some(users) = w.etcd.users.known() else {
-        return w.etcd.users.why_unknown().map(|why| format!("etcd's users cannot be read: {why}"));
+        return w.etcd.users.why_unknown().map(|why| AccessTrouble::UsersUnread { why: why.to_owned() });
     };
     if !users.is_on {
-        return Some("users and roles stay off until no member trusts the server CA for clients".to_owned());
+        return Some(AccessTrouble::UsersOff);
     }
     let is_unknown = |name: &&String| {
         !access_list
@@ -235,20 +236,18 @@ pub(super) fn note(w: &World, access_list: &AccessList) -> Option<String> {
     };
     let is_related = |name: &&String| *name == ALL || w.related.iter().any(|one| one.application == **name);
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
-        return Some(format!(
-            "client_prefixes confines nobody by the name {name}: it takes related applications and people"
-        ));
+        return Some(AccessTrouble::UnknownName { name: name.clone() });
     }
     let mut named = access_list.grants.values().filter(|it| it.holder != Holder::Unit);
     if let Some(Grant { name, .. }) =
         named.find(|it| users.users.get(&it.name).is_some_and(BTreeSet::is_empty))
     {
-        return Some(format!("{name} gets no keys, since that user has no role: etcdctl user delete {name}"));
+        return Some(AccessTrouble::NoRole { name: name.clone() });
     }
     let mut confined = access_list
         .grants
         .values()
         .filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
     let name = &confined.find(|grant| is_operators(users, &grant.name))?.name;
-    Some(format!("{name} is not confined, since that user is not the charm's: etcdctl user delete {name}"))
+    Some(AccessTrouble::NotConfined { name: name.clone() })
 }

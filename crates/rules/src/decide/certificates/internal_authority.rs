@@ -10,6 +10,7 @@ use std::net::IpAddr;
 
 use super::own_request;
 use crate::juju::UnitName;
+use crate::reason::AccessTrouble;
 use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
@@ -139,12 +140,12 @@ fn names_only_itself(w: &World, unit: &UnitName, request: &str) -> bool {
 }
 
 /// Which unit waits in vain for its certificate.
-pub(crate) fn why_unsigned(w: &World) -> Option<String> {
+pub(crate) fn unsigned_request(w: &World) -> Option<AccessTrouble> {
     let mut asked = w.peers.existing().filter_map(|(unit, peer)| Some((unit, peer.request.as_ref()?)));
     let (unit, _) = asked.find(|(unit, request)| {
         w.leads() && w.authority.is_internal() && !names_only_itself(w, unit, request)
     })?;
-    Some(format!("the certificate request of {unit} is not signed: it has names that are not that unit's"))
+    Some(AccessTrouble::NotSigned { unit: unit.to_string() })
 }
 
 #[cfg(test)]
@@ -217,7 +218,7 @@ mod tests {
             let peer = Peer { request: Some(asking(name, sans)), ..Peer::default() };
             w.peers.units.insert("etcd/1".parse().unwrap(), peer);
             assert_eq!(
-                (to_issue(&w).unwrap().units.len() == 1, why_unsigned(&w).is_none()),
+                (to_issue(&w).unwrap().units.len() == 1, unsigned_request(&w).is_none()),
                 (is_signed, is_signed)
             );
         }

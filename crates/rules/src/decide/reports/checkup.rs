@@ -114,7 +114,8 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
         return topics.map(|topic| (topic, Some(advice.clone())));
     };
     let taken = (!service.is_well(w.now_s)).then(|| {
-        let trouble = service.trouble(w.now_s).unwrap_or_else(|| "they are not confirmed yet".to_owned());
+        let trouble =
+            service.trouble(w.now_s).map_or("they are not confirmed yet".to_owned(), |it| it.to_string());
         format!("{trouble}: juju run {} health", w.unit)
     });
     let near = match (&settings.location, &measured.is_store_shared) {

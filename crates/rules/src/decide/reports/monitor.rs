@@ -3,6 +3,7 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
+use crate::decide::daemon::Wanted;
 use crate::decide::server::{addresses, service};
 use crate::decide::{Next, backups};
 use crate::etcd::port_of;
@@ -46,15 +47,12 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         [Endpoint::CosAgent, Endpoint::Prometheus].iter().any(|it| w.why_unread(it.name()).is_some());
     let is_wanted = is_unread || is_related(w, Endpoint::CosAgent) || is_related(w, Endpoint::Prometheus);
     let have = w.host.monitor.as_ref();
-    if w.event.is_leaving() || !is_wanted {
-        return have.and_then(|_| Next::unless_failed(w, Step::RemoveMonitor));
-    }
-    let unit = unit(w).filter(|_| !is_unread).or_else(|| have?.unit.clone())?;
-    let is_so = have.is_some_and(|have| have.state.is_set_up && have.unit.as_ref() == Some(&unit));
-    if is_so || w.attempts.done(StepKind::StartMonitor) {
-        return None;
-    }
-    Next::unless_failed(w, Step::StartMonitor(unit))
+    let wanted = match is_wanted && !w.event.is_leaving() {
+        true => unit(w).filter(|_| !is_unread).map_or(Wanted::Unchanged, Wanted::With),
+        false => Wanted::Nothing,
+    };
+    let unit = have.and_then(|have| have.unit.as_ref());
+    wanted.next(w, have.map(|have| &have.state), unit, Step::StartMonitor, Step::RemoveMonitor)
 }
 
 fn is_related(w: &World, endpoint: Endpoint) -> bool {
@@ -90,9 +88,9 @@ fn listener(w: &World, port: u16) -> Option<SocketAddr> {
 }
 
 pub(super) fn note(w: &World) -> Option<Warning> {
-    let failed =
-        [StepKind::StartMonitor, StepKind::RemoveMonitor].into_iter().find_map(|it| w.attempts.failed(it));
-    failed.map(|why| Warning::Monitor { why: why.to_owned() })
+    w.attempts
+        .first_failure(&[StepKind::StartMonitor, StepKind::RemoveMonitor])
+        .map(|why| Warning::Monitor { why })
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ fn ask(w: &mut World, said: &[(&str, &str)], pem: &str) -> String {
     let access = grants::current(w);
     let why = requests::note(w, &access);
     w.peers.access = access;
-    why.unwrap_or_default()
+    why.map(|trouble| trouble.to_string()).unwrap_or_default()
 }
 
 #[test]

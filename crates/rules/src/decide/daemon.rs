@@ -1,0 +1,38 @@
+//! The one rule for the charm's own services, `etcd-backup` and `etcd-monitor`.
+
+use crate::decide::Next;
+use crate::host::DaemonState;
+use crate::step::Step;
+use crate::world::World;
+
+/// What should become of a service on this unit.
+pub(super) enum Wanted<S> {
+    /// The service should not exist.
+    Nothing,
+    /// The right settings cannot be known now, so the service keeps those that it has, or stays absent.
+    Unchanged,
+    /// The service should run with these settings.
+    With(S),
+}
+
+impl<S: Clone + PartialEq> Wanted<S> {
+    /// The step that starts, changes or removes the service. `state` and `settings` are what this machine has of it.
+    pub(super) fn next(
+        self,
+        w: &World,
+        state: Option<&DaemonState>,
+        settings: Option<&S>,
+        start: impl Fn(S) -> Step,
+        remove: Step,
+    ) -> Option<Next> {
+        let wanted = match self {
+            Wanted::Nothing => return state.and_then(|_| Next::unless_failed(w, remove)),
+            Wanted::Unchanged => settings?.clone(),
+            Wanted::With(wanted) => wanted,
+        };
+        let is_current = settings == Some(&wanted) && state.is_some_and(|state| state.is_set_up);
+        // A service is started only once in a run; if it does not stay up, the status says so.
+        let step = Some(start(wanted)).filter(|step| !is_current && !w.attempts.done(step.into()))?;
+        Next::unless_failed(w, step)
+    }
+}
