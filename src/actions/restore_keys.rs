@@ -5,10 +5,11 @@
 
 mod undo;
 
+use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Error, Result, anyhow, ensure};
+use anyhow::{Context as _, Error, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::backups::{Opened, scratch_dir};
@@ -51,6 +52,8 @@ struct Run<'a> {
     scratch_dir: &'a Path,
     progress: &'a Progress,
     tools: &'a Tools,
+    /// The first key whose value etcd has refused as too large.
+    too_large: OnceCell<String>,
 }
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
@@ -75,6 +78,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         scratch_dir: scratch_dir.path(),
         progress: &progress,
         tools,
+        too_large: OnceCell::new(),
     };
     let work = async {
         let rebuilt = given
@@ -209,35 +213,40 @@ impl Run<'_> {
 
     /// Puts the keys that have not changed since the revision `seen`, and counts them in `put`.
     async fn write(&self, receipts: &Receipts, seen: i64, put: &mut u64) -> Result<()> {
-        let (lease, mut batches, mut too_large) = (self.client.grant(RECEIPT_DAYS * 86_400).await?, 0, None);
+        let (lease, mut batches) = (self.client.grant(RECEIPT_DAYS * 86_400).await?, 0);
         let write = async |mut batch: Batch| {
             batch.retain(|(then, now)| self.fate(then, now.as_ref()).is_put());
-            let only = (batch.len() == 1).then(|| selection::shown(&batch[0].0.key));
             let swaps = batch.into_iter().map(|(then, now)| Swap {
                 key: then.key,
                 seen: now.map_or(0, |now| now.revision),
                 value: Some(then.value),
             });
             batches += 1;
-            match self
-                .client
-                .swap(swaps.collect(), Some(Receipt { key: receipts.key(seen, lease, batches), lease }))
-                .await
-            {
-                Ok(made) => *put += made,
-                // A value that only just fitted into a plain put must not hold up the keys after it.
-                Err(error) if only.is_some() && error.to_string().contains("too large") => too_large = only,
-                Err(error) => return Err(error.into()),
-            }
+            let receipt = Receipt { key: receipts.key(seen, lease, batches), lease };
+            *put += self.swap(swaps.collect(), Some(receipt)).await?;
             Ok(())
         };
         let again = "not all keys are back; run the same command again";
         self.each_batch(self.scratch_dir, "putting the keys back", seen, write).await.context(again)?;
-        too_large.map_or(Ok(()), |key| {
-            Err(anyhow!(
-                "keys such as {key} are too large for a guarded request, and are not back; all others are"
-            ))
-        })
+        self.check_none_too_large()
+    }
+
+    /// Makes the swaps, and returns how many were made. A value that only just fitted into a plain put must not hold
+    /// up the keys after it, so its key is noted and left out.
+    async fn swap(&self, swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
+        let only = (swaps.len() == 1).then(|| selection::shown(&swaps[0].key));
+        match (self.client.swap(swaps, receipt).await, only) {
+            (Err(error), Some(key)) if error.to_string().contains("too large") => {
+                self.too_large.get_or_init(|| key);
+                Ok(0)
+            }
+            (made, _) => Ok(made?),
+        }
+    }
+
+    fn check_none_too_large(&self) -> Result<()> {
+        let Some(key) = self.too_large.get() else { return Ok(()) };
+        bail!("keys such as {key} are too large for a guarded request, and are not back; all others are")
     }
 }
 

@@ -140,6 +140,8 @@ pub struct Receipts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Undo {
     Delete,
+    /// The key is a namespace, and stays: objects that were created in it since could otherwise never be removed.
+    Keep,
     /// The key gets the value that it had at this revision.
     ValueOf(i64),
 }
@@ -181,7 +183,11 @@ impl Receipts {
     /// How this key is taken back; `None` unless one of the runs has put it, and nobody has changed it since.
     pub fn undo(&self, now: &Stored) -> Option<Undo> {
         let seen = *self.batches.get(&now.revision)?;
-        Some(if now.created == now.revision { Undo::Delete } else { Undo::ValueOf(seen) })
+        Some(match now.created == now.revision {
+            true if selection::is_namespace(&now.key) => Undo::Keep,
+            true => Undo::Delete,
+            false => Undo::ValueOf(seen),
+        })
     }
 }
 
@@ -235,6 +241,8 @@ mod tests {
         let undo = |created, revision| receipts.undo(&Stored { created, revision, ..stored("a", b"1", 0) });
         assert_eq!([undo(10, 10), undo(2, 21)], [Some(Undo::Delete), Some(Undo::ValueOf(20))]);
         assert_eq!([undo(10, 11), undo(15, 15)], [None, None]);
+        let namespace = Stored { created: 10, revision: 10, ..stored("/registry/namespaces/shop", b"1", 0) };
+        assert_eq!(receipts.undo(&namespace), Some(Undo::Keep));
         assert_ne!(receipts.key(8, 1, 0), receipts.key(8, 2, 0));
         assert_ne!(receipts.prefix, Receipts::of(&Selection::Namespace("a".into()), 3).prefix);
     }

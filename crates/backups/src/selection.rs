@@ -44,7 +44,7 @@ impl<'a> Object<'a> {
 }
 
 /// Whether this is the key of a namespace itself.
-pub fn is_namespace(key: &[u8]) -> bool {
+pub(crate) fn is_namespace(key: &[u8]) -> bool {
     key.starts_with(b"/registry/namespaces/")
 }
 

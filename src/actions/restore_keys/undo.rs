@@ -8,7 +8,6 @@ use anyhow::{Context as _, Result, bail, ensure};
 use super::{Batch, RECEIPT_DAYS, Run, changed};
 use crate::actions::report::{Report, Results};
 use crate::backups::put_back::{Fate, Preview, Receipts, Undo};
-use crate::backups::selection;
 use crate::etcd::{Stored, Swap};
 
 /// The revision of the last change of some keys.
@@ -23,6 +22,8 @@ struct Traces {
     overwritten: BTreeMap<i64, Revisions>,
     /// How many keys they have created that clients have written since.
     adopted: u64,
+    /// They have created a namespace.
+    has_namespaces: bool,
 }
 
 impl Run<'_> {
@@ -35,19 +36,14 @@ impl Run<'_> {
         let overwritten = traces.overwritten.values().map(|keys| keys.len() as u64).sum::<u64>();
         ensure!(
             created + overwritten > 0,
-            "nothing was changed: no key of the {} is left to take back; it would have to be put back from revision {revision} within {RECEIPT_DAYS} days, and unchanged since",
+            "nothing was changed: no key of the {} is left to take back; undo covers only unchanged keys that were put back from revision {revision} in the last {RECEIPT_DAYS} days",
             self.selection
         );
+        let namespaces =
+            if traces.has_namespaces { "\nNamespaces stay: delete them with kubectl." } else { "" };
         let output = format!(
-            "Of the keys that all runs for revision {revision} have put back:\n  {created} were absent, and are deleted\n  {overwritten} were overwritten, and get their earlier values\n  {adopted} were written since, and stay, as does their namespace if they have one"
+            "Of the keys that all runs for revision {revision} have put back:\n  {created} were absent, and are deleted\n  {overwritten} were overwritten, and get their earlier values\n  {adopted} were written since they came back, and stay{namespaces}"
         );
-        let mut results = Results::from([("output".to_owned(), output)]);
-        if !self.given.confirm {
-            results.insert("changed".to_owned(), "nothing".to_owned());
-            results.insert("next".to_owned(), self.command(revision, " undo=true confirm=true"));
-            return Ok(Report::of(results));
-        }
-
         let (mut earlier, mut growth) = (Vec::new(), Preview::default());
         for (seen, keys) in &traces.overwritten {
             let directory = self.rebuild_own(*seen).await.context("nothing was changed")?;
@@ -62,13 +58,22 @@ impl Run<'_> {
         if let Some(why) = growth.refusal(self.sizes().await?) {
             bail!("nothing was changed: {why}");
         }
+        let mut results = Results::from([("output".to_owned(), output)]);
+        if !self.given.confirm {
+            results.insert("changed".to_owned(), "nothing".to_owned());
+            results.insert("next".to_owned(), self.command(revision, " undo=true confirm=true"));
+            return Ok(Report::of(results));
+        }
+
         let again = "not all keys are taken back; run the same command again";
-        let (mut undone, spared) = self.delete_created(&receipts, adopted > 0).await.context(again)?;
+        let mut undone = self.delete_created(&receipts).await.context(again)?;
         for (directory, keys) in earlier {
             undone += self.give_back(&directory, keys).await.context(again)?;
         }
-        self.client.drop_receipts(&receipts.prefix).await?;
-        let wanted = (created + overwritten).saturating_sub(spared).max(undone);
+        self.check_none_too_large()?;
+        let dropped = self.client.drop_receipts(&receipts.prefix).await;
+        dropped.context("the keys are taken back, but their receipts stay")?;
+        let wanted = (created + overwritten).max(undone);
         results.insert("changed".to_owned(), changed(undone, wanted, "taken back"));
         Ok(Report::of(results))
     }
@@ -79,6 +84,7 @@ impl Run<'_> {
             for now in batch.into_iter().filter_map(|(_, now)| now) {
                 match receipts.undo(&now) {
                     Some(Undo::Delete) => traces.created += 1,
+                    Some(Undo::Keep) => traces.has_namespaces = true,
                     Some(Undo::ValueOf(seen)) => {
                         traces.overwritten.entry(seen).or_default().insert(now.key, now.revision);
                     }
@@ -91,24 +97,18 @@ impl Run<'_> {
         Ok(traces)
     }
 
-    /// Returns how many keys were deleted, and how many namespaces were spared. Objects whose namespace is gone can no
-    /// longer be changed, so namespaces stay if `keeps_namespaces` is set.
-    async fn delete_created(&self, receipts: &Receipts, keeps_namespaces: bool) -> Result<(u64, u64)> {
-        let (mut deleted, mut spared) = (0, 0);
+    /// Returns how many keys were deleted.
+    async fn delete_created(&self, receipts: &Receipts) -> Result<u64> {
+        let mut deleted = 0;
         let delete = async |batch: Batch| {
-            let created = batch
-                .into_iter()
-                .filter_map(|(_, now)| now)
-                .filter(|now| receipts.undo(now) == Some(Undo::Delete));
-            let (stay, go): (Vec<Stored>, Vec<Stored>) =
-                created.partition(|now| keeps_namespaces && selection::is_namespace(&now.key));
-            spared += stay.len() as u64;
-            let swaps = go.into_iter().map(|now| Swap { key: now.key, seen: now.revision, value: None });
+            let present = batch.into_iter().filter_map(|(_, now)| now);
+            let created = present.filter(|now| receipts.undo(now) == Some(Undo::Delete));
+            let swaps = created.map(|now| Swap { key: now.key, seen: now.revision, value: None });
             deleted += self.client.swap(swaps.collect(), None).await?;
             Ok(())
         };
         self.each_batch(self.scratch_dir, "deleting the keys", 0, delete).await?;
-        Ok((deleted, spared))
+        Ok(deleted)
     }
 
     /// Gives keys the values that were rebuilt in this directory, and returns how many got them. A key is written only
@@ -120,7 +120,7 @@ impl Run<'_> {
                 Some(Swap { seen: *keys.get(&then.key)?, key: then.key, value: Some(then.value) })
             };
             let swaps = batch.into_iter().filter_map(|(then, _)| back(then));
-            given += self.client.swap(swaps.collect(), None).await?;
+            given += self.swap(swaps.collect(), None).await?;
             Ok(())
         };
         self.each_batch(directory, "giving the keys their earlier values", 0, write).await?;
