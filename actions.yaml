@@ -30,7 +30,7 @@ restore:
     or packed with gzip, tar or zip. Run it on the leader; the other units rejoin on their own. The snapshot is checked
     first, and the old cluster is fenced against writes if it has a quorum. The previous data is kept beside the new
     data, and put back if the restore fails. If all data of the cluster is lost, this starts a new cluster from the
-    snapshot. With backup-id, revision or time, the data comes from the store for backups instead, and is rebuilt
+    snapshot. With backup-id, revision or time, the data comes from the backup store instead, and is rebuilt
     while the cluster still serves.
   params:
     backup-id:
@@ -42,15 +42,15 @@ restore:
     revision:
       type: [string, integer]
       default: ""
-      description: The key-value revision to restore from the store, or latest for the last one there.
+      description: The key-value revision to restore from the backup store, or latest for the last one there.
     time:
       type: string
       default: ""
-      description: Restore from the store the last revision that was seen by this time, such as 2026-12-26T05:00:00Z or 30m ago.
+      description: Restore from the backup store the last revision that was seen by this time, such as 2026-12-26T05:00:00Z or 30m ago.
     source:
       type: string
       default: ""
-      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+      description: The application in the backup store whose backups are meant, as list-backups names it. By default this one.
     identity:
       type: string
       default: ""
@@ -75,11 +75,11 @@ restore:
       default: false
       description: |
         Also restore a database without a digest, such as a member's file or data directory. Its structure is checked,
-        but not its values, and writes that only the member's log has are not restored.
+        but not its values, and writes that only the member's write-ahead log has are not restored.
   additionalProperties: false
 list-changes:
   description: |
-    Show bursts of changes in the backups' log: when they happened, their revisions, how many keys were put and deleted,
+    Show bursts of changes in the change log: when they happened, their revisions, how many keys were put and deleted,
     and where. Without prefix or namespace it shows the largest bursts of deletions. It names the last revision before
     the largest, and the command that brings its keys back. It shows no values, and changes nothing.
   params:
@@ -90,7 +90,7 @@ list-changes:
     until:
       type: string
       default: ""
-      description: The end of that time, in the same forms. By default now.
+      description: Up to which time to look, in the same forms as since. By default now.
     prefix:
       type: string
       default: ""
@@ -102,7 +102,7 @@ list-changes:
     source:
       type: string
       default: ""
-      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+      description: The application in the backup store whose backups are meant, as list-backups names it. By default this one.
     identity:
       type: string
       default: ""
@@ -135,11 +135,11 @@ restore-keys:
     backup-id:
       type: string
       default: ""
-      description: A full backup from list-backups. Together with revision or time, the one from which the log is read.
+      description: A full backup from list-backups. Together with revision or time, the one from which the change log is read.
     source:
       type: string
       default: ""
-      description: The application in the store whose backups are meant, as list-backups names it. By default this one.
+      description: The application in the backup store whose backups are meant, as list-backups names it. By default this one.
     identity:
       type: string
       default: ""
@@ -159,7 +159,7 @@ restore-keys:
       default: false
       description: |
         Take back what the runs of the last seven days for the same keys and revision have put, except for keys that
-        were changed since.
+        were changed since, and namespaces. Without confirm=true it only says what it would do.
   additionalProperties: false
 checkup:
   description: |
@@ -168,25 +168,25 @@ checkup:
     what to run. It changes nothing.
   additionalProperties: false
 create-backup:
-  description: Take a full backup of this unit's member now, put it into the store, and read it back.
+  description: Take a full backup of this unit's member now, put it into the backup store, and read it back.
   params:
     accept-loss:
       type: boolean
       default: false
       description: |
-        Accept what the backups report as lost: all earlier backups, holes in the log, or a failed drill. The reports
-        end, and backups go on in the store as it is now.
+        Accept what the backups report as lost: all earlier backups, holes in the change log, or a failed drill. The
+        reports end, and backups go on in the backup store as it is now.
   additionalProperties: false
 list-backups:
   description: |
-    Show the full backups of every application in the store, the revisions and times that can be restored, holes in
-    the log, and the last drill. Needs no private key.
+    Show the full backups of every application in the backup store, the revisions and times that can be restored, holes
+    in the change log, and the last drill. Needs no private key.
   params: {}
   additionalProperties: false
 verify-backup:
   description: |
-    Do a drill now: rebuild the cluster's present revision from the store, open it in a scratch etcd here, and compare
-    the hashes of both. The cluster is not changed.
+    Do a drill now: rebuild the cluster's present revision from the backup store, open it in a scratch etcd here, and
+    compare the hashes of both. The cluster is not changed.
   params:
     identity:
       type: string
@@ -204,8 +204,8 @@ package-client-credentials:
       type: string
       default: ""
       description: |
-        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
-        gives the shared pair.
+        Who the credentials are for, such as alice. That person gets a certificate and key of their own, which
+        revoke-client can revoke. Only on the leader. Empty gives the shared pair.
     days:
       type: integer
       default: 365
@@ -218,8 +218,8 @@ package-client-certificates:
       type: string
       default: ""
       description: |
-        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
-        gives the shared pair.
+        Who the credentials are for, such as alice. That person gets a certificate and key of their own, which
+        revoke-client can revoke. Only on the leader. Empty gives the shared pair.
     days:
       type: integer
       default: 365
@@ -232,8 +232,8 @@ generate-client-certificates:
       type: string
       default: ""
       description: |
-        Whom they are for, such as alice: a pair of their own, which revoke-client can end. Only on the leader. Empty
-        gives the shared pair.
+        Who the credentials are for, such as alice. That person gets a certificate and key of their own, which
+        revoke-client can revoke. Only on the leader. Empty gives the shared pair.
     days:
       type: integer
       default: 365
@@ -298,7 +298,7 @@ snap-upgrade:
     use-resource:
       type: boolean
       default: false
-      description: Install the attached etcd resource instead of the snap from the store.
+      description: Install the attached etcd resource instead of the snap from the snap store.
     backup:
       type: boolean
       default: true
@@ -317,12 +317,12 @@ alarm-disarm:
   params: {}
   additionalProperties: false
 compact:
-  description: Drop the history of all keys up to a revision. To return the space to the disk, run defrag afterwards.
+  description: Drop the earlier values of all keys up to a revision. To return the space to the disk, run defrag afterwards.
   params:
     revision:
       type: [string, integer]
       default: ""
-      description: Key-value revision up to which history is dropped. Empty means the current revision.
+      description: Key-value revision up to which earlier values are dropped. Empty means the current revision.
     physical:
       type: boolean
       default: false
@@ -347,9 +347,10 @@ recover-quorum:
   description: |
     After most members are lost for good: make this unit's member the only one of the cluster, with the data it has.
     New units then join it; units that come back set their old data aside and join too. Run it on one survivor only.
-    Without confirm it changes nothing, shows where each survivor's log ends, and names the one with the most recent
-    data. It refuses to run on any other, while a quorum answers or another unit reports one, while the units that are
-    up are a majority, and while the log of a reachable unit cannot be compared. The previous data is kept at kept.path.
+    Without confirm it changes nothing, shows where each survivor's write-ahead log ends, and names the one with the
+    most recent data. It refuses to run on any other, while a quorum answers or another unit reports one, while the
+    units that are up are a majority, and while the write-ahead log of a reachable unit cannot be compared. The previous
+    data is kept at kept.path.
   params:
     confirm:
       type: boolean

@@ -8,7 +8,7 @@ options:
       never changes an installed version. Upgrades go one minor version at a time, one unit after the other. To go
       back to an earlier minor version, run the action downgrade first. Within a minor version you can switch
       channels freely: units restart only if the new channel has another revision.
-      If the store has no version that upstream still supports, use bin-source instead.
+      If the snap store has no version that upstream still supports, use bin-source instead.
   upgrade_window:
     type: string
     default: ""
@@ -199,7 +199,8 @@ options:
     default: "0/6:00"
     description: |
       When full backups are taken, in UTC, as a cron line or in systemd's calendar notation, such as hourly or Mon..Fri
-      02:00. The default is every six hours. One is also taken at once if there is none, or if the log has a hole.
+      02:00. The default is every six hours. One is also taken at once if there is none, or if the change log has a
+      hole.
   backup_keep:
     type: int
     default: 28
@@ -210,15 +211,15 @@ options:
     type: string
     default: 7d
     description: |
-      How far back any revision can be restored, up to 60 days. Every write is in the store within 10 seconds. 0: only
-      full backups are taken.
+      How far back any revision can be restored, up to 60 days. Every write is in the backup store within 10 seconds. 0:
+      only full backups are taken.
   backup_recipients:
     type: string
     default: ""
     description: |
-      Public keys of age (age1…), separated by commas or blanks. New backups and the log are encrypted to each of them.
-      Keep a private key outside the model: nothing can be restored without one. none: no encryption. Empty: the
-      same, unless an encrypted backup was restored here, whose key is then used.
+      Up to 20 public keys of age (age1…), separated by commas or blanks. New backups and the change log are encrypted
+      to each of them. Keep a private key outside the model: nothing can be restored without one. none: no encryption.
+      Empty: the same, unless an encrypted backup was restored here, whose key is then used.
   backup_identity:
     type: string
     default: ""
