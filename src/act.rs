@@ -107,7 +107,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ClaimMachine(owner) => Ok(claim_machine(owner, world)?),
         Step::ClaimStorage(owner) => Ok(storage::claim(owner)?),
         Step::MoveData { from, to, settings, version } => {
-            storage::move_data(from, to, (settings, version), world, tools).await
+            storage::move_data(from, to, settings, version, world, tools).await
         }
         Step::UnmountStorage => Ok(storage::release().await?),
         Step::WriteChecks { write, remove } => Ok(files::write_checks(write, remove).await?),

@@ -82,12 +82,13 @@ pub(super) async fn release() -> Result<()> {
     service.daemon_reload().await
 }
 
-/// An interrupted copy is removed by the next attempt, before that checks the room. The old place stays unchanged until etcd's
-/// configuration names the new one.
+/// An interrupted copy is removed by the next attempt, before that checks the room. The old place stays unchanged until
+/// etcd's configuration names the new one.
 pub(super) async fn move_data(
     from: &Place,
     to: &'static str,
-    new: (&Settings, &Version),
+    settings: &Settings,
+    version: &Version,
     world: &World,
     tools: &Tools,
 ) -> Result<(), StepError> {
@@ -102,7 +103,7 @@ pub(super) async fn move_data(
         tools.status_set(&status).await.context("cannot set the status")?;
         host::etcd_service().stop().await.context("cannot stop etcd's service")?;
         let moved = match copy(from.clone(), to).await {
-            Ok(()) => files::write_config(new.0, new.1, false, world),
+            Ok(()) => files::write_config(settings, version, false, world),
             Err(error) => Err(error),
         };
         // Before the start, which takes a while: no later hook would know of the old place.

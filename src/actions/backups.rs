@@ -200,7 +200,8 @@ pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> R
     let rebuild = Rebuild {
         store: &opened.store,
         keys: &keys,
-        etcd: (&host::etcd_programs(), &client.status().await?.version),
+        programs: &host::etcd_programs(),
+        version: &client.status().await?.version,
         scratch_dir: scratch_dir.path(),
         progress: &progress,
     };

@@ -34,7 +34,7 @@ pub(super) fn now(has_store: bool) -> String {
         certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
     };
     let healthy =
-        gauge(("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from)));
+        gauge("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from));
     healthy.unwrap_or_default()
         + &backups(&facts, clock::now_s())
         + &certificates(&facts, tls::seconds(clock::now_s()))
@@ -45,7 +45,7 @@ fn head(name: &str, help: &str) -> String {
 }
 
 /// The text of one gauge; `None` if its value is unknown.
-fn gauge((name, help, value): (&str, &str, Option<u64>)) -> Option<String> {
+fn gauge(name: &str, help: &str, value: Option<u64>) -> Option<String> {
     Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
 }
 
@@ -81,7 +81,7 @@ fn backups(facts: &Facts, now_s: u64) -> String {
             drill.map(|(_, has_passed)| has_passed.into()),
         ),
     ];
-    all.into_iter().filter_map(gauge).collect()
+    all.into_iter().filter_map(|(name, help, value)| gauge(name, help, value)).collect()
 }
 
 fn certificates(facts: &Facts, now_s: i64) -> String {

@@ -115,17 +115,17 @@ mod long {
     use crate::{COMING, PRESENT};
 
     #[test]
-    fn a_cluster_of_the_python_charm_moves_to_all_of_it_under_load() {
-        moves_to_all_of_it(&with_earlier_charm(PRESENT, 3));
+    fn a_cluster_of_the_python_charm_turns_access_control_on_under_load() {
+        turns_access_control_on(&with_earlier_charm(PRESENT, 3));
     }
 
     #[test]
-    fn a_cluster_of_an_earlier_release_moves_to_all_of_it_under_load() {
+    fn a_cluster_of_an_earlier_release_turns_access_control_on_under_load() {
         let model = Model::new(PRESENT);
         model.deploy_easyrsa();
         model.deploy_etcd_from(&given("RELEASED_CHARMS").join("615d7cb.charm"), "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
-        moves_to_all_of_it(&model);
+        turns_access_control_on(&model);
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod long {
         model.attempt(&["ssh", unit, &line]).status.success()
     }
 
-    fn moves_to_all_of_it(model: &Model) {
+    fn turns_access_control_on(model: &Model) {
         let writer = Writer::deploy(model);
         model.wait_all_idle();
         model.shell("consumer/0", &format!("mkdir /tmp/old; cp {DATA}/*.crt {DATA}/*.key /tmp/old"));

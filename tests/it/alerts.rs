@@ -213,7 +213,7 @@ mod long {
     }
 
     #[test]
-    fn a_rolling_restart_is_silent_one_lost_machine_warns_and_two_page() {
+    fn alerts_ignore_a_rolling_restart_but_not_one_or_two_lost_machines() {
         let model = Model::with_cluster(PRESENT, 3);
         for unit in model.units("etcd") {
             model.shell(&unit, "mkdir /srv/backups");

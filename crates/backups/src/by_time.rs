@@ -1,8 +1,8 @@
 //! Which revision the cluster had at a time. Pure.
 //!
 //! etcd records no times, so the change log says for each revision between which two times it happened. Invariant: the
-//! answer had happened by the wanted time, and the next revision had not [`DOUBT_MS`] before it. Otherwise, and
-//! wherever the times contradict the order of the revisions, the time is refused.
+//! answer had happened by the wanted time, and was still the last revision [`DOUBT_MS`] before that time. Otherwise,
+//! and wherever the times contradict the order of the revisions, the time is refused.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::times;
 const DOUBT_MS: u64 = 10_000;
 /// Clocks that are right differ by less than this many milliseconds.
 const SLACK_MS: u64 = 3000;
-/// The most segments of a history that are read. After a long lag very many span the same time.
+/// The most segments of a history that are read. After a long lag, very many span the same time.
 const READ_MAX: usize = 3;
 
 /// A range of revisions that all happened after the time of `first`, and by the time of `last`.
@@ -23,6 +23,13 @@ const READ_MAX: usize = 3;
 pub struct Stretch {
     pub first: Point,
     pub last: Point,
+}
+
+/// The cluster's timeline, proved by a member or assumed for format 1, and its revision after the wanted time.
+#[derive(Debug, Clone, Copy)]
+pub struct Present {
+    pub timeline: TimelineId,
+    pub revision: i64,
 }
 
 /// The content of the segments that [`to_read`] has named: one stretch for each revision.
@@ -54,17 +61,16 @@ pub fn to_read(histories: &[History<'_>], at_ms: u64) -> Vec<Segment> {
     all
 }
 
-/// The plan for the revision that the cluster had at `at_ms`, or why that time is refused. `present` is the timeline
-/// that a member has proved to be its own, with the revision that it had after that time. `base` is the full backup to
-/// start from, if one was named.
+/// The plan for the revision that the cluster had at `at_ms`, or why that time is refused. `base` is the full
+/// backup to start from, if one was named.
 pub fn plan(
     histories: &[History<'_>],
     at_ms: u64,
     read: &Read,
-    present: Option<(TimelineId, i64)>,
+    present: Option<Present>,
     base: Option<Point>,
 ) -> Result<Plan, String> {
-    let answer = |history| revision(history, at_ms, read, present);
+    let answer = |history| held_at(history, at_ms, read, present);
     let last = histories.iter().find_map(|history| Some((history, answer(history)?)));
     let (last, outcome) = last.ok_or(format!("no backup is as early as {}; {SEE}", times::text(at_ms)))?;
     let why_not = match outcome {
@@ -77,7 +83,7 @@ pub fn plan(
         let (id, own) = (other.id(), last.id());
         id.cluster == own.cluster && (id.era == own.era || id.era.is_none() && own.era.is_some())
     };
-    // A cluster that is set back to an earlier state has had others in between.
+    // An answer does not count if a segment shows another state in between, as after a set-back.
     let is_overtaken = |Held { since, until_ms }: &Held| {
         let is_between = |it: Segment| match it.first.revision > since.revision {
             true if it.last.at_ms > at_ms => it.first.at_ms < at_ms && it.last.at_ms + SLACK_MS < *until_ms,
@@ -103,11 +109,11 @@ pub fn plan(
 }
 
 /// The last revision of this history by `at_ms`, or why it cannot be told; `None` if the history had not begun.
-fn revision(
+fn held_at(
     history: &History<'_>,
     at_ms: u64,
     read: &Read,
-    present: Option<(TimelineId, i64)>,
+    present: Option<Present>,
 ) -> Option<Result<Held, Refusal>> {
     let whole = |segment: Segment| vec![Stretch { first: segment.first, last: segment.last }];
     let log: Vec<Stretch> =
@@ -152,7 +158,7 @@ fn revision(
     }
 
     let later = points.iter().map(|point| point.revision).filter(|later| *later > revision).min();
-    let is_present = present.is_some_and(|(id, present)| id == history.id() && revision >= present);
+    let is_present = present.is_some_and(|it| it.timeline == history.id() && revision >= it.revision);
     let lasted_ms = next.map(|next| next.at_ms).max(unproved_until_ms(history, revision, at_ms));
     if let Some(until_ms) = lasted_ms.filter(|it| it + DOUBT_MS >= at_ms).or(is_present.then_some(u64::MAX)) {
         return Some(Ok(Held { since: known, until_ms }));
@@ -203,6 +209,7 @@ mod tests {
             (it.first.revision..=it.last.revision).map(point).map(|at| Stretch { first: at, last: at })
         };
         let read = to_read(&all, at_ms).into_iter().map(|it| (it, each(it).collect())).collect();
+        let present = present.map(|(timeline, revision)| Present { timeline, revision });
         plan(&all, at_ms, &read, present, None).map(|plan| plan.revision)
     }
 
@@ -231,7 +238,14 @@ mod tests {
         let mut line = timeline(id(1), &[5, 9], &[(6, 9)]);
         line.fulls[1].id.at_ms = 90_000;
         let source = source([line]);
-        let plan = plan(&history::all(&source), 50_000, &Read::new(), Some((id(1), 9)), None).unwrap();
+        let plan = plan(
+            &history::all(&source),
+            50_000,
+            &Read::new(),
+            Some(Present { timeline: id(1), revision: 9 }),
+            None,
+        )
+        .unwrap();
         assert_eq!((plan.full.id, plan.revision), (point(5), 9));
     }
 

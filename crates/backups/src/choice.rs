@@ -45,10 +45,11 @@ pub fn choose(
         .first()
         .filter(|it| living.is_none() && newest.is_some_and(|id| id.era.is_none() && id == it.id()));
     let assumed = last.map(|history| (history.id(), history.timeline.highest()));
+    let present = proved.or(assumed).map(|(timeline, revision)| by_time::Present { timeline, revision });
     let plan = match until {
         Until::Backup => plan::of_backup(histories, base),
         Until::Revision(revision) => plan::of_revision(histories, revision, base),
-        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, proved.or(assumed), base),
+        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, present, base),
         Until::End => plan::of_latest(histories, base),
     }?;
     let is_proved = proved.is_some_and(|(timeline, _)| timeline == plan.timeline);

@@ -178,7 +178,7 @@ impl Duty {
     }
 
     /// Returns the present time, which the service takes before a linearizable read and passes to `member_answers`.
-    pub fn asks(&self) -> Asked {
+    pub fn time_of_asking(&self) -> Asked {
         Asked { lived_s: self.now_s(), earliest_ms: self.time().earliest_ms }
     }
 
@@ -205,7 +205,7 @@ impl Duty {
     /// Whether it is time to list what is new in the store.
     pub fn wants_look(&self) -> bool {
         let Some((at_s, has_succeeded)) = self.looked.filter(|_| !self.is_curious) else { return true };
-        let is_standing_by = self.open_run().is_some() && !self.writes_newest();
+        let is_standing_by = self.open_timeline().is_some() && !self.writes_newest();
         let has_full = self.view().is_some_and(|view| view.own_full().is_some());
         let is_settled = has_succeeded && has_full && self.needed_s.is_none() && !is_standing_by;
         self.now_s() >= at_s + if is_settled { LOOK_EVERY_S } else { LOOK_SOON_S }
@@ -227,7 +227,7 @@ impl Duty {
     /// unit.
     pub fn begin_look(&mut self, spool: &[Segment]) -> Ticket {
         self.is_curious = false;
-        let own = self.open_run().map(|run| (run.origin.timeline, run.end));
+        let own = self.open_timeline().map(|mine| (mine.origin.timeline, mine.end));
         let waiting =
             |id| spool.iter().find(|segment| segment.timeline == id).map(|it| it.first.revision - 1);
         let has_backlog = spool.iter().any(|segment| Some(segment.timeline) != own.map(|(id, _)| id));
@@ -256,7 +256,7 @@ impl Duty {
     /// `writer` is a random number for the timeline's id, in case this unit founds one.
     pub fn end_look(&mut self, ticket: Ticket, found: Found<'_>, spool: &[Segment], writer: u32) {
         let Found { source, manifest, answer } = found;
-        self.check_runs(source, spool);
+        self.check_timelines(source, spool);
         let mut view = View::of(source, &self.settings, &self.memory, self.view(), self.time().latest_ms);
         (view.manifest, view.kinship) = (manifest, answer.map(|answer| self.kinship(source, answer)));
         let is_beyond = |tip: &Tip| answer.is_some_and(|answer| answer.revision > tip.revision);
@@ -273,7 +273,7 @@ impl Duty {
         }
         let sent = ticket.sent.filter(|_| view.newest.is_some_and(|newest| self.follows(newest)));
         self.has_hole =
-            view.tip.map(|tip| tip.revision).max(sent) > Some(view.restorable()) && !ticket.has_backlog;
+            view.tip.map(|tip| tip.revision).max(sent) > Some(view.last_restorable()) && !ticket.has_backlog;
         self.weigh_lag(&view, ticket.at_s);
 
         // The operator has accepted the flaws in all of the store. If one still seems open, this unit may have missed a
@@ -305,7 +305,7 @@ impl Duty {
                 let era = Some(self.memory.era(&self.settings));
                 view.own_full().filter(|full| full.timeline.era >= era).map_or(0, |_| i64::MAX)
             }
-            Some(Kinship::Proved) => view.restorable(),
+            Some(Kinship::Proved) => view.last_restorable(),
             Some(_) => 0,
         };
         self.memory.lag.confirm(stored, at_s);

@@ -135,7 +135,7 @@ impl<'a> History<'a> {
     }
 
     /// The highest revision that can be restored; 0 if there is none.
-    pub fn restorable(&self) -> i64 {
+    pub fn last_restorable(&self) -> i64 {
         let last = self.whole_fulls().next_back().map(|full| full.id.revision);
         last.map_or(0, |last| self.chain(last).last().map_or(last, |segment| segment.last.revision))
     }

@@ -60,7 +60,8 @@ pub async fn update(store: &Store, source: &mut Source, depth: Depth) -> Result<
 /// there. Running out of time is no error.
 pub async fn await_revision(store: &Store, source: &mut Source, revision: i64, depth: Depth) -> Result<()> {
     let since = Instant::now();
-    while history::newest(source).is_none_or(|it| it.restorable() < revision) && since.elapsed() < CATCHING_UP
+    while history::newest(source).is_none_or(|it| it.last_restorable() < revision)
+        && since.elapsed() < CATCHING_UP
     {
         tokio::time::sleep(Duration::from_secs(1)).await;
         update(store, source, depth).await?;

@@ -33,7 +33,7 @@ pub struct Memory {
     /// The last tip after which this unit could not record. The next timeline does not try again from there.
     pub dead_end: Option<Tip>,
     /// This unit's timelines, each until it is closed and the store has all of it.
-    pub runs: Vec<Run>,
+    pub runs: Vec<OwnTimeline>,
     /// The greatest timeline that this unit has founded, or has found in the store without being superseded by it.
     pub last: Option<TimelineId>,
     /// The highest timeline number that this unit has seen.
@@ -44,7 +44,7 @@ pub struct Memory {
 /// A timeline that this unit has founded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Run {
+pub struct OwnTimeline {
     pub origin: Origin,
     /// The timeline's last revision. Segments beyond it were not recorded to the end, or are not needed.
     pub end: i64,
@@ -99,7 +99,7 @@ impl Memory {
         if has_booted || is_other {
             self.lag.doubt(self.lived_s());
         }
-        self.runs.iter_mut().for_each(|run| run.unchecked_after = run.unchecked_after.or(Some(run.end)));
+        self.runs.iter_mut().for_each(|mine| mine.unchecked_after = mine.unchecked_after.or(Some(mine.end)));
     }
 
     pub fn tick(&mut self, now: Moment) {

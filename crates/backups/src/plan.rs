@@ -29,7 +29,7 @@ impl Plan {
 pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Plan, String> {
     let fits = |full: &&Full| base.map_or(full.is_whole(), |base| full.id == base);
     let earlier = || history.fulls.iter().filter(|full| full.id.revision <= revision);
-    // If no object is there, the error names the last one.
+    // If no full backup is whole, the error names the last one.
     let full = earlier().rfind(fits).or_else(|| earlier().next_back().filter(|_| base.is_none()));
     let full = *full.ok_or_else(|| too_early(revision))?;
     let (source, timeline) = (history.source.name.clone(), history.id());
@@ -107,7 +107,7 @@ pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Resul
 pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
     let goes_further = |other: &&History<'_>| {
         let (id, own) = (other.id(), plan.timeline);
-        let is_sibling = other.fulls.contains(&plan.full) && other.restorable() > plan.revision;
+        let is_sibling = other.fulls.contains(&plan.full) && other.last_restorable() > plan.revision;
         id != own && (is_sibling || id.era.is_some() && id > own)
     };
     histories.iter().find(goes_further).map(|other| {

@@ -1,11 +1,11 @@
 //! What long work is doing, for whoever waits for it.
 
-use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The latest message of a piece of long work. All clones share that message, also across threads.
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Default, Clone, derive_more::Display)]
+#[display("{}", self.said().text)]
 pub struct Progress(Arc<Mutex<Said>>);
 
 #[derive(Debug, Default)]
@@ -35,12 +35,6 @@ impl Progress {
         let since = said.phase.filter(|(last, _)| *last == phase).map_or_else(Instant::now, |it| it.1);
         let text = format!("{phase}: {done} of {total} {unit}{}", left(since.elapsed(), done, total));
         *said = Said { text, phase: Some((phase, since)) };
-    }
-}
-
-impl fmt::Display for Progress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.said().text)
     }
 }
 

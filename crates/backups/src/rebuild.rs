@@ -28,8 +28,9 @@ use crate::host::files;
 pub struct Rebuild<'a> {
     pub store: &'a Store,
     pub keys: &'a Keys,
-    /// The directory with the programs of the etcd that runs here, and their version.
-    pub etcd: (&'a Path, &'a Version),
+    /// The directory with the programs of the etcd that runs here.
+    pub programs: &'a Path,
+    pub version: &'a Version,
     /// An empty private directory.
     pub scratch_dir: &'a Path,
     pub progress: &'a Progress,
@@ -115,7 +116,7 @@ impl Rebuild<'_> {
         let bytes = self.database().metadata()?.len();
         room::check(self.scratch_dir, bytes)?;
         let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.scratch_dir.join("scratch"));
-        v3::on_scratch(self.etcd.0, patience, &self.database(), &data, work).await
+        v3::on_scratch(self.programs, patience, &self.database(), &data, work).await
     }
 
     /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.
@@ -155,7 +156,7 @@ impl Rebuild<'_> {
             true => error.context(format!("cannot unpack {name}")),
             false => error.context(Unsound(format!("{name} is damaged"))),
         })?;
-        versions::check(&self.database(), Some(self.etcd.1))
+        versions::check(&self.database(), Some(self.version))
     }
 }
 

@@ -1,7 +1,7 @@
 //! What is deleted from an application's own folder. Pure. A clock can only make it keep more.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
-//! so does the last one that has passed a drill.
+//! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.
 
 use std::collections::BTreeMap;
 
@@ -86,10 +86,11 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
         fulls.retain(|full| is_before(full.id) && !kept.contains(full));
         // The segment that leads to the base stays too: it may be the last, by which members prove their history.
         let is_logged = move |last: i64| base.is_some_and(|base| last >= base.revision);
-        let is_empty = fulls.len() == timeline.fulls.len() && !is_logged(timeline.highest()) && !is_newest;
+        let is_all_expired =
+            fulls.len() == timeline.fulls.len() && !is_logged(timeline.highest()) && !is_newest;
         fulls.extend(timeline.unfinished.iter().filter(|full| Some(**full) < overtaken));
         let segments = timeline.segments.iter().copied().filter(move |it| !is_logged(it.last.revision));
-        let origin = timeline.origin.filter(|_| is_empty).map(Expired::Origin);
+        let origin = timeline.origin.filter(|_| is_all_expired).map(Expired::Origin);
         fulls.into_iter().map(Expired::Full).chain(segments.map(Expired::Segment)).chain(origin)
     };
     source.timelines.iter().flat_map(of_timeline).chain(drills.into_iter().map(Expired::Drill))
@@ -98,26 +99,27 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
 /// For each timeline that the window needs, the full backup from which on it is needed. A timeline is needed until its
 /// successor begins, and as long as a needed one inherits from it.
 fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<TimelineId, Point> {
-    let all = Point { revision: 0, at_ms: 0 };
+    let beginning = Point { revision: 0, at_ms: 0 };
     let mut bases = BTreeMap::new();
     for timeline in &source.timelines {
         let needed = match window {
-            Window::Unknown => all,
+            Window::Unknown => beginning,
             Window::Since(then, full) if timeline.id == then => full,
             Window::Since(then, _) if timeline.id > then => {
-                timeline.origin.map_or(all, |origin| origin.point())
+                timeline.origin.map_or(beginning, |origin| origin.point())
             }
             // A unit that was cut off from the store may have gone on with an earlier timeline.
             Window::Since(..) if timeline.points().any(|point| point.at_ms > start_ms) => {
-                timeline.points().filter(|point| point.at_ms <= start_ms).max().unwrap_or(all)
+                timeline.points().filter(|point| point.at_ms <= start_ms).max().unwrap_or(beginning)
             }
             Window::Since(..) | Window::Off => continue,
         };
         let history = History::of(source, timeline);
-        let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(all, |full| full.id);
+        let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(beginning, |full| full.id);
         for (part, _) in history.parts {
             // All of a later timeline is within the window, also a backup from just before its origin.
-            let base = if matches!(window, Window::Since(then, _) if part.id > then) { all } else { base };
+            let base =
+                if matches!(window, Window::Since(then, _) if part.id > then) { beginning } else { base };
             bases.entry(part.id).and_modify(|other: &mut Point| *other = base.min(*other)).or_insert(base);
         }
     }

@@ -3,8 +3,6 @@
 //! A namespace is not a prefix. Its keys are `/registry/RESOURCE/NAMESPACE/NAME`, the same with a group or `services`
 //! before the resource, and `/registry/namespaces/NAMESPACE`.
 
-use std::fmt;
-
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -13,10 +11,13 @@ const REGISTRY: &[u8] = b"/registry/";
 const SHOWN_MAX: usize = 100;
 
 /// The keys that an action works on.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub enum Selection {
+    #[display("all keys")]
     All,
+    #[display("prefix {}", shown(_0))]
     Prefix(Vec<u8>),
+    #[display("namespace {}", shown(_0))]
     Namespace(Vec<u8>),
 }
 
@@ -159,16 +160,6 @@ impl Selection {
                 .contains(&&*text.to_lowercase());
         let value = if is_plain { text.to_owned() } else { serde_json::to_string(text).ok()? };
         Some(format!("{name}={}", shlex::try_quote(&value).ok()?))
-    }
-}
-
-impl fmt::Display for Selection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Selection::All => write!(f, "all keys"),
-            Selection::Prefix(prefix) => write!(f, "prefix {}", shown(prefix)),
-            Selection::Namespace(name) => write!(f, "namespace {}", shown(name)),
-        }
     }
 }
 

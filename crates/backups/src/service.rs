@@ -108,7 +108,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
 async fn poll_member(shared: &Shared) {
     let mut compared: Option<(Instant, Vec<etcd::Member>)> = None;
     loop {
-        let asked = async {
+        let poll = async {
             let client = shared.client().await?;
             let (status, members) = (client.status().await?, client.members().await?);
             let voters: Vec<etcd::Member> = members.into_iter().filter(|member| !member.learner).collect();
@@ -121,7 +121,7 @@ async fn poll_member(shared: &Shared) {
                 shared.duty().memory.clocks.compare(times.into_iter().flatten());
                 compared = Some((Instant::now(), voters.clone()));
             }
-            let asked = shared.duty().asks();
+            let asked = shared.duty().time_of_asking();
             let revision = client.confirm_quorum().await?;
             let mut voters: Vec<_> = voters.iter().map(|voter| voter.id).collect();
             voters.sort_by_key(|voter| (Some(*voter) != status.raft_leader, *voter));
@@ -134,7 +134,7 @@ async fn poll_member(shared: &Shared) {
             shared.duty().member_answers(asked, member, revision);
             Ok(())
         };
-        if shared.note(Task::Member, asked.await).is_none() {
+        if shared.note(Task::Member, poll.await).is_none() {
             compared = None;
             shared.disconnect();
             shared.duty().member_fails();

@@ -102,7 +102,7 @@ impl View {
     }
 
     /// The highest revision that can be restored; 0 if there is none.
-    pub fn restorable(&self) -> i64 {
+    pub fn last_restorable(&self) -> i64 {
         self.last_span.map_or(0, |span| span.to.revision)
     }
 

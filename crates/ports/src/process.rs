@@ -73,20 +73,15 @@ impl Output {
 }
 
 /// A program to run, described before it starts.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+// The standard input may contain secrets.
+#[debug("Run({})", self.argv())]
 pub struct Run {
     program: OsString,
     args: Vec<OsString>,
     stdin: Option<Vec<u8>>,
     timeout: Duration,
     environment: Vec<(OsString, OsString)>,
-}
-
-impl std::fmt::Debug for Run {
-    /// Omits the standard input, which may contain secrets.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Run({})", self.argv())
-    }
 }
 
 impl Run {

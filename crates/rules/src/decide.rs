@@ -96,7 +96,8 @@ pub fn next(w: &World) -> Next {
 }
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
-/// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups their store.
+/// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups
+/// their store.
 fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))

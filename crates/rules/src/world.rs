@@ -65,7 +65,6 @@ pub use tracked_channel::{TrackedChannel, is_followed};
 pub use unread::Unread;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
 
 use crate::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
 use crate::event::Event;
@@ -80,9 +79,10 @@ use crate::relations::port_trust::UnitPortTrust;
 use crate::relations::rollout::Rollout;
 
 /// Everything observed in this run.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::Deref)]
 pub struct World {
     /// What Juju has said. Nearly every rule reads it, so `world.peers` is short for `world.juju.peers`.
+    #[deref]
     pub juju: JujuFacts,
     /// The certificate authority.
     pub authority: Authority,
@@ -98,14 +98,6 @@ pub struct World {
     pub now_s: u64,
     /// How long this machine has been up, in seconds.
     pub machine_up_s: u64,
-}
-
-impl Deref for World {
-    type Target = JujuFacts;
-
-    fn deref(&self) -> &JujuFacts {
-        &self.juju
-    }
 }
 
 /// What Juju says at the start of a run. No step changes it.

@@ -171,9 +171,9 @@ impl StoredState {
         progress: &Progress,
         tools: &Tools,
     ) -> Result<(i64, Option<String>)> {
-        let (opened, version) = (Opened::of(&world.host)?, installed(world)?);
-        let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
-        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, scratch_dir, progress };
+        let (opened, version) = (Opened::of(&world.host)?, &installed(world)?);
+        let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
+        let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let (source, living) = self.source(&opened, world).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         rebuild.write(&plan, plan.revision, selection).await?;
@@ -189,9 +189,10 @@ impl StoredState {
         counts: bool,
         tools: &Tools,
     ) -> Result<Rebuilt> {
-        let (opened, version, progress) = (Opened::of(&world.host)?, installed(world)?, Progress::default());
-        let (keys, etcd) = (opened.keys(&self.identity, tools).await?, (&*host::etcd_programs(), &version));
-        let rebuild = Rebuild { store: &opened.store, keys: &keys, etcd, scratch_dir, progress: &progress };
+        let (opened, version, progress) = (Opened::of(&world.host)?, &installed(world)?, Progress::default());
+        let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
+        let rebuild =
+            Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress: &progress };
         let (backup, (source, living)) = (self.backup()?, self.source(&opened, world).await?);
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;

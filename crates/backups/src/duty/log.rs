@@ -7,7 +7,7 @@ use super::{Duty, Fate, STORED_WITHIN_S, Start};
 use crate::catalog::Source;
 use crate::flaws::Flaw;
 use crate::kinship::Kinship;
-use crate::memory::Run;
+use crate::memory::OwnTimeline;
 use crate::names::{Link, Origin, Segment, TimelineId, Tip};
 
 /// A unit that cannot see what the store has records once a write is this many seconds old.
@@ -18,27 +18,27 @@ const TURN_S: u64 = 6;
 
 impl Duty {
     /// The timeline that this unit's recorder continues.
-    pub(super) fn open_run(&self) -> Option<&Run> {
-        self.memory.runs.last().filter(|run| run.is_open)
+    pub(super) fn open_timeline(&self) -> Option<&OwnTimeline> {
+        self.memory.runs.last().filter(|mine| mine.is_open)
     }
 
     /// Whether this unit's recorder is running and writes the timeline `id`.
     pub(super) fn follows(&self, id: TimelineId) -> bool {
-        self.is_following && self.open_run().is_some_and(|run| run.origin.timeline == id)
+        self.is_following && self.open_timeline().is_some_and(|mine| mine.origin.timeline == id)
     }
 
     /// Whether this unit's open timeline is the newest in the store.
     pub(super) fn writes_newest(&self) -> bool {
-        self.open_run()
-            .is_some_and(|run| self.view().is_some_and(|view| view.newest == Some(run.origin.timeline)))
+        self.open_timeline()
+            .is_some_and(|mine| self.view().is_some_and(|view| view.newest == Some(mine.origin.timeline)))
     }
 
     /// Ends this unit's open timeline. What was recorded in it goes to the store, since it may be the only copy.
     pub(super) fn close(&mut self) {
-        if self.open_run().is_some_and(|run| run.end > run.origin.tip.revision) {
+        if self.open_timeline().is_some_and(|mine| mine.end > mine.origin.tip.revision) {
             self.publish();
         }
-        self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
+        self.memory.runs.iter_mut().for_each(|mine| mine.is_open = false);
         self.proved = None;
         (self.memory.position, self.is_following, self.is_curious) = (None, false, true);
     }
@@ -46,43 +46,43 @@ impl Duty {
     /// Ends this unit's open timeline, and has its segments deleted that have not gone to the store yet.
     fn abandon(&mut self) {
         self.close();
-        if let Some(run) = self.memory.runs.last_mut() {
-            self.unsent.retain(|origin| *origin != run.origin);
-            (run.end, run.is_published) = (0, false);
+        if let Some(mine) = self.memory.runs.last_mut() {
+            self.unsent.retain(|origin| *origin != mine.origin);
+            (mine.end, mine.is_published) = (0, false);
         }
     }
 
     /// Releases the open timeline for upload, beginning with its origin.
     fn publish(&mut self) {
-        if let Some(origin) = self.open_run().filter(|run| !run.is_published).map(|run| run.origin) {
+        if let Some(origin) = self.open_timeline().filter(|mine| !mine.is_published).map(|mine| mine.origin) {
             self.unsent.push(origin);
-            self.memory.runs.last_mut().into_iter().for_each(|run| run.is_published = true);
+            self.memory.runs.last_mut().into_iter().for_each(|mine| mine.is_published = true);
         }
     }
 
     /// Compares this unit's timelines with the store, and forgets the closed ones that have nothing left to upload.
-    pub(super) fn check_runs(&mut self, source: &Source, spool: &[Segment]) {
-        let stored = |run: &Run| source.timeline(run.origin.timeline);
+    pub(super) fn check_timelines(&mut self, source: &Source, spool: &[Segment]) {
+        let stored = |mine: &OwnTimeline| source.timeline(mine.origin.timeline);
         let mut must_close = false;
-        for run in &mut self.memory.runs {
+        for mine in &mut self.memory.runs {
             // Nothing goes to the store before the first listing. So if the store has more than had been recorded at
             // the start, this machine's disk was set back, and what has been recorded since is another history.
-            let recorded = run.unchecked_after.take().unwrap_or(run.end);
-            if stored(run).is_some_and(|stored| stored.highest() > recorded || stored.is_forked) {
-                run.end = run.end.min(recorded);
-                must_close |= run.is_open;
+            let recorded = mine.unchecked_after.take().unwrap_or(mine.end);
+            if stored(mine).is_some_and(|stored| stored.highest() > recorded || stored.is_forked) {
+                mine.end = mine.end.min(recorded);
+                must_close |= mine.is_open;
             }
         }
         if must_close {
             self.close();
         }
-        let open = self.open_run().copied();
-        let has_origin = |run: &Run| stored(run).is_some_and(|timeline| timeline.origin.is_some());
-        let waits = |run: &Run| spool.iter().any(|segment| segment.timeline == run.origin.timeline);
-        let lacks_origin = |run: &Run| run.is_published && !has_origin(run);
-        self.memory.runs.retain(|run| Some(*run) == open || waits(run) || lacks_origin(run));
-        let unsent = self.memory.runs.iter().filter(|run| lacks_origin(run));
-        self.unsent = unsent.map(|run| run.origin).collect();
+        let open = self.open_timeline().copied();
+        let has_origin = |mine: &OwnTimeline| stored(mine).is_some_and(|timeline| timeline.origin.is_some());
+        let waits = |mine: &OwnTimeline| spool.iter().any(|segment| segment.timeline == mine.origin.timeline);
+        let lacks_origin = |mine: &OwnTimeline| mine.is_published && !has_origin(mine);
+        self.memory.runs.retain(|mine| Some(*mine) == open || waits(mine) || lacks_origin(mine));
+        let unsent = self.memory.runs.iter().filter(|mine| lacks_origin(mine));
+        self.unsent = unsent.map(|mine| mine.origin).collect();
     }
 
     /// Decides after a listing whether this unit stands by, takes the change log over, or gives way. `has_advanced`
@@ -98,24 +98,24 @@ impl Duty {
             !(is_current || is_catching_up || self.writes_newest() || kinship == Kinship::Superseded);
         self.needed_s = is_needed.then(|| self.needed_s.unwrap_or(at_s));
 
-        let Some(run) = self.open_run().copied() else {
+        let Some(mine) = self.open_timeline().copied() else {
             if goes_on {
                 self.memory.position = view.newest.zip(view.tip);
             }
             return;
         };
-        let (own, era) = (run.origin.timeline, self.memory.era(&self.settings));
+        let (own, era) = (mine.origin.timeline, self.memory.era(&self.settings));
         let is_outranked = view.newest > Some(own);
         // Wait for the recorder to start, but not for ever: one that has no room never starts, and must not keep its
         // spool.
-        let is_own = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
+        let has_waited = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
         if kinship == Kinship::Superseded {
             self.close();
-        } else if is_current && is_own && (is_outranked || !run.is_published) {
+        } else if is_current && has_waited && (is_outranked || !mine.is_published) {
             let first =
-                spool.iter().find(|it| it.timeline == own).map_or(run.end + 1, |it| it.first.revision);
-            let fills = |(flaw, _): &(Flaw, bool)| flaw.after < run.end && first <= flaw.until;
-            match (first <= run.end && (self.has_hole || view.flaws.iter().any(fills)), is_outranked) {
+                spool.iter().find(|it| it.timeline == own).map_or(mine.end + 1, |it| it.first.revision);
+            let fills = |(flaw, _): &(Flaw, bool)| flaw.after < mine.end && first <= flaw.until;
+            match (first <= mine.end && (self.has_hole || view.flaws.iter().any(fills)), is_outranked) {
                 // This unit's timeline is about to be the newest, so the unit goes on with it.
                 (true, false) => return self.publish(),
                 (true, true) => self.close(),
@@ -123,11 +123,11 @@ impl Duty {
             }
             self.memory.position = view.newest.zip(view.tip);
         } else if (self.is_following || kinship == Kinship::Proved && self.writes_newest())
-            && run.is_published
+            && mine.is_published
             && (own.era < Some(era) || is_outranked && self.has_turn())
         {
             self.found_timeline(
-                self.memory.position.map_or(run.origin.tip, |(_, tip)| tip),
+                self.memory.position.map_or(mine.origin.tip, |(_, tip)| tip),
                 Some(own),
                 writer,
             );
@@ -150,7 +150,7 @@ impl Duty {
     }
 
     /// Founds a timeline that begins after `tip`. `continued` is the timeline that is known to have the same tip, if
-    /// there is one.
+    /// there is one. `writer` is a random number for the new timeline's id.
     fn found_timeline(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
         let number = self.memory.number.saturating_add(1);
         let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
@@ -163,8 +163,8 @@ impl Duty {
         let link =
             continued.map_or(if is_foreign { Link::Replaces } else { Link::Follows }, |_| Link::Continues);
         let origin = Origin { timeline, tip, at_ms, parent, link };
-        self.memory.runs.iter_mut().for_each(|run| run.is_open = false);
-        self.memory.runs.push(Run {
+        self.memory.runs.iter_mut().for_each(|mine| mine.is_open = false);
+        self.memory.runs.push(OwnTimeline {
             origin,
             end: tip.revision,
             is_published: false,
@@ -176,25 +176,25 @@ impl Duty {
     }
 
     /// Where the recorder starts; `None` if this unit should not record now.
-    pub fn start(&self) -> Option<Start> {
+    pub fn where_to_start(&self) -> Option<Start> {
         self.member.as_ref().filter(|_| self.settings.log_window_s > 0 && !self.is_superseded())?;
-        // Without a backup to start from, a change log is of no use until the store can take one.
+        // Without a tip to continue, recording is of no use until this unit may take a full backup.
         let Some((_, tip)) = self.memory.position else { return self.has_turn().then_some(Start::Present) };
         let is_old =
             self.memory.lag.beyond_since_s(tip.revision).is_some_and(|it| self.now_s() >= it + BLIND_S);
-        (self.open_run().is_some() || self.needed_s.is_some() || is_old).then_some(Start::From(tip))
+        (self.open_timeline().is_some() || self.needed_s.is_some() || is_old).then_some(Start::From(tip))
     }
 
     /// Returns whether the recorder goes on from `start`, and founds a timeline for it if none is open. `seen` is the
     /// tip that the member has at that start, if any.
     pub fn begin(&mut self, start: Start, seen: Option<Tip>, writer: u32) -> bool {
         match (start, seen) {
-            _ if self.start() != Some(start) => return false,
+            _ if self.where_to_start() != Some(start) => return false,
             (Start::From(tip), _) if seen != Some(tip) => {
                 self.close();
                 return false;
             }
-            (Start::From(_), _) if self.open_run().is_some() => {}
+            (Start::From(_), _) if self.open_timeline().is_some() => {}
             (Start::From(tip), _) => self.found_timeline(tip, self.memory.position.map(|(id, _)| id), writer),
             (Start::Present, Some(tip)) => self.found_timeline(tip, None, writer),
             (Start::Present, None) => return false,
@@ -207,8 +207,8 @@ impl Duty {
     }
 
     /// The timeline for the revisions that the recorder has got, unless it has to stop and drop them.
-    pub fn recording(&self) -> Option<TimelineId> {
-        self.open_run().filter(|_| self.is_following).map(|run| run.origin.timeline)
+    pub fn recorded_timeline(&self) -> Option<TimelineId> {
+        self.open_timeline().filter(|_| self.is_following).map(|mine| mine.origin.timeline)
     }
 
     /// The earliest and the latest time at which a revision that arrives now has happened, in milliseconds since 1970.
@@ -218,9 +218,9 @@ impl Duty {
     }
 
     /// Notes that this segment is complete and waits on the unit for its upload.
-    pub fn recorded(&mut self, segment: &Segment) {
+    pub fn note_recorded(&mut self, segment: &Segment) {
         self.memory.position = segment.tip().map(|tip| (segment.timeline, tip));
-        self.memory.runs.last_mut().into_iter().for_each(|run| run.end = segment.last.revision);
+        self.memory.runs.last_mut().into_iter().for_each(|mine| mine.end = segment.last.revision);
     }
 
     /// Notes that the recorder's watch has ended. `is_broken` says that it met a revision that cannot be recorded,
@@ -238,7 +238,7 @@ impl Duty {
         self.usable_view().and(self.unsent.first().copied())
     }
 
-    pub fn sent(&mut self, origin: Origin) {
+    pub fn note_sent(&mut self, origin: Origin) {
         self.unsent.retain(|unsent| *unsent != origin);
         self.is_curious = true;
     }
@@ -246,9 +246,9 @@ impl Duty {
     /// Whether a waiting segment is uploaded, kept or deleted. One of a timeline that this unit does not know is
     /// uploaded: it is from format 1, or from a memory that was lost.
     pub fn fate(&self, segment: &Segment) -> Fate {
-        match self.memory.runs.iter().find(|run| run.origin.timeline == segment.timeline) {
-            Some(run) if segment.last.revision > run.end => Fate::Delete,
-            Some(run) if !run.is_published => Fate::Keep,
+        match self.memory.runs.iter().find(|mine| mine.origin.timeline == segment.timeline) {
+            Some(mine) if segment.last.revision > mine.end => Fate::Delete,
+            Some(mine) if !mine.is_published => Fate::Keep,
             _ if self.usable_view().is_none() || !self.unsent.is_empty() => Fate::Keep,
             _ => Fate::Upload,
         }

@@ -75,7 +75,7 @@ impl Scene {
             db_bytes: 570 << 21,
             voters: (0..3).map(MemberId).collect(),
         };
-        duty.member_answers(duty.asks(), member, self.revision);
+        duty.member_answers(duty.time_of_asking(), member, self.revision);
     }
 
     fn look(&self, duty: &mut Duty, now_s: u64) {

@@ -249,7 +249,7 @@ impl Stage {
 
         self.writes.set(false);
         let last = self.hashes.borrow().last().unwrap().revision;
-        (self.source(|source| whole(source).is_some_and(|it| it.restorable() >= last)).await, s3)
+        (self.source(|source| whole(source).is_some_and(|it| it.last_restorable() >= last)).await, s3)
     }
 
     /// From the first full backup, so that all of the log is used.
@@ -263,7 +263,8 @@ impl Stage {
         let rebuild = Rebuild {
             store: &self.store,
             keys: &Keys::load(self.settings.keys.as_ref())?,
-            etcd: (&self.programs(), &self.binaries.version),
+            programs: &self.programs(),
+            version: &self.binaries.version,
             scratch_dir: scratch_dir.path(),
             progress: &Progress::default(),
         };
@@ -277,7 +278,7 @@ impl Stage {
     async fn check(&self, history: &History<'_>) {
         let mut hashes = self.hashes.take();
         hashes.retain(|hash| {
-            (history.fulls[0].id.revision + 1..=history.restorable()).contains(&hash.revision)
+            (history.fulls[0].id.revision + 1..=history.last_restorable()).contains(&hash.revision)
         });
         // One from each tenth of the history.
         let mut seeded = TestRunner::default();
@@ -322,7 +323,7 @@ impl Stage {
 /// A history that has no hole since the very first backup.
 fn whole(source: &Source) -> Option<History<'_>> {
     let is_whole = |history: &History<'_>| history.spans().len() == 1 && history.parts.len() > 1;
-    history::all(source).into_iter().filter(is_whole).max_by_key(History::restorable)
+    history::all(source).into_iter().filter(is_whole).max_by_key(History::last_restorable)
 }
 
 async fn until<T>(what: &str, found: impl AsyncFn() -> Option<T>) -> T {

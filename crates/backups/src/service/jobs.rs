@@ -95,9 +95,12 @@ async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
         tracing::info!("took the full backup {}: {why}", taker.take().await?.id);
         shared.duty().took_full();
     } else {
-        let etcd = (&*(shared.places.programs)(), &client.status().await?.version);
-        let drilled =
-            drill::run(&Rebuild { store, keys: &shared.keys()?, etcd, scratch_dir, progress }, taker).await?;
+        let (programs, version) = (&*(shared.places.programs)(), &client.status().await?.version);
+        let drilled = drill::run(
+            &Rebuild { store, keys: &shared.keys()?, programs, version, scratch_dir, progress },
+            taker,
+        )
+        .await?;
         match drilled.failure {
             Some(error) => tracing::error!("the drill has failed: {error:#}"),
             None => tracing::info!("the drill has passed at revision {}", drilled.revision),

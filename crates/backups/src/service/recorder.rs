@@ -25,7 +25,7 @@ const SETTLED: Duration = Duration::from_secs(10);
 pub(super) async fn run(shared: &Shared) {
     let mut pause = TICK;
     while !shared.is_stopping.get() {
-        let (start, since) = (shared.duty().start(), Instant::now());
+        let (start, since) = (shared.duty().where_to_start(), Instant::now());
         let outcome = match start {
             Some(start) => record(shared, start).await,
             None => Ok(()),
@@ -65,7 +65,7 @@ async fn record(shared: &Shared, start: Start) -> Result<()> {
 async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
     let (mut open, since) = (None::<(Open, Instant)>, Instant::now());
     let close = |open: Option<(Open, Instant)>| open.map_or(Ok(()), |(open, _)| keep(shared, open));
-    while !shared.is_stopping.get() && shared.duty().recording().is_some() {
+    while !shared.is_stopping.get() && shared.duty().recorded_timeline().is_some() {
         match history.next(TICK).await {
             Ok(Arrival::Nothing) => {}
             Ok(Arrival::Revision(revision)) => {
@@ -91,10 +91,10 @@ async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
 /// Closes a segment and puts it into the spool, unless recording has ended. This function never yields, so no upload
 /// sees the segment before the memory is saved.
 fn keep(shared: &Shared, open: Open) -> Result<()> {
-    let Some(timeline) = shared.duty().recording() else { return Ok(()) };
+    let Some(timeline) = shared.duty().recorded_timeline() else { return Ok(()) };
     let (segment, object) = open.close(timeline, &shared.settings.recipients)?;
     shared.spool.add(&segment, &object)?;
-    shared.duty().recorded(&segment);
+    shared.duty().note_recorded(&segment);
     // A memory that stays behind the store only costs a timeline, at the next start.
     shared.note(Task::Memory, shared.save());
     Ok(())

@@ -168,7 +168,7 @@ impl Shared {
             // The timeline must outlast a kill once the store knows it.
             self.save()?;
             self.store()?.put(&format!("{source}/{origin}"), Vec::new()).await?;
-            self.duty().sent(origin);
+            self.duty().note_sent(origin);
         }
         for segment in self.spool.waiting() {
             if self.duty().fate(&segment) == Fate::Upload {

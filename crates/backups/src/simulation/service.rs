@@ -237,7 +237,7 @@ impl<'a> Turn<'a> {
             db_bytes: 0,
             voters,
         };
-        duty.member_answers(duty.asks(), own, member.revision());
+        duty.member_answers(duty.time_of_asking(), own, member.revision());
     }
 
     fn look(&mut self, process: &mut Process) {
@@ -296,7 +296,7 @@ impl<'a> Turn<'a> {
         let duty = &mut process.duty;
         let Some((to, mut last, mut open)) = process.watch.take() else {
             self.disk.spool.retain(|segment, _| duty.fate(segment) != Fate::Delete);
-            let start = duty.start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
+            let start = duty.where_to_start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
             let (Some(start), Some(member)) = (start, self.member()) else { return };
             let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
             let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
@@ -305,7 +305,7 @@ impl<'a> Turn<'a> {
             }
             return;
         };
-        let Some(timeline) = duty.recording().filter(|_| self.disk.spool.len() < SPOOL_MAX) else {
+        let Some(timeline) = duty.recorded_timeline().filter(|_| self.disk.spool.len() < SPOOL_MAX) else {
             return duty.stop(false);
         };
         if let Some(end) = open.last() {
@@ -317,7 +317,7 @@ impl<'a> Turn<'a> {
             let (sums, is_encrypted, is_damaged) = (Some((end.state as u64, 0)), false, false);
             let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
             self.disk.spool.insert(segment, std::mem::take(&mut open));
-            duty.recorded(&segment);
+            duty.note_recorded(&segment);
             self.disk.memory.clone_from(&duty.memory);
         }
         if !self.is_still(to) {
@@ -345,7 +345,7 @@ impl<'a> Turn<'a> {
         while let Some(origin) = process.duty.unsent_origin().filter(|_| self.reaches_store()) {
             self.save(process);
             self.shelf.folder(origin.timeline).origin = Some(origin);
-            process.duty.sent(origin);
+            process.duty.note_sent(origin);
         }
         // A backlog takes a while.
         for segment in self.spool().into_iter().filter(|it| process.duty.fate(it) == Fate::Upload).take(10) {
@@ -388,7 +388,7 @@ impl<'a> Turn<'a> {
     fn drill(&mut self, process: &mut Process) {
         let (source, member) = (self.shelf.list(), self.member().unwrap());
         let newest = history::newest(&source).unwrap();
-        let plan = plan::to_revision(&newest, newest.restorable(), None).unwrap();
+        let plan = plan::to_revision(&newest, newest.last_restorable(), None).unwrap();
         if plan.revision < member.first {
             return;
         }

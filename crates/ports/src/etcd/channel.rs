@@ -1,13 +1,13 @@
 //! Snap channels as operators write them. Once parsed, a channel is canonical: track, risk and branch are
 //! explicit.
 
-use std::fmt;
 use std::str::FromStr;
 
 use super::version::{Minor, Version};
 
 /// Where to install etcd's snap from, such as `3.4/stable`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{track}/{risk}{}", branch.as_ref().map_or(String::new(), |branch| format!("/{branch}")))]
 pub struct Channel {
     /// The line of versions.
     pub track: Track,
@@ -102,16 +102,6 @@ impl Track {
             return Some(Track::Latest);
         }
         text.strip_prefix(['v', 'V']).unwrap_or(text).parse().ok().map(Track::Minor)
-    }
-}
-
-impl fmt::Display for Channel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.track, self.risk)?;
-        match &self.branch {
-            Some(branch) => write!(f, "/{branch}"),
-            None => Ok(()),
-        }
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! Everything here has a time limit: neither the TLS handshake nor the HTTP/2 one has a timeout of its own.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE: &str = "etcd-charm/probe";
 
 /// What a client needs to connect, PEM.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+// The key must never be logged.
+#[debug("Credentials({})", String::from_utf8_lossy(cert_pem))]
 pub struct Credentials {
     /// Trusted CAs, one or more.
     pub ca_pem: Vec<u8>,
@@ -28,13 +29,6 @@ pub struct Credentials {
     pub cert_pem: Vec<u8>,
     /// Its key.
     pub key_pem: Vec<u8>,
-}
-
-impl fmt::Debug for Credentials {
-    /// Never log keys.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Credentials({})", String::from_utf8_lossy(&self.cert_pem))
-    }
 }
 
 /// What a cluster allows this charm's user to do.
@@ -47,19 +41,14 @@ pub enum Permission {
 }
 
 /// A connection to one server, opened by the first call. Clones share it.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Client({endpoint})")]
 pub struct Client {
     endpoint: Arc<str>,
     tls: TlsOptions,
     timeout: Duration,
     cluster: Option<ClusterId>,
     connection: Arc<OnceCell<etcd_client::Client>>,
-}
-
-impl fmt::Debug for Client {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Client({})", self.endpoint)
-    }
 }
 
 impl Client {

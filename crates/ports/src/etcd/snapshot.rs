@@ -36,6 +36,8 @@ pub struct SnapshotSummary {
 }
 
 /// A snapshot that a server has started to send. Its size is known before the first byte is read.
+#[derive(derive_more::Debug)]
+#[debug("SnapshotStream({bytes} bytes)")]
 pub struct SnapshotStream {
     client: Client,
     stream: etcd_client::SnapshotStreaming,
@@ -43,12 +45,6 @@ pub struct SnapshotStream {
     bytes: u64,
     revision: i64,
     version: Version,
-}
-
-impl std::fmt::Debug for SnapshotStream {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "SnapshotStream({} bytes)", self.bytes)
-    }
 }
 
 impl Client {

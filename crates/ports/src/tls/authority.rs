@@ -65,11 +65,13 @@ impl Authority {
     }
 
     /// A certificate for a client.
+    #[cfg(any(test, feature = "testing"))]
     pub fn sign_client(&self, csr_pem: &str, common_name: &str, validity: Validity) -> Result<String> {
         self.sign(csr_pem, common_name, &[], validity, None)
     }
 
-    /// The same for a member if there are `sans`, otherwise for a client; with this serial number, if one is given.
+    /// A certificate for a member if there are `sans`, otherwise for a client; with this serial number, if one is
+    /// given.
     pub fn sign(
         &self,
         csr_pem: &str,

@@ -159,17 +159,17 @@ fn date_of(text: &str) -> Option<(Field, Field, Field)> {
         [month, day] => ("*", month, day),
         _ => return None,
     };
-    Some((Field::parse(year, (1970, 9999))?, Field::parse(month, (1, 12))?, Field::parse(day, (1, 31))?))
+    Some((Field::parse(year, 1970, 9999)?, Field::parse(month, 1, 12)?, Field::parse(day, 1, 31)?))
 }
 
 fn time_of(text: &str) -> Option<(Field, Field)> {
     let parts: Vec<&str> = text.split(':').collect();
     let (hour, minute) = match parts[..] {
         [hour, minute] => (hour, minute),
-        [hour, minute, second] => Field::parse(second, (0, 59)).map(|_| (hour, minute))?,
+        [hour, minute, second] => Field::parse(second, 0, 59).map(|_| (hour, minute))?,
         _ => return None,
     };
-    Some((Field::parse(hour, (0, 23))?, Field::parse(minute, (0, 59))?))
+    Some((Field::parse(hour, 0, 23)?, Field::parse(minute, 0, 59)?))
 }
 
 #[cfg(test)]

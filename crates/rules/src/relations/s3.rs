@@ -1,6 +1,5 @@
 //! Endpoint `s3-credentials`, interface `s3`: the bucket for backups, from either track of s3-integrator.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
@@ -17,14 +16,9 @@ pub(super) const ENDPOINT: Description = Description {
 };
 
 /// Text that no log may show.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("Secret(…)")]
 pub struct Secret(pub String);
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(…)")
-    }
-}
 
 /// A place in a bucket, and how to get there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,11 +1,10 @@
 //! The credential files of etcd and its clients.
 
-use std::fmt;
-
 use crate::relations::certificates::Pair;
 
 /// What the server CA issues for a unit: PEM, each ending with a newline.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Credentials(…)")]
 pub struct Credentials {
     /// Trusted authorities.
     pub ca: String,
@@ -23,11 +22,5 @@ impl Credentials {
     /// The server CA's shared client pair.
     pub fn shared(&self) -> Pair {
         Pair { certificate: self.client_certificate.clone(), key: self.client_key.clone() }
-    }
-}
-
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Credentials(…)")
     }
 }

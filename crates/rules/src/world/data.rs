@@ -1,6 +1,5 @@
 //! The member's data on disk, and why it is set aside.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::paths;
@@ -30,7 +29,8 @@ pub enum DataPlace {
 }
 
 /// The directories with a member's data.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{data}{}", log.as_ref().map_or(String::new(), |log| format!(" with its log in {log}")))]
 pub struct Place {
     /// etcd's data directory.
     pub data: String,
@@ -71,15 +71,6 @@ impl Place {
     /// It is in neither of the two places that this charm chooses.
     pub fn is_elsewhere(&self) -> bool {
         !self.is_on_storage() && !self.is_in_snap()
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.log {
-            Some(log) => write!(f, "{} with its log in {log}", self.data),
-            None => f.write_str(&self.data),
-        }
     }
 }
 

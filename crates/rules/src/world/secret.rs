@@ -1,16 +1,9 @@
 //! What a Juju secret holds.
 
-use std::fmt;
-
 use super::Reading;
 use crate::juju::Databag;
 
 /// Its content, which no log may show, or why it cannot be read.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("SecretContent({})", _0.why_unknown().unwrap_or("…"))]
 pub struct SecretContent(pub Reading<Databag>);
-
-impl fmt::Debug for SecretContent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SecretContent({})", self.0.why_unknown().unwrap_or("…"))
-    }
-}

@@ -55,19 +55,20 @@ impl Keys {
     }
 
     /// Applies a change, and returns the key's state afterwards.
-    fn apply(&mut self, last: (i64, i64), change: &Change) -> Option<Live> {
+    fn apply(&mut self, number: i64, sub: i64, change: &Change) -> Option<Live> {
         if change.value.is_none() {
             self.0.remove(&hashed(&change.key));
             return None;
         }
-        let live = self.0.entry(hashed(&change.key)).or_insert(Live { last, created: last.0, version: 0 });
-        (live.last, live.version) = (last, live.version.saturating_add(1));
+        let live =
+            self.0.entry(hashed(&change.key)).or_insert(Live { last: (0, 0), created: number, version: 0 });
+        (live.last, live.version) = ((number, sub), live.version.saturating_add(1));
         Some(*live)
     }
 
     /// The key's state if this is its last change.
-    fn survivor(&self, key: &[u8], at: (i64, i64)) -> Option<Live> {
-        self.0.get(&hashed(key)).copied().filter(|live| live.last == at)
+    fn survivor(&self, key: &[u8], number: i64, sub: i64) -> Option<Live> {
+        self.0.get(&hashed(key)).copied().filter(|live| live.last == (number, sub))
     }
 }
 
@@ -109,7 +110,7 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
     pub fn add(&mut self, revision: &Revision) {
         for (sub, change) in (0..).zip(&revision.changes).filter(|_| revision.number <= self.compacted) {
             if (self.is_wanted)(&change.key) {
-                self.keys.apply((revision.number, sub), change);
+                self.keys.apply(revision.number, sub, change);
             }
         }
     }
@@ -124,8 +125,7 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
             if at.number > compacted {
                 keys.take(&at, &record);
-            } else if keys.survivor(record.key.as_deref().unwrap_or_default(), (at.number, at.sub)).is_none()
-            {
+            } else if keys.survivor(record.key.as_deref().unwrap_or_default(), at.number, at.sub).is_none() {
                 return Ok(());
             }
             leases.insert(record.lease.cast_unsigned(), 0);
@@ -159,8 +159,8 @@ impl Rebuilt {
     pub fn add(&mut self, Revision { number, changes, .. }: Revision) -> io::Result<()> {
         for (sub, change) in (0..).zip(changes) {
             let live = match number > self.compacted {
-                true => self.keys.apply((number, sub), &change),
-                false => self.keys.survivor(&change.key, (number, sub)),
+                true => self.keys.apply(number, sub, &change),
+                false => self.keys.survivor(&change.key, number, sub),
             };
             if live.is_none() && number <= self.compacted {
                 continue;

@@ -17,7 +17,7 @@ use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::renewal::PairState;
 
-/// The key of the grant for the shared pair, which the action packs when it is given no name.
+/// The key of the grant for the shared pair, which `package-client-credentials` packs when it is given no name.
 pub(crate) const SHARED: &str = "shared";
 
 /// The access list as it should be now: the one in the databag, to which the leader adds what has begun or ended since.
@@ -43,10 +43,10 @@ pub fn current(w: &World) -> AccessList {
     if access.has_own_clients && !access.grants.contains_key(SHARED) {
         access.grants.insert(SHARED.to_owned(), Grant::new(Holder::Shared, &shared_name(w), ""));
     }
-    units(w, &mut access);
-    relations(w, &mut access);
+    update_units(w, &mut access);
+    update_relations(w, &mut access);
     requests::record(w, &mut access);
-    earlier_grants(w, &mut access);
+    end_earlier_grants(w, &mut access);
     users::record(w, &mut access);
     // This unit may have restarted for an epoch whose hook Juju has discarded.
     access.epoch = access.epoch.max(w.host.port_trust.record.epoch);
@@ -80,7 +80,7 @@ fn shared_name(w: &World) -> String {
 
 /// Gives each expected unit a grant, and ends the grant of a unit once both the unit and its member are gone. A
 /// departing unit needs its certificates up to its last hook.
-fn units(w: &World, access: &mut AccessList) {
+fn update_units(w: &World, access: &mut AccessList) {
     let Some(expected) = &w.peers.expected else { return };
     for unit in expected {
         let (name, serials) = (unit.to_string(), [w.unit_serial(unit.number())].into());
@@ -93,7 +93,7 @@ fn units(w: &World, access: &mut AccessList) {
     }
 }
 
-/// The units with a grant that Juju no longer lists.
+/// The units that have a grant, but that Juju no longer lists.
 fn gone(w: &World, access: &AccessList) -> Vec<String> {
     let is_gone = |name: &&String| name.parse().is_ok_and(|unit| !w.peers.may_exist(&unit));
     access
@@ -115,7 +115,7 @@ pub(super) fn awaits_departure(w: &World, access: &AccessList) -> bool {
 ///
 /// A relation of the Python charm keeps the shared name, unless that would keep it from being confined. It then gets a
 /// grant under its own name, and its previous pair stays valid as an earlier grant.
-fn relations(w: &World, access: &mut AccessList) {
+fn update_relations(w: &World, access: &mut AccessList) {
     for (tag, grant) in &mut access.grants {
         let signed =
             w.peers.authority.consumers.get(tag).and_then(|pair| Certificate::leaf(&pair.certificate));
@@ -156,7 +156,7 @@ fn relations(w: &World, access: &mut AccessList) {
 
 /// Ends each earlier grant `ca_change_delay` after its holder could first use the new grant on every member, and
 /// records when that time begins.
-fn earlier_grants(w: &World, access: &mut AccessList) {
+fn end_earlier_grants(w: &World, access: &mut AccessList) {
     let keys: Vec<String> = access.grants.keys().filter(|key| successor(key).is_some()).cloned().collect();
     for key in keys {
         let Some((tag, new)) = successor(&key).and_then(|tag| Some((tag, access.grants.get(tag)?))) else {

@@ -23,7 +23,7 @@ pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
     if !port_trust.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
         return None;
     }
-    let serials = revoked(w, &grants::current(w));
+    let serials = revoked_serials(w, &grants::current(w));
     let is_due = port_trust.revoked.as_ref() != Some(&serials);
     if is_due { Next::unless_failed(w, Step::WriteRevoked(serials)) } else { None }
 }
@@ -45,7 +45,7 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     let needs = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.needed);
     let known: Trust =
         needs.chain(w.host.port_trust.record.trust.iter().filter(|_| !is_new)).cloned().collect();
-    let is_timely = server(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
+    let is_timely = server_certificate(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
     let is_well =
         w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
     let server_ca = match (&access.authorities, known.is_empty()) {
@@ -59,24 +59,25 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
 }
 
 /// This unit's server certificate.
-fn server(w: &World) -> Option<Certificate> {
+fn server_certificate(w: &World) -> Option<Certificate> {
     Certificate::leaf(&w.host.credentials.as_ref()?.server_certificate)
 }
 
 /// Writes the port trust if its files, its record or this unit's certificates are not what they should be. A running
 /// server is marked for a restart if a trust file or the epoch changes.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let (port_trust, signed, server) = (&w.host.port_trust, w.host.credentials.as_ref()?, server(w)?);
+    let (port_trust, signed, server) =
+        (&w.host.port_trust, w.host.credentials.as_ref()?, server_certificate(w)?);
     let access = grants::current(w);
     if trust::current_generation(w, &access).is_none() && !port_trust.are_used() {
         return None;
     }
     let identity = due_identity(w, &access, &server);
-    let trust = wanted(w, &access, identity.as_ref());
+    let trust = wanted_trust(w, &access, identity.as_ref());
     let files = w.host.trust_files(&trust, signed);
     let record = PortTrustRecord {
         trust,
-        revoked: revoked(w, &access),
+        revoked: revoked_serials(w, &access),
         epoch: if is_fresh(w) { access.epoch } else { access.epoch.max(port_trust.record.epoch) },
         shared: Some(signed.shared()),
         draft: port_trust.record.draft.clone().filter(|_| grants::takes_draft(w)),
@@ -93,7 +94,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 }
 
 /// This unit's member certificate, if a member CA has issued it to this very unit.
-fn own_member(w: &World) -> Option<&Certificate> {
+fn own_member_certificate(w: &World) -> Option<&Certificate> {
     let is_own =
         |leaf: &&Certificate| generation(leaf).is_some() && leaf.serial == w.unit_serial(w.unit.number());
     w.host.port_trust.member.as_ref().filter(is_own)
@@ -104,7 +105,7 @@ fn own_member(w: &World) -> Option<&Certificate> {
 fn is_fresh(w: &World) -> bool {
     let is_others = w.host.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
     let is_unused = w.host.data == Data::Empty && w.host.service.is_stopped();
-    own_member(w).is_none() && (!w.host.port_trust.are_used() || is_others || is_unused)
+    own_member_certificate(w).is_none() && (!w.host.port_trust.are_used() || is_others || is_unused)
 }
 
 /// The certificates that this unit has to write for itself, as a member and as a client; `None` if it keeps what it
@@ -129,7 +130,7 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
     let may_switch = |goal: &&Authorities| {
         trust::is_everywhere(w, &goal.anchor()) && !handed::proxy_delays_switch(w, access, &goal.anchor())
     };
-    let Some(own) = own_member(w) else {
+    let Some(own) = own_member_certificate(w) else {
         let is_lost =
             port_trust.member.is_none() && !port_trust.record.trust.contains(&Anchor::ServerCaForMembers);
         let is_free = is_fresh(w) || port_trust.member.is_none();
@@ -163,7 +164,9 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = handed::still_in_use(w, access).0;
     all.extend(trust::current_generation(w, access).map(Authorities::anchor));
     let is_of_server_ca = identity
-        .map_or(own_member(w).is_none() && w.host.port_trust.member.is_some(), |it| *it == Identity::Copied);
+        .map_or(own_member_certificate(w).is_none() && w.host.port_trust.member.is_some(), |it| {
+            *it == Identity::Copied
+        });
     if is_of_server_ca {
         all.extend(Anchor::SERVER_CA);
     }
@@ -177,7 +180,7 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
         .flat_map(|grant| grant.longest.values().chain(&grant.certificate))
         .filter_map(|pem| Certificate::leaf(pem));
     let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
-    let leaves: Vec<Certificate> = people.chain(own_member(w).cloned()).collect();
+    let leaves: Vec<Certificate> = people.chain(own_member_certificate(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
     all.extend(w.host.port_trust.record.trust.iter().filter(has_issued).cloned());
     all
@@ -187,8 +190,8 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
 ///
 /// A CA is dropped only when every member has said what it needs, the access list has a valid generation, and this unit
 /// is a voter that keeps its certificates. A new unit may not see all the others yet, so it starts with what the units
-/// that it sees trust. Single certificates follow the access list alone.
-fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
+/// that it sees trust. Single certificates follow the access list alone, if that has a generation.
+fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = rotation::needed(w, needs(w, access, identity));
     all.extend(
         w.peers.existing().filter(|_| is_fresh(w)).flat_map(|(_, peer)| peer.port_trust.trusted.clone()),
@@ -213,7 +216,7 @@ fn wanted(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust 
 /// A revoked certificate stays refused, even if the access list is lost; a withdrawn one of `etcd-client` is admitted
 /// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
 /// unit's certificates, and of the certificates issued for current grants, are never listed.
-fn revoked(w: &World, access: &AccessList) -> BTreeSet<String> {
+fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     let mut all = &access.revoked | &(&w.host.port_trust.record.revoked - &access.withdrawn);
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
     all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());

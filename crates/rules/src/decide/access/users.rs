@@ -2,7 +2,8 @@
 //! leader changes only what differs, since each change fails the requests that are under way.
 //!
 //! Roles in etcd itself mark which users are the charm's, so that is still known after a restore. Other users are never
-//! touched, and users and roles are turned off only if the charm has turned them on.
+//! touched, except that the user `root` gets the role `root`, and users and roles are turned off only if the charm has
+//! turned them on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,9 +59,9 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
         _ if access_list.grants.is_empty() => Vec::new(),
-        true => enforce(w, access_list, users),
-        // A single certificate without a user could do everything.
-        false if users.roles.is_empty() || trust::has_no_singles(w) => vec![take_back(users)],
+        true => changes_to_enforce(w, access_list, users),
+        // With users and roles off, a single certificate could do everything.
+        false if users.roles.is_empty() || trust::has_no_singles(w) => vec![changes_to_take_back(users)],
         false => Vec::new(),
     };
     let changes: Vec<_> = changes.into_iter().filter(|some| !some.is_empty()).collect();
@@ -69,16 +70,16 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
 
 /// A function that, given the users in restored data, returns the changes that they need before any client can reach
 /// that data. `None` if the charm confines nobody, so that no data needs any.
-pub fn for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
+pub fn changes_for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
-    (by_role || is_enforced).then_some(move |users: &Users| enforce(w, access_list, users))
+    (by_role || is_enforced).then_some(move |users: &Users| changes_to_enforce(w, access_list, users))
 }
 
 /// The prefixes that a grant is to have; `None` for the role `root`. While the options are invalid, a request on
 /// `etcd-client` has its own prefix, and any other grant those that it last had.
-fn wanted(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
+fn wanted_prefixes(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
     match &w.options {
         Ok(options) => prefixes(&options.access, grant),
         Err(_) if grant.holder == Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
@@ -96,7 +97,7 @@ fn trusts_singles(w: &World) -> bool {
 ///
 /// Whoever can get a certificate from the server CA can be any user. So users and roles are turned on only once no
 /// client port trusts that CA, or if a single certificate is trusted, which could otherwise do everything.
-fn enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+fn changes_to_enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
     let mut all = changes_per_user(w, access_list, users);
     if !users.is_on && (trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
@@ -118,20 +119,20 @@ fn changes_per_user(w: &World, access_list: &AccessList, users: &Users) -> Vec<V
         access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
     let wanted: BTreeMap<&str, _> = current
         .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
-        .map(|it| (it.name.as_str(), wanted(w, it)))
+        .map(|it| (it.name.as_str(), wanted_prefixes(w, it)))
         .collect();
     let of_roles =
         users.roles.keys().filter_map(|role| role.strip_prefix(ADDING).or(role.strip_prefix(KEYS_OF)));
     let own = users.users.keys().map(String::as_str).filter(|name| !is_operators(users, name));
     let ended: BTreeSet<&str> = own.chain(of_roles).filter(|name| !wanted.contains_key(name)).collect();
     let mark = (!users.roles.contains_key(MARK)).then(|| vec![UserChange::AddRole(MARK.to_owned())]);
-    let kept = wanted.iter().map(|(name, prefixes)| keep_user(users, name, prefixes.as_ref()));
-    let all = ended.into_iter().map(|name| end_user(users, name)).chain(mark).chain(kept);
+    let kept = wanted.iter().map(|(name, prefixes)| changes_to_keep(users, name, prefixes.as_ref()));
+    let all = ended.into_iter().map(|name| changes_to_end(users, name)).chain(mark).chain(kept);
     all.filter(|some| !some.is_empty()).collect()
 }
 
 /// The changes that delete a user, if it is the charm's, and the roles that the charm has made for it.
-fn end_user(users: &Users, name: &str) -> Vec<UserChange> {
+fn changes_to_end(users: &Users, name: &str) -> Vec<UserChange> {
     let is_own = users.users.contains_key(name) && !is_operators(users, name);
     let roles = [ADDING, KEYS_OF].map(|kind| format!("{kind}{name}"));
     let roles = roles.into_iter().filter(|role| users.roles.contains_key(role)).map(UserChange::DeleteRole);
@@ -140,7 +141,7 @@ fn end_user(users: &Users, name: &str) -> Vec<UserChange> {
 
 /// The changes that give a user exactly these prefixes, or the role `root` for `None`, and add it if it is missing. The
 /// user gets its new rights before it loses the old ones.
-fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> Vec<UserChange> {
+fn changes_to_keep(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> Vec<UserChange> {
     let (mut all, none) = (Vec::new(), BTreeSet::new());
     let (own, adding) = (format!("{KEYS_OF}{name}"), format!("{ADDING}{name}"));
     let lacks = |role: &str| !users.roles.contains_key(role);
@@ -172,7 +173,7 @@ fn keep_user(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>>) -> 
 ///
 /// If the operator had turned them on, they stay on, and the charm's users become the operator's with the role `root`.
 /// The role `SWITCH` is deleted last: while it is there, the next run repeats these changes.
-fn take_back(users: &Users) -> Vec<UserChange> {
+fn changes_to_take_back(users: &Users) -> Vec<UserChange> {
     let stays_on = users.is_on && !users.roles.contains_key(SWITCH);
     let mut all = Vec::from_iter((users.is_on && !stays_on).then_some(UserChange::Disable));
     for (name, roles) in users.users.iter().filter(|(name, _)| !is_operators(users, name)) {
@@ -200,7 +201,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let mut narrows = false;
     for (key, grant) in access_list.grants.iter_mut().filter(|(key, _)| successor(key).is_none()) {
         let now = prefixes(access, grant).filter(|_| is_enforced && !is_operators(users, &grant.name));
-        if now.is_some() && !keep_user(users, &grant.name, now.as_ref()).is_empty() {
+        if now.is_some() && !changes_to_keep(users, &grant.name, now.as_ref()).is_empty() {
             continue;
         }
         let had = grant.confined.as_ref().map(|(_, had)| had);

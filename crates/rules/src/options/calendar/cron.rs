@@ -35,14 +35,14 @@ pub(super) fn read(text: &str) -> Option<Line> {
     // Sunday is 0 or 7, so it is 7 at the end of a range.
     let numbered =
         numbers(&weekdays.replace("-sun", "-7").replace("sun", "0"), WEEKDAYS.iter().map(|day| &day[..3]));
-    let from_sunday = field(&numbered, (0, 7))?;
+    let from_sunday = field(&numbered, 0, 7)?;
     let from_monday = (0..=7).filter(|day| from_sunday.has(*day)).map(|day| (day + 6) % 7);
     Some(Line {
         weekdays: Field(from_monday.map(|day| (day, day, 1)).collect()),
-        months: field(&numbers(months, MONTHS.into_iter()), (1, 12))?,
-        days: field(days, (1, 31))?,
-        hours: field(hours, (0, 23))?,
-        minutes: field(minutes, (0, 59))?,
+        months: field(&numbers(months, MONTHS.into_iter()), 1, 12)?,
+        days: field(days, 1, 31)?,
+        hours: field(hours, 0, 23)?,
+        minutes: field(minutes, 0, 59)?,
         takes_either_day: !days.starts_with('*') && !weekdays.starts_with('*'),
     })
 }
@@ -53,8 +53,8 @@ fn numbers<'a>(text: &str, names: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// A step beyond the whole range is refused: `*/90` is meant as every 90 minutes, but would be every hour.
-fn field(text: &str, (least, most): (u32, u32)) -> Option<Field> {
+fn field(text: &str, least: u32, most: u32) -> Option<Field> {
     let text = text.replace('-', "..").replace('*', &format!("{least}..{most}"));
-    Field::parse(&text, (least, most))
+    Field::parse(&text, least, most)
         .filter(|field| field.0.iter().all(|(.., step)| *step <= most - least + 1))
 }

@@ -20,7 +20,7 @@ impl Field {
     }
 
     /// Reads `*`, `5`, `1,15`, `1..5`, `0/10` or `1..20/5`, with numbers in this range.
-    pub fn parse(text: &str, (least, most): (u32, u32)) -> Option<Field> {
+    pub fn parse(text: &str, least: u32, most: u32) -> Option<Field> {
         let number = |text: &str| {
             let value =
                 text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()?;

@@ -202,7 +202,7 @@ impl Cluster {
             return;
         }
         self.users = self.snapshot.clone();
-        let changes = users::for_restored(&w).map(|mend| mend(&self.users)).unwrap_or_default();
+        let changes = users::changes_for_restored(&w).map(|mend| mend(&self.users)).unwrap_or_default();
         changes.concat().iter().for_each(|change| self.change_user(change));
         self.clients.iter_mut().for_each(|client| client.watches = Default::default());
         self.judge_rights();
