@@ -211,7 +211,7 @@ async fn unless_foreign(call: Call<'_>) -> Result<Result<Seen>> {
     let Some(whose) = ownership::foreign(&seen.world) else { return Ok(Ok(seen)) };
     bail!(
         "the etcd on this machine does not belong to this unit: {} holds data of {whose}",
-        seen.world.host.place
+        seen.world.host.disk.place
     )
 }
 

@@ -23,7 +23,7 @@ const REPLACE: &str = "to replace the authority, relate another one and set cert
 /// The internal CA with its key, for a unit that has something to sign.
 pub(crate) async fn at_hand(world: &World, tools: &Tools) -> Result<Pair> {
     let record = &world.peers.authority;
-    if let Some(draft) = &world.host.draft
+    if let Some(draft) = &world.host.tls.draft
         && record.is_replaced_by(draft, world.now_s)
     {
         return Ok(Pair { certificate: draft.certificate.clone(), key: draft.key.clone() });

@@ -58,7 +58,7 @@ pub async fn local() -> Result<Local> {
 /// A server proves nothing if its data may turn out not to count, and neither do members that predate a
 /// recovery of the quorum, or data that was set back.
 async fn look(facts: &Facts, host: &Host) -> Etcd {
-    let is_half_done = host.recovery.as_ref().is_some_and(Recovery::is_half_done);
+    let is_half_done = host.member.recovery.as_ref().is_some_and(Recovery::is_half_done);
     let is_void = is_half_done || why_set_back(&facts.juju, host).is_some();
     let doubt = |members: &[Member]| why_doubted(&facts.juju, host, members);
     let is_doubtful = is_void || may_predate_recovery(&facts.juju.peers, host);
@@ -67,7 +67,7 @@ async fn look(facts: &Facts, host: &Host) -> Etcd {
         servers.own.clear();
     }
     let mut etcd = etcd::look(host, &servers, &doubt).await;
-    let own = host.identity.map(|identity| identity.member);
+    let own = host.member.identity.map(|identity| identity.member);
     // It has joined since, and the hook that would have published that was interrupted.
     let is_listed = |members: &[Member]| members.iter().any(|member| Some(member.id) == own);
     if is_doubtful && !is_void && matches!(&etcd.membership, Membership::Confirmed(all) if is_listed(all)) {
@@ -87,17 +87,17 @@ pub async fn world(
     needs_old_records: fn(&World) -> bool,
 ) -> Result<World> {
     let mut host = host::look().await?;
-    if host.data == Data::Present {
-        host.roster = place::roster(&host.place).await;
+    if host.disk.data == Data::Present {
+        host.member.roster = place::roster(&host.disk.place).await;
     }
     let (snapd_says, mut etcd) = tokio::join!(snapd::look(facts, &host, attempts), look(facts, &host));
-    host.snapd_says = snapd_says;
-    if host.data == Data::Present && !matches!(etcd.membership, Membership::Confirmed(_)) {
-        host.log_end = facts.log_end.get_or_init(|| place::log_end(&host.place)).await.clone();
+    host.software.snapd_says = snapd_says;
+    if host.disk.data == Data::Present && !matches!(etcd.membership, Membership::Confirmed(_)) {
+        host.member.log_end = facts.log_end.get_or_init(|| place::log_end(&host.disk.place)).await.clone();
     }
     service::judge(&mut host, &mut etcd).await;
     etcd.v2_store = v2_store::look(facts, &host, &etcd.own_server).await;
-    host.tracked_channel = channel::tracked(facts, &host, &etcd).await;
+    host.software.tracked_channel = channel::tracked(facts, &host, &etcd).await;
     let now_s = clock::now_s();
     let mut world = World {
         authority: certificates::authority(facts, &host, now_s),
@@ -112,19 +112,19 @@ pub async fn world(
     world.etcd.users = access::users(&world).await;
     let lowest = versions::lowest(&world);
     if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {
-        world.host.source = juju::source(facts, lowest, tools).await;
+        world.host.software.source = juju::source(facts, lowest, tools).await;
     }
     if needs_old_records(&world) {
-        world.host.old_records = old_records(&world).await;
+        world.host.member.old_records = old_records(&world).await;
     }
     Ok(world)
 }
 
 /// As long as there is no data, another version can still be installed to match the members.
 fn may_install(host: &Host, has_members: bool) -> bool {
-    match &host.snap {
-        Reading::Known(None) => host.releases.current.is_none(),
-        Reading::Known(Some(snap)) => host.data == Data::Empty && !snap.is_from_file() && has_members,
+    match &host.software.snap {
+        Reading::Known(None) => host.software.releases.current.is_none(),
+        Reading::Known(Some(snap)) => host.disk.data == Data::Empty && !snap.is_from_file() && has_members,
         Reading::Unknown(_) => false,
     }
 }

@@ -100,7 +100,7 @@ pub async fn mark(world: &World, mark: &RecoveryMark, tools: &Tools) -> Result<(
 /// # Errors
 /// Juju does not accept it.
 pub async fn log_end(world: &World, tools: &Tools) -> Result<()> {
-    let (Some(relation), Reading::Known(end)) = (&world.peers.relation, &world.host.log_end) else {
+    let (Some(relation), Reading::Known(end)) = (&world.peers.relation, &world.host.member.log_end) else {
         return Ok(());
     };
     let inquiry = publication::own_inquiry(world).to_string();

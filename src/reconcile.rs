@@ -210,7 +210,7 @@ impl<'a> Run<'a> {
         if self.wait(Awaited::Effect, &reason, EFFECT_MAX).await {
             return;
         }
-        let why = match (step, &world.host.service) {
+        let why = match (step, &world.host.server.service) {
             (Step::StartService | Step::RestartService, _) => observe::log_excerpt().await,
             // Its unit is masked or invalid.
             (Step::StopService, Service::Failing(words)) => words.clone(),

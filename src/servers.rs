@@ -107,8 +107,8 @@ impl Servers {
 /// Where this unit's server answers, according to its configuration and, while a restart is due, to how it was started.
 pub fn own_endpoints(host: &Host) -> Vec<String> {
     let urls = host.valid_config().map_or(&[][..], |config| &config.listen_client_urls);
-    let named: Vec<_> = host.certificates.iter().flat_map(|own| own.addresses.iter().copied()).collect();
-    etcd::own_urls(urls, &named, host.restart_due.and_then(|due| due.answers_at))
+    let named: Vec<_> = host.tls.certificates.iter().flat_map(|own| own.addresses.iter().copied()).collect();
+    etcd::own_urls(urls, &named, host.server.restart_due.and_then(|due| due.answers_at))
 }
 
 fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
@@ -127,9 +127,10 @@ mod tests {
     fn a_server_that_waits_for_its_restart_is_asked_only_on_this_machine() {
         use crate::decide::rig::worlds::{settled, three};
         let mut host = settled(0, &three()).host;
-        (host.config, host.restart_due) = (None, Some(RestartDue::parse("https://192.0.2.1:2379")));
+        (host.server.config, host.server.restart_due) =
+            (None, Some(RestartDue::parse("https://192.0.2.1:2379")));
         assert!(own_endpoints(&host).is_empty());
-        host.restart_due = Some(RestartDue::parse("https://127.0.0.1:3379"));
+        host.server.restart_due = Some(RestartDue::parse("https://127.0.0.1:3379"));
         assert_eq!(own_endpoints(&host), ["https://127.0.0.1:3379"]);
     }
 

@@ -24,7 +24,7 @@ use crate::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
 pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {
     let draft =
         Some(CaDraft { authorities: issuing::generation(world.now_s)?, server_ca: server_ca.clone() });
-    StateFile::PortTrust.write_record(&PortTrustRecord { draft, ..world.host.port_trust.record.clone() })
+    StateFile::PortTrust.write_record(&PortTrustRecord { draft, ..world.host.tls.port_trust.record.clone() })
 }
 
 /// Writes the revocation list, the trust files and this unit's certificates. The mark for the restart comes first, and
@@ -33,7 +33,7 @@ pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Resul
     if change.restart {
         mark_restart(world)?;
     }
-    if world.host.port_trust.revoked.as_ref() != Some(&change.record.revoked) {
+    if world.host.tls.port_trust.revoked.as_ref() != Some(&change.record.revoked) {
         write_revoked(&change.record.revoked)?;
     }
     for (path, text) in [PEERS, CLIENTS].into_iter().zip(&change.files) {

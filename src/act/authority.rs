@@ -30,7 +30,7 @@ pub(super) async fn make_request(
     world: &World,
 ) -> Result<()> {
     let made = request(common_name, sans, key).await?;
-    let before = world.host.request.clone();
+    let before = world.host.tls.request.clone();
     let (client, consumers) = before.map(|own| (own.client, own.consumers)).unwrap_or_default();
     let own = OwnRequest {
         key: made.key_pem,
@@ -48,8 +48,12 @@ pub(super) async fn for_clients(
     forget: &BTreeSet<String>,
     world: &World,
 ) -> Result<()> {
-    let own =
-        world.host.request.as_ref().context("cannot request client certificates before this unit's own")?;
+    let own = world
+        .host
+        .tls
+        .request
+        .as_ref()
+        .context("cannot request client certificates before this unit's own")?;
     let mut own = own.clone();
     own.consumers.retain(|tag, _| !forget.contains(tag));
     for (whose, name) in make {
@@ -62,7 +66,7 @@ pub(super) async fn for_clients(
 
 /// Signs this unit's certificate without waiting for another unit.
 pub(super) async fn sign_own(world: &World, tools: &Tools) -> Result<()> {
-    let own = world.host.request.as_ref().context("cannot sign without a request")?;
+    let own = world.host.tls.request.as_ref().context("cannot sign without a request")?;
     let authority = authority_key::at_hand(world, tools).await?;
     let certificate = Some(issuing::server(&authority, &own.request, world.now_s)?);
     StateFile::OwnRequest.write_record(&OwnRequest { certificate, ..own.clone() })

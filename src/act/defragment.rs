@@ -23,7 +23,7 @@ pub(crate) const LOOK_FIRST: &str = "run the health action, and try again once a
 /// units. All are held through another member, which keeps serving.
 pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member does not answer")?;
-    if let Some(why) = why_no_room_to_defragment(Path::new(&world.host.place.data), status) {
+    if let Some(why) = why_no_room_to_defragment(Path::new(&world.host.disk.place.data), status) {
         return Err(StepError::Failed(why));
     }
     let client = another(world).await?;

@@ -29,7 +29,7 @@ pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Res
     put("ca.crt", &credentials.ca, 0o644)?;
     put("server.key", &credentials.server_key, 0o600)?;
     put("server.crt", &credentials.server_certificate, 0o644)?;
-    let record = &world.host.port_trust.record;
+    let record = &world.host.tls.port_trust.record;
     if record.shared.is_some() {
         // The two files have the charm's own pair.
         return StateFile::PortTrust
@@ -172,7 +172,8 @@ pub(crate) fn write_settings(text: &str) -> Result<()> {
 /// A server whose new port is taken by another program would not start again. Ports in the running server's
 /// file are its own.
 fn check_new_ports(settings: &Settings, world: &World) -> Result<()> {
-    let reads_its_file = world.host.restart_due.is_none() && world.host.service == Service::Running;
+    let reads_its_file =
+        world.host.server.restart_due.is_none() && world.host.server.service == Service::Running;
     let Some(old) = world.host.whole_config().filter(|_| reads_its_file) else { return Ok(()) };
     let address = |url: &String| url.split_once("://")?.1.parse::<SocketAddr>().ok();
     let listens = |urls: [&Vec<String>; 3]| -> Vec<SocketAddr> {
@@ -191,7 +192,7 @@ fn check_new_ports(settings: &Settings, world: &World) -> Result<()> {
 
 /// The running server is outdated until its restart; see [`write_config`].
 pub(super) fn mark_restart(world: &World) -> Result<()> {
-    if world.host.restart_due.is_some() {
+    if world.host.server.restart_due.is_some() {
         return Ok(());
     }
     let now = own_endpoints(&world.host).into_iter().next().unwrap_or_default();

@@ -93,7 +93,7 @@ pub(super) async fn remove(
     let lock = if removal_needs_lock(world, member) { take_lock(&client, world).await? } else { None };
     let removed = remove_now(member, reason, &client, world).await;
     // An unfinished switch to another etcd still needs it.
-    if lock.is_some() && world.host.pending_upgrade.is_none() {
+    if lock.is_some() && world.host.software.pending_upgrade.is_none() {
         restart_lock::release(world).await;
     }
     removed

@@ -62,7 +62,7 @@ impl<'a> Rebuild<'a> {
         let credentials = host.client_credentials();
         let credentials = credentials.context("cannot recover without certificates on this unit")?;
         let (usual, alone) = (Start::with(config, host)?, Start::with(alone, host)?);
-        Ok(Rebuild { data: PathBuf::from(&host.place.data), usual, alone, credentials, tools })
+        Ok(Rebuild { data: PathBuf::from(&host.disk.place.data), usual, alone, credentials, tools })
     }
 
     /// Writes the mark, stops the server and copies its data. If it fails, everything is as before.
@@ -286,7 +286,7 @@ mod tests {
         let file = "listen-client-urls: https://127.0.0.9:2379\nlisten-peer-urls: https://127.0.0.9:2380\n";
         let tools = Tools::with_path("/no/such/place");
         for config in [file.to_owned(), start_alone(file).unwrap()] {
-            host.config = Some(ConfigFile::new(config));
+            host.server.config = Some(ConfigFile::new(config));
             let Rebuild { usual, alone, .. } = Rebuild::prepare(&host, &tools).unwrap();
             assert_eq!(usual.config, file);
             assert_eq!(usual.endpoint, "https://127.0.0.9:2379");

@@ -39,8 +39,13 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
         switched.with_context(|| format!("cannot switch to the release in {}", releases.path(new).display()))
     };
     // The machine may allow more or less by now, and a refusal would be taken for the new release's fault.
-    if let Some(unit) =
-        world.host.releases.unit.as_ref().filter(|_| !world.attempts.refused(StepKind::SwitchRelease))
+    if let Some(unit) = world
+        .host
+        .software
+        .releases
+        .unit
+        .as_ref()
+        .filter(|_| !world.attempts.refused(StepKind::SwitchRelease))
     {
         fit_sandbox(unit).await;
     }
@@ -75,14 +80,14 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
             .await?;
         }
     }
-    let keep: Vec<&Release> = iter::once(new).chain(&world.host.releases.current).collect();
+    let keep: Vec<&Release> = iter::once(new).chain(&world.host.software.releases.current).collect();
     releases.keep_only(&keep).context("cannot remove older releases")?;
     Ok(())
 }
 
 /// What is installed now, and what installing a release replaces.
 fn before(world: &World) -> (Change, Option<Installed>) {
-    match (&world.host.releases.current, &world.host.snap) {
+    match (&world.host.software.releases.current, &world.host.software.snap) {
         (Some(release), _) => (Change::Etcd, Some(release.clone().into())),
         (None, Reading::Known(Some(snap))) => (Change::SnapByRelease, Some(snap.clone())),
         (None, Reading::Known(None) | Reading::Unknown(_)) => (Change::Etcd, None),
@@ -101,7 +106,7 @@ async fn take_over_service() -> Result<()> {
 
 /// A server that needs a new unit file restarts when it is its turn.
 pub(super) async fn write_unit(text: &str, world: &World) -> Result<()> {
-    if world.host.service == Service::Running && world.host.releases.current.is_some() {
+    if world.host.server.service == Service::Running && world.host.software.releases.current.is_some() {
         files::mark_restart(world)?;
     }
     // First: no later run would do it after a crash.

@@ -92,12 +92,12 @@ pub(super) async fn resume(pending: &PendingUpgrade, world: &World) -> Result<()
 
 /// A release replaces the snap without snapd, whose silence may be the reason for it.
 fn is_by_snapd(pending: &PendingUpgrade, world: &World) -> bool {
-    pending.change == Change::Etcd && world.host.releases.current.is_none()
+    pending.change == Change::Etcd && world.host.software.releases.current.is_none()
 }
 
 /// Whether somebody has removed the snap since: then there is nothing to continue or to roll back.
 fn is_gone(snap: &Snap, world: &World) -> Result<bool, StepError> {
-    if world.host.releases.current.is_some() {
+    if world.host.software.releases.current.is_some() {
         return Ok(false);
     }
     // Right after a boot installed snaps may not be mounted.
@@ -141,7 +141,7 @@ pub(super) async fn start(world: &World) -> Result<(), StepError> {
 async fn serve_or_go_back(pending: PendingUpgrade, world: &World) -> Result<(), StepError> {
     let Err(StepError::Retry(why) | StepError::Failed(why)) = start(world).await else {
         // Otherwise snapd would refresh, and so restart, all members in the same window.
-        if world.host.releases.current.is_none()
+        if world.host.software.releases.current.is_none()
             && let Err(error) = Snap::new("etcd").hold().await
         {
             tracing::warn!(error = %error, "could not hold automatic refreshes of the etcd snap");
@@ -252,7 +252,7 @@ mod tests {
         let pending = PendingUpgrade::new(&Installation::Channel("3.5/stable".parse().unwrap()), old, None);
         assert!(is_by_snapd(&pending, &w));
         assert!(!is_by_snapd(&PendingUpgrade { change: Change::SnapByRelease, ..pending.clone() }, &w));
-        w.host.releases.current = Some(Release::new("3.5.33", "abcdef0123456789"));
+        w.host.software.releases.current = Some(Release::new("3.5.33", "abcdef0123456789"));
         assert!(!is_by_snapd(&pending, &w));
     }
 }

@@ -81,7 +81,7 @@ pub async fn give_back_left_lock(world: &World) {
     if world.members().is_none() || !is_noted() {
         return;
     }
-    if world.host.pending_upgrade.is_none() || world.host.service != Service::Running {
+    if world.host.software.pending_upgrade.is_none() || world.host.server.service != Service::Running {
         release(world).await;
     } else if let Err(error) = prolong(world).await {
         tracing::warn!(%error, "could not renew the restart lock for the unfinished switch");

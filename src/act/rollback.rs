@@ -42,13 +42,13 @@ pub(super) async fn put_back(pending: &PendingUpgrade, world: &World) -> Result<
     }
     // Disabled too, so that a boot does not start it before this is over.
     host::etcd_service().disable_now().await.context("cannot stop etcd's service")?;
-    let (data, releases) = (world.host.place.data.as_str(), Releases::system());
+    let (data, releases) = (world.host.disk.place.data.as_str(), Releases::system());
     if pending.change == Change::SnapByRelease {
         leave_in_place(&new, old, Path::new(data), &releases.current_path())?;
         host::release_service().disable_now().await.context("cannot stop the release's service")?;
         return releases.switch_off().context("cannot switch back to the snap");
     }
-    if world.host.releases.current.is_some() {
+    if world.host.software.releases.current.is_some() {
         leave_in_place(&new, old, Path::new(data), &releases.current_path())?;
         let old = Release { version: old.version.clone(), id: old.revision.clone() };
         return releases.switch_to(&old).context("cannot switch back to the previous release");

@@ -75,13 +75,13 @@ pub(super) async fn hold(world: &World) -> Result<()> {
         }
         Err(error) => return Err(error).context("cannot hold automatic refreshes of the etcd snap"),
     };
-    SnapdRecord { hold: Some(answer), ..world.host.snapd.clone() }.write()
+    SnapdRecord { hold: Some(answer), ..world.host.software.snapd.clone() }.write()
 }
 
 /// Each change is recorded before it is sent to snapd, without a value: a run after a crash then neither
 /// assumes that it was made nor forgets to revert it.
 pub(super) async fn set_snapd(wanted: &SnapdRecord, world: &World) -> Result<()> {
-    let old = &world.host.snapd;
+    let old = &world.host.software.snapd;
     // Not every hook has asked.
     let now = if old.options.is_empty() { None } else { Snap::system_options().await.ok() };
     let mut changes = changes(wanted, old, now.as_ref());
@@ -154,7 +154,7 @@ pub(super) async fn write_drop_in(text: &str) -> Result<()> {
 /// snapd stops the service, copies its data and starts it on the copy. A server started in between would
 /// write to the original, and its member would lose what it has acknowledged.
 pub(super) async fn start_service(world: &World) -> Result<(), StepError> {
-    if matches!(world.host.snap, Reading::Known(Some(_))) {
+    if matches!(world.host.software.snap, Reading::Known(Some(_))) {
         match Snap::new("etcd").is_changing().await {
             Ok(false) => {}
             Ok(true) => return Err(StepError::Retry("snapd is changing the etcd snap".to_owned())),

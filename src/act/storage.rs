@@ -43,7 +43,7 @@ pub(super) async fn mount(unit: &str, rules: &str, world: &World) -> Result<()> 
     {
         tracing::warn!(error = %format!("{error:#}"), "could not record that the storage is in use");
     }
-    if let Reading::Known(Some(_)) = world.host.snap {
+    if let Reading::Known(Some(_)) = world.host.software.snap {
         Snap::new("etcd").connect("removable-media").await.context("cannot let etcd use the storage")?;
     }
     let service = host::etcd_service();
@@ -96,7 +96,7 @@ pub(super) async fn move_data(
     let partial = if from.data == to { PARTIAL_LOG } else { paths::PARTIAL_COPY };
     let partial = Path::new(to).join(partial);
     directory::remove_if_exists(&partial).with_context(|| format!("cannot remove {}", partial.display()))?;
-    let needed = room::for_member(database_bytes(from, to)?, world.host.room.log_bytes);
+    let needed = room::for_member(database_bytes(from, to)?, world.host.disk.room.log_bytes);
     disk::check(to, needed, "the action remove-old-data lists old copies")?;
     restart::under_restart_lock(world, async || {
         let status = Status::maintenance(format!("Moving etcd's data to {to}"));

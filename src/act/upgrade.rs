@@ -82,7 +82,7 @@ pub async fn reinstall(
     let deadline = Instant::now() + PATIENCE;
     loop {
         let world = look().await?;
-        if let Some(pending) = &world.host.pending_upgrade {
+        if let Some(pending) = &world.host.software.pending_upgrade {
             return Err(StepError::Failed(format!(
                 "the switch to {} was interrupted; the next hook finishes it: wait, then run the action again",
                 pending.target
@@ -134,7 +134,7 @@ async fn replace_in_turn(
 
 async fn replace(files: &AttachedSnap, target: &Installation, world: &World) -> Result<(), StepError> {
     let put_in_place = async || snap::install_files(&files.etcd, files.core.as_deref(), world).await;
-    if world.host.config.is_none() || world.host.has_no_data() {
+    if world.host.server.config.is_none() || world.host.has_no_data() {
         // Nothing can run yet, and snapd would start an enabled service.
         snap::stop_service().await?;
         put_in_place().await?;
@@ -162,7 +162,7 @@ fn left_for(to: Minor, world: &World) -> Option<Minor> {
 /// Asks for a retry until the cluster has adopted the minor version that is being left.
 pub(super) async fn check_adopted(to: Minor, world: &World) -> Result<(), StepError> {
     let Some(own) = left_for(to, world) else { return Ok(()) };
-    let why = why_not_adopted(own, &observe::adopted_version(&world.host.place).await);
+    let why = why_not_adopted(own, &observe::adopted_version(&world.host.disk.place).await);
     why.map_or(Ok(()), |why| Err(StepError::Retry(why)))
 }
 
@@ -175,7 +175,8 @@ pub(super) async fn leave_for(to: Minor, save_first: bool, world: &World) -> Res
         restart::make_way(world).await?;
     }
     if let Some(own) = left_for(to, world) {
-        if !own.sends_password_hashes() && observe::has_users(&world.host.place).await == Reading::Known(true)
+        if !own.sends_password_hashes()
+            && observe::has_users(&world.host.disk.place).await == Reading::Known(true)
         {
             tracing::warn!(
                 "etcd's users and roles are on: create no users and change no passwords until all units run {to}, since members on {own} would store an empty password"
@@ -189,12 +190,13 @@ pub(super) async fn leave_for(to: Minor, save_first: bool, world: &World) -> Res
 /// snapd copies everything in its data directory before the new revision starts; if that fills the disk, etcd
 /// stops. `save_first`: there will be a snapshot by then.
 pub(super) fn check_room(world: &World, save_first: bool) -> Result<(), StepError> {
-    if world.host.releases.current.is_some() {
+    if world.host.software.releases.current.is_some() {
         return Ok(());
     }
     let bytes = directory::size(DATA).with_context(|| format!("cannot read the size of {DATA}"))?;
     // The copy stays, and the log goes on growing beside it.
-    let growth = if world.host.room.is_apart { 0 } else { room::log_growth(world.host.room.log_bytes) };
+    let growth =
+        if world.host.disk.room.is_apart { 0 } else { room::log_growth(world.host.disk.room.log_bytes) };
     let bytes = bytes.saturating_add(growth).saturating_add(snapshot_bytes(world, save_first));
     let remedy =
         "snapd copies it during a refresh, so free some space (the action remove-old-data lists old copies)";
@@ -232,7 +234,7 @@ pub(super) async fn cut_log(entries: u64, world: &World) -> Result<(), StepError
         client.delete(FILLER).await?;
     }
     let is_cut = async || match observe::old_records(world).await {
-        found @ Reading::Known(_) if found != world.host.old_records => Ok(()),
+        found @ Reading::Known(_) if found != world.host.member.old_records => Ok(()),
         Reading::Unknown(why) => Err(why),
         Reading::Known(OldRecords::Request(request)) => Err(format!("its log still contains {request}")),
         Reading::Known(_) => Err("its log still contains membership records of etcd 3.5".to_owned()),

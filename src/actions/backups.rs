@@ -42,7 +42,7 @@ pub(super) struct Opened<'a> {
 
 impl Opened<'_> {
     pub fn of(host: &Host) -> Result<Opened<'_>> {
-        let settings = host.backups.as_ref().and_then(|service| service.settings.as_ref());
+        let settings = host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
         let settings = settings
             .with_context(|| format!("this unit has no store for backups; {NO_STORE}, and see its status"))?;
         Ok(Opened { settings, store: Store::open(settings)? })

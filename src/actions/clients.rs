@@ -21,7 +21,7 @@ pub(super) fn list(world: &World) -> Report {
     let mut lines: Vec<String> = grants.map(|(key, grant)| line(world, &grant.handle(key), grant)).collect();
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
-    if world.host.port_trust.admits(&Anchor::ServerCaForClients) {
+    if world.host.tls.port_trust.admits(&Anchor::ServerCaForClients) {
         lines.push("and anybody with a certificate from the server CA".to_owned());
     }
     results.insert("output".to_owned(), lines.join("\n"));

@@ -45,8 +45,8 @@ impl Cluster {
     pub async fn reach(look: &Local) -> Result<Cluster> {
         let credentials = look.host.client_credentials().context(NO_CERTIFICATES)?;
         let status = look.etcd.own_server.status();
-        let own =
-            status.map(|status| Own { member: status.member, data: PathBuf::from(&look.host.place.data) });
+        let own = status
+            .map(|status| Own { member: status.member, data: PathBuf::from(&look.host.disk.place.data) });
         if status.is_some_and(|status| !status.learner)
             && let Ok(client) = own_client(&look.host, None).await
         {
@@ -73,7 +73,8 @@ impl Cluster {
     /// The same for a defragmentation, which would take over the restart lock that an unfinished switch to
     /// another etcd holds for this unit, and release it.
     pub async fn reach_to_defragment(look: &Local) -> Result<Cluster> {
-        if let Some(why) = look.host.why_half_done().filter(|_| look.host.pending_upgrade.is_some()) {
+        if let Some(why) = look.host.why_half_done().filter(|_| look.host.software.pending_upgrade.is_some())
+        {
             bail!(why);
         }
         Cluster::reach(look).await

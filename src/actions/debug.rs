@@ -54,7 +54,7 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
             let config = look.host.config_text().unwrap_or("there is none\n").to_owned();
             (
                 members(look).await,
-                certificates(look.host.credentials.as_ref()) + &port_trust(&look.host),
+                certificates(look.host.tls.credentials.as_ref()) + &port_trust(&look.host),
                 config,
             )
         }
@@ -63,7 +63,7 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
             (why.clone(), why.clone(), why)
         }
     };
-    let data = look.as_ref().map_or(DATA, |look| look.host.place.data.as_str());
+    let data = look.as_ref().map_or(DATA, |look| look.host.disk.place.data.as_str());
     vec![
         ("versions.txt", versions(context, look, now_s)),
         ("members.txt", etcd),
@@ -96,7 +96,7 @@ fn secrets(look: &Result<Local>) -> Vec<&str> {
 fn versions(context: &Context, look: &Result<Local>, now_s: u64) -> String {
     let file = |path: &str| fs::read_to_string(path).unwrap_or_else(|error| format!("{path}: {error}\n"));
     let snap = match look {
-        Ok(look) => format!("{:?}; releases: {:?}", look.host.snap, look.host.releases),
+        Ok(look) => format!("{:?}; releases: {:?}", look.host.software.snap, look.host.software.releases),
         Err(_) => "unknown".to_owned(),
     };
     // Known problems of the running etcd.
@@ -128,12 +128,12 @@ async fn members(look: &Local) -> String {
     let (alarms, own_server) = (alarms::told(&look.etcd.alarms), &look.etcd.own_server);
     text + &format!(
         "\nalarms: {alarms}\nown server: {own_server:#?}\nservice: {:?}\nplace: {}\ndata: {:?}\nold data: {:?}\nowner: {:?}\nrestart due: {:?}\n",
-        host.service,
-        host.place,
-        host.data,
-        host.kept,
-        host.owner,
-        host.restart_due.map(|due| due.to_string())
+        host.server.service,
+        host.disk.place,
+        host.disk.data,
+        host.disk.kept,
+        host.disk.owner,
+        host.server.restart_due.map(|due| due.to_string())
     )
 }
 
@@ -162,7 +162,7 @@ fn certificates(credentials: Option<&Credentials>) -> String {
 }
 
 fn port_trust(host: &Host) -> String {
-    let PortTrust { files: [peers, clients], member, client, revoked, .. } = &host.port_trust;
+    let PortTrust { files: [peers, clients], member, client, revoked, .. } = &host.tls.port_trust;
     let client = client.as_ref().map_or("", |pair| &pair.certificate);
     let all = [("peer-ca.crt", peers.as_str()), ("client-ca.crt", clients), ("client.crt", client)];
     let chain = |(name, pem)| {
@@ -297,7 +297,8 @@ mod tests {
         let w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three()[..1]);
         let mut look = Local { host: w.host, etcd: w.etcd };
         let path = "/var/lib/etcd-charm/kept/member.removed-1".to_owned();
-        look.host.kept.copies = vec![crate::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];
+        look.host.disk.kept.copies =
+            vec![crate::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];
         let text = members(&look).await;
         assert!(text.contains("old data: ") && text.contains(&path), "{text}");
     }

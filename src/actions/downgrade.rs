@@ -93,7 +93,7 @@ fn refuses(to: Minor) -> String {
 
 /// What makes the units switch.
 fn next(world: &World, to: Minor) -> String {
-    if world.host.releases.current.is_some() {
+    if world.host.software.releases.current.is_some() {
         return format!("set bin-source and source-sum to a release of {to}");
     }
     format!(

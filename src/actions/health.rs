@@ -106,13 +106,13 @@ async fn report(look: &Local) -> Result<Report> {
         lines.push(old_form(member, health));
         results.extend(describe(member, health, look).await);
     }
-    if let Some(certificates) = &look.host.certificates {
+    if let Some(certificates) = &look.host.tls.certificates {
         let days = certificates.days_left(clock::now_s()).to_string();
         results.insert("certificates.days-left".to_owned(), days);
     }
-    if !look.host.kept.copies.is_empty() {
-        results.insert("old-data.copies".to_owned(), look.host.kept.paths());
-        results.insert("old-data.mib".to_owned(), look.host.kept.mib().to_string());
+    if !look.host.disk.kept.copies.is_empty() {
+        results.insert("old-data.copies".to_owned(), look.host.disk.kept.paths());
+        results.insert("old-data.mib".to_owned(), look.host.disk.kept.mib().to_string());
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
@@ -140,7 +140,7 @@ async fn report(look: &Local) -> Result<Report> {
 
 /// Their trouble does not fail the action, which is about the cluster.
 fn backups(look: &Local) -> Vec<(&'static str, String)> {
-    let Some(service) = &look.host.backups else {
+    let Some(service) = &look.host.daemons.backups else {
         return vec![("state", format!("there are no backups: {}", super::backups::NO_STORE))];
     };
     let now_s = clock::now_s();
@@ -155,8 +155,8 @@ fn backups(look: &Local) -> Vec<(&'static str, String)> {
 
 /// Whom this unit's ports trust, and what `by_role` would cost or does.
 fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
-    let has_server_ca = |server_ca| look.host.port_trust.admits(&server_ca);
-    let own = if look.host.restart_due.is_some() {
+    let has_server_ca = |server_ca| look.host.tls.port_trust.admits(&server_ca);
+    let own = if look.host.server.restart_due.is_some() {
         "own authority, from the pending restart on"
     } else {
         "own authority"
@@ -180,13 +180,19 @@ fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
 
 /// What was newer than the installed snap at the last daily check.
 fn offer(look: &Local) -> Option<String> {
-    let snap = look.host.snap.known()?.as_ref().filter(|_| look.host.releases.current.is_none())?;
-    look.host.store_check.as_ref()?.advice(snap)
+    let snap = look
+        .host
+        .software
+        .snap
+        .known()?
+        .as_ref()
+        .filter(|_| look.host.software.releases.current.is_none())?;
+    look.host.software.store_check.as_ref()?.advice(snap)
 }
 
 /// Only a release has a sandbox of the charm's.
 fn reduced_sandbox(look: &Local) -> Option<String> {
-    look.host.releases.current.as_ref()?;
+    look.host.software.releases.current.as_ref()?;
     match host::sandbox::left_out(&host::release_service()) {
         Ok(names) if names.is_empty() => None,
         Ok(names) => Some(format!("reduced, since this unit's machine does not allow {}", names.join(", "))),

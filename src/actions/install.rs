@@ -18,7 +18,7 @@ use crate::reconcile::fast_path;
 use crate::world::{Data, Reading, Service, World};
 
 pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<Report> {
-    if let Some(release) = &world.host.releases.current {
+    if let Some(release) = &world.host.software.releases.current {
         bail!(
             "this unit runs etcd {} from bin-source, not the snap; set another bin-source",
             release.version
@@ -45,7 +45,7 @@ pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<R
 /// The new etcd is started, whatever state the old one is in. That must not happen if the charm has a reason
 /// to keep it down, such as data from before a recovery of the quorum, or could not see whether it serves.
 fn why_not(world: &World) -> Option<String> {
-    let is_kept_down = world.host.service == Service::Stopped && world.host.data == Data::Present;
+    let is_kept_down = world.host.server.service == Service::Stopped && world.host.disk.data == Data::Present;
     world
         .host
         .why_half_done()
@@ -55,7 +55,7 @@ fn why_not(world: &World) -> Option<String> {
 
 /// The installed snap, whether it runs or a release does.
 pub(super) fn installed_snap(world: &World) -> Result<&Installed> {
-    match &world.host.snap {
+    match &world.host.software.snap {
         Reading::Unknown(cause) => bail!("cannot tell what is installed: {cause}"),
         Reading::Known(None) => {
             bail!("etcd is not installed yet; the charm installs it on its own: see the unit's status")
@@ -114,9 +114,9 @@ mod tests {
         let is_refused =
             |w: &World, wanted: &str| check_member(w, &before, &wanted.parse().unwrap()).is_err();
         assert!(is_refused(&w, "3.7.3") && is_refused(&w, "3.4.23"));
-        w.host.data = Data::Empty;
+        w.host.disk.data = Data::Empty;
         assert!(!is_refused(&w, "3.7.3") && !is_refused(&w, "3.4.23"));
-        w.host.place = crate::world::Place::whole(crate::paths::STORAGE_DATA);
+        w.host.disk.place = crate::world::Place::whole(crate::paths::STORAGE_DATA);
         assert!(is_refused(&w, "3.7.3"), "its storage is not mounted");
     }
 
@@ -124,12 +124,12 @@ mod tests {
     fn a_member_that_must_not_start_is_not_replaced() {
         let mut w = settled(0, &three());
         assert_eq!(why_not(&w), None);
-        w.host.service = Service::Stopped;
+        w.host.server.service = Service::Stopped;
         assert!(why_not(&w).unwrap().starts_with("etcd is stopped on this unit"));
         w.etcd.permission = Permission::Denied;
         assert!(why_not(&w).unwrap().contains("users and roles are on"));
         let kept = std::path::Path::new("member.before-recovery-1");
-        w.host.recovery = Some(Recovery::of(kept, "1 etcd/0".parse().unwrap()));
+        w.host.member.recovery = Some(Recovery::of(kept, "1 etcd/0".parse().unwrap()));
         assert!(why_not(&w).unwrap().starts_with("a recovery has not finished on this unit"));
     }
 

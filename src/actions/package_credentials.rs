@@ -33,7 +33,7 @@ impl Default for Parameters {
 }
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
-    let credentials = world.host.credentials.as_ref().context(NO_CERTIFICATES)?;
+    let credentials = world.host.tls.credentials.as_ref().context(NO_CERTIFICATES)?;
     if let Some(why) = why_silent(&world.etcd.own_server) {
         bail!("{why}");
     }

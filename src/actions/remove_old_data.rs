@@ -20,7 +20,7 @@ pub(crate) struct Parameters {
 
 pub(super) fn run(mut look: Local, seen: Result<Seen>, parameters: &Parameters) -> Result<Report> {
     // The copies may be what keeps this unit's member from starting or joining, so the other members are asked.
-    if !look.host.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
+    if !look.host.disk.kept.copies.is_empty() && !matches!(look.etcd.membership, Membership::Confirmed(_)) {
         let world = seen?.world;
         look = Local { host: world.host, etcd: world.etcd };
     }
@@ -28,7 +28,7 @@ pub(super) fn run(mut look: Local, seen: Result<Seen>, parameters: &Parameters) 
 }
 
 fn remove(look: &Local, parameters: &Parameters) -> Result<Report> {
-    let kept = &look.host.kept;
+    let kept = &look.host.disk.kept;
     let mut results =
         Results::from([("copies".to_owned(), kept.paths()), ("mib".to_owned(), kept.mib().to_string())]);
     if kept.copies.is_empty() {
@@ -74,7 +74,7 @@ mod tests {
         let w = settled(0, &three());
         let mut look = Local { host: w.host, etcd: w.etcd };
         let copy = KeptCopy { path: path.display().to_string(), bytes: 5 << 20, is_near: true };
-        look.host.kept = Kept { copies: vec![copy], percent: 1 };
+        look.host.disk.kept = Kept { copies: vec![copy], percent: 1 };
         look
     }
 

@@ -91,13 +91,13 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         .progress(&format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
         .await;
     let (data, built) = build(&world, &attached, &plan, &token).await?;
-    let saved = match target.filter(|_| world.host.data == Data::Present) {
+    let saved = match target.filter(|_| world.host.disk.data == Data::Present) {
         Some(target) => Some(save_old_data(&world, &target, tools).await?),
         None => None,
     };
 
     let world = call.look_again().await?.world;
-    let kept = snapshot::name_before("restore", Path::new(&world.host.place.data), clock::now_s())?;
+    let kept = snapshot::name_before("restore", Path::new(&world.host.disk.place.data), clock::now_s())?;
     let Swap { journal, fence } =
         restore_plan::swap(&world, &observe::heard(&world).await, &plan, kept, token)
             .map_err(|why| Error::msg(why).context("nothing was changed"))?;
@@ -136,8 +136,13 @@ fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Resul
     let rejoin =
         (!others.is_empty()).then(|| format!("wait until {} have joined again; ", others.join(", ")));
     let next = format!("{}with Kubernetes, {KUBERNETES}", rejoin.unwrap_or_default());
-    let has_log =
-        world.host.backups.as_ref().and_then(|it| it.settings.as_ref()).is_some_and(|it| it.log_window_s > 0);
+    let has_log = world
+        .host
+        .daemons
+        .backups
+        .as_ref()
+        .and_then(|it| it.settings.as_ref())
+        .is_some_and(|it| it.log_window_s > 0);
     let old_data =
         "attach the file snap/db of the old data as the snapshot, and run restore skip-hash-check=true";
     let undo = match (world.own_status().filter(|_| has_log), saved) {
@@ -149,14 +154,14 @@ fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Resul
         (None, None) => old_data.to_owned(),
     };
     let lost = [("gave-up", attached.given_up()), ("undo", undo)];
-    let all = lost.into_iter().filter(|_| world.host.data == Data::Present).chain([("next", next)]);
+    let all = lost.into_iter().filter(|_| world.host.disk.data == Data::Present).chain([("next", next)]);
     all.map(|(key, value)| (format!("restore.{key}"), value)).collect()
 }
 
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only
 /// learns of it when this action ends; until then its mark must stay, since it alone identifies the data.
 async fn finish_interrupted(call: Call<'_>, world: World) -> Result<World> {
-    let is_open = |world: &World| world.host.restore.is_some() || world.host.recovery.is_some();
+    let is_open = |world: &World| world.host.member.restore.is_some() || world.host.member.recovery.is_some();
     if !is_open(&world) {
         return Ok(world);
     }

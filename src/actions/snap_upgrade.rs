@@ -76,7 +76,7 @@ pub(super) async fn run(
     let tools = call.tools;
     let options =
         package::PackageOptions::read().with_context(|| format!("cannot read {}", package::OPTIONS))?;
-    ensure!(world.host.package, "there is no Debian package of etcd on this unit; nothing to do");
+    ensure!(world.host.software.package, "there is no Debian package of etcd on this unit; nothing to do");
     let mut results = Results::from([("package-options".to_owned(), options.all())]);
     if world.own_status().is_none() {
         let size = check(&world, &options).await?;
@@ -115,7 +115,7 @@ pub(super) async fn run(
 
 /// Checks everything that can be known before anything is touched.
 async fn check(world: &World, options: &package::PackageOptions) -> Result<Size> {
-    if world.host.credentials.is_none() && !matches!(world.authority.answer, AuthorityReply::Usable(_)) {
+    if world.host.tls.credentials.is_none() && !matches!(world.authority.answer, AuthorityReply::Usable(_)) {
         bail!(
             "this unit has no certificates yet; relate etcd to a certificate authority and run the action again"
         );
@@ -202,7 +202,7 @@ impl Migration<'_> {
             None => None,
         };
         let world = self.look().await?;
-        if matches!(world.host.snap, Reading::Known(None)) {
+        if matches!(world.host.software.snap, Reading::Known(None)) {
             self.perform(&Step::InstallSnap(self.source.clone()), &world).await?;
         }
         check_version(&self.look().await?, self.size).await?;
@@ -260,10 +260,10 @@ impl Migration<'_> {
         let mut started = false;
         while Instant::now() < deadline {
             let world = self.look().await?;
-            if let (true, Service::Failing(words)) = (started, &world.host.service) {
+            if let (true, Service::Failing(words)) = (started, &world.host.server.service) {
                 bail!("the snap's etcd does not start: {words}");
             }
-            ensure!(world.host.data == Data::Present, "the copied data is incomplete");
+            ensure!(world.host.disk.data == Data::Present, "the copied data is incomplete");
             if let Some(status) = world.own_status()
                 && status.raft_leader.is_some()
                 && let Some(members) = world.members()
@@ -287,7 +287,7 @@ impl Migration<'_> {
     }
 
     async fn take_peer_url(&self, world: &World, own: MemberId) -> Result<()> {
-        let config = world.host.config.as_ref().map(ConfigFile::parsed).transpose();
+        let config = world.host.server.config.as_ref().map(ConfigFile::parsed).transpose();
         let config = config.with_context(|| format!("cannot read {COMMON}/etcd.conf.yml"))?;
         let urls = config.map(|config| config.initial_advertise_peer_urls.clone()).unwrap_or_default();
         let is_told = |member: &Member| member.id == own && member.peer_urls == urls;
@@ -302,7 +302,7 @@ impl Migration<'_> {
     /// The world without the package, as the runbook needs it.
     async fn look(&self) -> Result<World> {
         let mut world = current_world(self.facts, self.tools).await?;
-        world.host.package = false;
+        world.host.software.package = false;
         Ok(world)
     }
 

@@ -91,7 +91,7 @@ async fn source(look: &Local) -> Result<(Client, Option<String>)> {
 }
 
 async fn v2_store(unit: &UnitName, look: &Local, target: &str, tools: &Tools) -> Result<Results> {
-    let config = look.host.config.as_ref().context(
+    let config = look.host.server.config.as_ref().context(
         "keys-version: v2 cannot be saved: this unit has no etcd configuration yet; wait until it is active",
     )?;
     let config = config.parsed()?;
@@ -110,7 +110,7 @@ async fn v2_store(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
         bail!("keys-version: there are no v2 keys; keys-version=v3 saves the others");
     }
     let source = V2Source {
-        etcdctl: match look.host.releases.current {
+        etcdctl: match look.host.software.releases.current {
             Some(_) => Releases::system().current_path().join("etcdctl"),
             None => PathBuf::from("/snap/bin/etcd.etcdctl"),
         },

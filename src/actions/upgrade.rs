@@ -37,8 +37,8 @@ pub(crate) struct Parameters {
 
 pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) -> Result<Report> {
     let (only_look, tools) = (parameters.check, call.tools);
-    let snap = world.host.snap.known().and_then(Option::as_ref);
-    let attached = snap.filter(|snap| snap.is_from_file() && world.host.releases.current.is_none());
+    let snap = world.host.software.snap.known().and_then(Option::as_ref);
+    let attached = snap.filter(|snap| snap.is_from_file() && world.host.software.releases.current.is_none());
     let Request { text, version, mut results } = match attached {
         Some(installed) => to_attached(world, installed, tools).await?,
         None => to_offer(world, tools).await?,
@@ -70,7 +70,7 @@ async fn to_attached(world: &World, installed: &Installed, tools: &Tools) -> Res
     install::check(installed, &version, downgrade::may_go_back(world, minor))?;
     let mut with_log = world.clone();
     if minor.needs_v2_cleanup() {
-        with_log.host.old_records = observe::old_records(world).await;
+        with_log.host.member.old_records = observe::old_records(world).await;
     }
     let first =
         match v2_cleanup::why_not_yet(&with_log, &format!("the attached snap is etcd {version}"), minor) {
@@ -132,7 +132,7 @@ async fn to_offer(world: &World, tools: &Tools) -> Result<Request> {
 
 /// The channel that the snap follows, and the installed version.
 fn followed(world: &World) -> Result<(&Channel, &Installed)> {
-    if let Some(release) = &world.host.releases.current {
+    if let Some(release) = &world.host.software.releases.current {
         bail!(
             "this unit runs etcd {} from bin-source: set bin-source and source-sum to another release, and all units follow",
             release.version

@@ -17,7 +17,9 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
     let related = &facts.authority;
     let kind = match &facts.juju.options {
         Ok(options) => options.certificate_authority,
-        Err(_) => in_use(&facts.juju.peers.authority, host.credentials.as_ref(), related.relation.is_some()),
+        Err(_) => {
+            in_use(&facts.juju.peers.authority, host.tls.credentials.as_ref(), related.relation.is_some())
+        }
     };
     let leads = facts.juju.leadership == Leadership::Leader;
     let shared = facts.juju.peers.authority.client.as_ref();
@@ -70,7 +72,7 @@ fn related_answer(
     host: &Host,
     now_s: u64,
 ) -> LegacyReply {
-    let own = host.request.as_ref();
+    let own = host.tls.request.as_ref();
     let server = own.and_then(|own| Some((own, signed.to(&own.request)?)));
     let leads = facts.juju.leadership == Leadership::Leader;
     let client = SharedClient::new(&Client::Shared, &facts.juju.peers.authority, own, signed, leads, now_s);
@@ -124,9 +126,10 @@ fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> L
 
 /// What the internal CA has signed for this unit's key.
 fn internal_answer(facts: &Facts, host: &Host, now_s: u64) -> LegacyReply {
-    let draft: Option<&Draft> = host.draft.as_ref().filter(|_| facts.juju.leadership == Leadership::Leader);
+    let draft: Option<&Draft> =
+        host.tls.draft.as_ref().filter(|_| facts.juju.leadership == Leadership::Leader);
     let record = facts.juju.peers.authority.with(draft, now_s);
-    let server = host.request.as_ref().and_then(|own| {
+    let server = host.tls.request.as_ref().and_then(|own| {
         let signed_here = own.certificate.as_ref().filter(|pem| record.has_signed(pem, &own.request));
         let certificate =
             signed_here.or_else(|| record.certificate_for(&facts.juju.unit.tag(), &own.request));

@@ -95,7 +95,7 @@ async fn knock(
     servers: &Servers,
     credentials: &etcd::Credentials,
 ) -> (OwnServer, Option<Client>) {
-    if host.service != Service::Running {
+    if host.server.service != Service::Running {
         return (OwnServer::Down, None);
     }
     let (mut says, mut refuses) = ("it has no configuration yet".to_owned(), None);
@@ -110,7 +110,7 @@ async fn knock(
             }
         }
     }
-    if host.data == Data::Empty { (OwnServer::Down, None) } else { (OwnServer::Silent(says), refuses) }
+    if host.disk.data == Data::Empty { (OwnServer::Down, None) } else { (OwnServer::Silent(says), refuses) }
 }
 
 fn client(endpoint: &str, credentials: &etcd::Credentials) -> Result<Client, etcd::Error> {

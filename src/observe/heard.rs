@@ -19,7 +19,7 @@ const THERE: Duration = Duration::from_secs(3);
 pub async fn heard(world: &World) -> Heard {
     let tried = world.peers.visible().map(|(unit, peer)| async move { is_there(peer).await.then_some(unit) });
     let (answers, there) = tokio::join!(answers(world), join_all(tried));
-    let database = world.host.place.database();
+    let database = world.host.disk.place.database();
     Heard {
         answers,
         there: there.into_iter().flatten().cloned().collect(),

@@ -20,8 +20,8 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::world::{
-    Checks, ConfigFile, Credentials, Data, DataPlace, Host, Lifetime, Owner, Place, Reading, Releases,
-    RestartDue, SnapdSays, TrackedChannel,
+    Checks, ConfigFile, Credentials, Daemons, Data, DataPlace, Disk, Host, Lifetime, OwnMember, Owner, Place,
+    Reading, Releases, RestartDue, Server, SnapdSays, Software, Tls, TrackedChannel,
 };
 
 /// Where to install from is not known to this machine, and is filled in later.
@@ -39,69 +39,79 @@ pub(super) async fn look() -> Result<Host> {
     let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
     let trusted = certificates.as_ref().map(|own| &own.trusted);
     let inherited = inherited::look(owner.as_ref().map(|owner| owner.unit.as_str()), trusted);
-    let host = Host {
-        source: None,
-        package: host::package::is_installed().context("cannot tell whether Debian's etcd is installed")?,
-        service,
-        lifetime: Lifetime { reading_s: service::reading_s(&place), ..lifetime },
-        drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
-        config,
-        certificates,
-        credentials,
-        port_trust,
-        request: private(StateFile::OwnRequest)?,
-        draft: private(StateFile::Draft)?,
-        trusted: host::TrustStore::of_host()
-            .current(paths::TRUSTED_AS)
-            .context("cannot read the host's trust store")?,
-        shell_profile: text(host::SHELL_PROFILE)?,
-        data: match place.directory() {
-            DataPlace::Storage => storage::data(&volume),
-            DataPlace::Snap | DataPlace::Elsewhere => place::data(&place),
+    let identity = place::identity(&place);
+    let mut host = Host {
+        software: Software {
+            snap,
+            unready,
+            source: None,
+            package: host::package::is_installed()
+                .context("cannot tell whether Debian's etcd is installed")?,
+            releases,
+            snapd: SnapdRecord::read()?,
+            snapd_says: SnapdSays::nothing("it was not asked"),
+            tracked_channel: TrackedChannel::NotAsked,
+            pending_upgrade: PendingUpgrade::read()?,
+            store_check: private(StateFile::StoreCheck)?,
+            upgrade_refused: RefusedUpgrade::read()?,
         },
-        usual_is_newer: place::usual_is_newer(&place),
-        kept: kept::kept(&place),
-        room: place::room(&place),
-        owner,
-        identity: place::identity(&place),
-        roster: Reading::Unknown("it was not read".to_owned()),
-        log_end: Reading::Unknown("it was not read".to_owned()),
-        old_records: Reading::Unknown("it was not read".to_owned()),
-        damage,
-        is_removed,
-        healed: Healed::read()?,
-        dispensable: StateFile::Dispensable.record()?,
-        place,
-        runs_in,
-        root_data,
-        volume,
+        server: Server {
+            service,
+            lifetime: Lifetime { reading_s: service::reading_s(&place), ..lifetime },
+            drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
+            config,
+            restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
+            damage,
+            is_removed,
+        },
+        tls: Tls {
+            credentials,
+            certificates,
+            port_trust,
+            request: private(StateFile::OwnRequest)?,
+            draft: private(StateFile::Draft)?,
+            trusted: host::TrustStore::of_host()
+                .current(paths::TRUSTED_AS)
+                .context("cannot read the host's trust store")?,
+            shell_profile: text(host::SHELL_PROFILE)?,
+        },
+        disk: Disk {
+            data: match place.directory() {
+                DataPlace::Storage => storage::data(&volume),
+                DataPlace::Snap | DataPlace::Elsewhere => place::data(&place),
+            },
+            usual_is_newer: place::usual_is_newer(&place),
+            kept: kept::kept(&place),
+            room: place::room(&place),
+            owner,
+            place,
+            runs_in,
+            root_data,
+            volume,
+        },
+        member: OwnMember {
+            identity,
+            roster: Reading::Unknown("it was not read".to_owned()),
+            log_end: Reading::Unknown("it was not read".to_owned()),
+            old_records: Reading::Unknown("it was not read".to_owned()),
+            healed: Healed::read()?,
+            dispensable: StateFile::Dispensable.record()?,
+            restore: Journal::read()?,
+            recovery: Recovery::read()?,
+        },
+        daemons: Daemons {
+            backups: daemons::backups().await?,
+            waiting_log_s: daemons::waiting_log_s(),
+            monitor: daemons::monitor().await?,
+        },
         inherited,
         checks: checks()?,
-        backups: daemons::backups().await?,
-        waiting_log_s: daemons::waiting_log_s(),
-        monitor: daemons::monitor().await?,
-        tracked_channel: TrackedChannel::NotAsked,
-        pending_upgrade: PendingUpgrade::read()?,
-        restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
-        store_check: private(StateFile::StoreCheck)?,
-        upgrade_refused: RefusedUpgrade::read()?,
-        snapd: SnapdRecord::read()?,
-        snapd_says: SnapdSays::nothing("it was not asked"),
-        restore: Journal::read()?,
-        recovery: Recovery::read()?,
-        releases,
-        snap,
-        unready,
     };
-    Ok(unless_misplaced(host))
-}
-
-/// Without the setting that says where the data is, what was found there may be an old copy.
-fn unless_misplaced(host: Host) -> Host {
-    match host.lost_setting() {
-        Some(key) => Host { data: Data::Unreadable(format!("etcd.conf.yml has lost {key}")), ..host },
-        None => host,
+    // Without the setting that says where the data is, what was found there may be an old copy.
+    if let Some(key) = host.lost_setting() {
+        host.disk.data = Data::Unreadable(format!("etcd.conf.yml has lost {key}"));
     }
+    Ok(host)
 }
 
 fn releases() -> Result<Releases> {

@@ -140,7 +140,7 @@ pub(super) async fn log_end(place: &Place) -> Reading<LogEnd> {
 
 /// What etcd's old store has left in this member's files; its server may be running.
 pub async fn old_records(world: &World) -> Reading<OldRecords> {
-    let place = &world.host.place;
+    let place = &world.host.disk.place;
     let members: Vec<MemberId> = world.members().unwrap_or_default().iter().map(|member| member.id).collect();
     let database = place.database();
     let read = move |log: &Path, snapshots: &Path| match etcd::removed_member(&database, &members)? {

@@ -97,12 +97,12 @@ pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
     if matches!(etcd.own_server, OwnServer::Answering(_)) {
         return confirm_place(host).await;
     }
-    if host.service != Service::Running {
+    if host.server.service != Service::Running {
         return;
     }
-    let lifetime = &mut host.lifetime;
+    let lifetime = &mut host.server.lifetime;
     if lifetime.is_short() {
-        host.service = Service::Failing(lifetime.words.clone().unwrap_or_default());
+        host.server.service = Service::Failing(lifetime.words.clone().unwrap_or_default());
         etcd.own_server = OwnServer::Down;
     } else if lifetime.up_s >= SILENT_S {
         lifetime.words = Some(log_excerpt().await);
@@ -111,11 +111,11 @@ pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
 
 /// A server that has just started may have opened its data between the look at its files and its answer.
 async fn confirm_place(host: &mut Host) {
-    if host.runs_in.is_none()
-        && host.place.is_elsewhere()
+    if host.disk.runs_in.is_none()
+        && host.disk.place.is_elsewhere()
         && let Ok(state) = host::etcd_service().state().await
     {
-        host.runs_in = state.main_pid.and_then(runs_in).filter(|place| *place == host.place);
+        host.disk.runs_in = state.main_pid.and_then(runs_in).filter(|place| *place == host.disk.place);
     }
 }
 

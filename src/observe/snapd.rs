@@ -39,14 +39,14 @@ pub(super) async fn look(facts: &Facts, host: &Host, attempts: &Attempts) -> Sna
 
 async fn ask(host: &Host) -> SnapdSays {
     let mut says = SnapdSays::nothing("it was told nothing");
-    if host.releases.current.is_some() {
+    if host.software.releases.current.is_some() {
         return says;
     }
-    let is_there = matches!(host.snap, Reading::Known(Some(_)));
-    if !host.snapd.options.is_empty() {
+    let is_there = matches!(host.software.snap, Reading::Known(Some(_)));
+    if !host.software.snapd.options.is_empty() {
         says.options = Snap::system_options().await.into();
     }
-    match host.snapd.hold {
+    match host.software.snapd.hold {
         Some(Hold::Held) if is_there => says.held = Snap::new("etcd").is_held().await.into(),
         Some(Hold::Unsupported(_)) if is_there => {
             says.version = Snap::daemon_version().await.map(Option::unwrap_or_default).into();

@@ -8,7 +8,7 @@ use crate::servers::own_endpoints;
 use crate::world::{Host, OwnServer, V2Store};
 
 pub(super) async fn look(facts: &Facts, host: &Host, own_server: &OwnServer) -> V2Store {
-    let is_served = host.config.as_ref().is_some_and(|config| config.legible().enable_v2);
+    let is_served = host.server.config.as_ref().is_some_and(|config| config.legible().enable_v2);
     let is_auto = facts.juju.options.as_ref().is_ok_and(|options| options.enable_v2 == EnableV2::Auto);
     match (is_served, own_server, own_endpoints(host).first()) {
         (false, _, _) => V2Store::Off,

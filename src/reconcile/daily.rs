@@ -34,7 +34,7 @@ pub async fn after(event: &Event, world: &World, tools: &Tools) -> Result<()> {
 }
 
 async fn check(world: &World, tools: &Tools) -> Result<()> {
-    let (now_s, release) = (world.now_s, world.host.releases.current.clone());
+    let (now_s, release) = (world.now_s, world.host.software.releases.current.clone());
     let follows_channel = release.is_none();
     let installed = release.map(Installed::from).or_else(|| world.host.installed_snap().cloned());
     let Some(installed) = installed else { return Ok(()) };

@@ -98,7 +98,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
     let Some(last) = LastCheck::read().filter(holds) else { return false };
     let (Ok(goal), Ok(look)) = tokio::join!(tools.goal_state(), observe::local()) else { return false };
     // No hook announces other proxies.
-    let settings = look.host.backups.as_ref().and_then(|service| service.settings.as_ref());
+    let settings = look.host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
     if settings.is_some_and(|settings| settings.proxies != context.proxies) {
         return false;
     }

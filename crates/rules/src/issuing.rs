@@ -86,7 +86,7 @@ pub fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
 /// certificate, and the second is for etcd's user `root`. That user exists whenever users and roles are on, so nothing
 /// in the data can lock the charm out.
 pub fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
-    let signed = w.host.credentials.as_ref().context("this unit has no server certificate")?;
+    let signed = w.host.tls.credentials.as_ref().context("this unit has no server certificate")?;
     let Identity::Own(Authorities { members, clients }) = identity else {
         let server = Pair { certificate: signed.server_certificate.clone(), key: signed.server_key.clone() };
         return Ok([server, signed.shared()]);

@@ -50,7 +50,7 @@ pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Place, SetAside, V2Store};
 pub use etcd::{Etcd, Health, Membership, OwnServer};
 pub use heard::Heard;
-pub use host::{Checks, Host, MonitorService, Releases};
+pub use host::{Checks, Daemons, Disk, Host, MonitorService, OwnMember, Releases, Server, Software, Tls};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
 pub use kept::{Kept, KeptCopy};
 pub use port_trust::{CaDraft, Identity, PortTrust, PortTrustChange, PortTrustRecord};
@@ -238,7 +238,7 @@ impl Peers {
     /// The cluster that the application has agreed on. During a restore the databags still name the old one, so
     /// only the journal counts, even if it does not know the new one yet.
     pub fn agreed_cluster(&self, host: &Host) -> Option<ClusterId> {
-        match &host.restore {
+        match &host.member.restore {
             Some(journal) => journal.cluster(),
             None => self.cluster.cluster.or_else(|| UnitRecord::read(&self.own).cluster),
         }

@@ -61,7 +61,7 @@ impl Attached {
         is_check: bool,
         tools: &Tools,
     ) -> Result<Attached> {
-        let home = Path::new(&world.host.place.data).join(swap::SCRATCH_DIR);
+        let home = Path::new(&world.host.disk.place.data).join(swap::SCRATCH_DIR);
         let scratch_dir =
             ScratchDir::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         let (content, rebuilt) = match origin {

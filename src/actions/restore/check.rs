@@ -46,8 +46,9 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
         said.into_iter().map(|(key, value)| (format!("snapshot.{key}"), value)).collect();
     if let Ok(plan) = &plan {
         results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
-        results
-            .extend((world.host.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())));
+        results.extend(
+            (world.host.disk.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())),
+        );
         let warnings: Vec<String> =
             attached.warnings().into_iter().chain(attached.later_etcd(world)).collect();
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
@@ -68,7 +69,7 @@ fn steps(world: &World, attached: &Attached, plan: &Plan) -> Vec<String> {
             Fence::Alarm => Some("the old cluster is fenced: it accepts no more writes".to_owned()),
             Fence::Impossible(why) => Some(unfenced(why)),
         },
-        (world.host.data == Data::Present)
+        (world.host.disk.data == Data::Present)
             .then(|| format!("{unit} sets its data aside: all writes since the snapshot are given up")),
         Some(format!(
             "{unit} serves the snapshot as a new cluster, from revision {} or above",

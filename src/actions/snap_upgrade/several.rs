@@ -31,7 +31,7 @@ pub(super) fn is_marked(options: &package::PackageOptions) -> bool {
 /// Whether a killed run left the data with the snap.
 pub(super) fn has_moved(world: &World, options: &package::PackageOptions) -> bool {
     let data = options.data();
-    world.host.data == Data::Present && is_marked(options) && !data.join("member").exists()
+    world.host.disk.data == Data::Present && is_marked(options) && !data.join("member").exists()
 }
 
 /// Whether this member can be migrated alone: all members are healthy voters and units of this application,
@@ -44,7 +44,7 @@ pub(super) async fn check(world: &World, options: &package::PackageOptions) -> R
 
 async fn may_move(world: &World, options: &package::PackageOptions) -> Result<Lock> {
     let ((Some(pem), _) | (None, AuthorityReply::Usable(pem))) =
-        (&world.host.credentials, &world.authority.answer)
+        (&world.host.tls.credentials, &world.authority.answer)
     else {
         bail!("this unit has no certificates yet");
     };

@@ -28,7 +28,7 @@ enum Unsettled {
 /// Starts the backup service, gives it new settings, or removes it. Without a service, deletes log that has waited too
 /// long for the next store.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let (have, wanted) = (w.host.backups.as_ref(), wanted(w).unwrap_or(Wanted::Unchanged));
+    let (have, wanted) = (w.host.daemons.backups.as_ref(), wanted(w).unwrap_or(Wanted::Unchanged));
     if have.is_none() && matches!(wanted, Wanted::Nothing) && drop_s(w)? <= w.now_s {
         return Next::unless_failed(w, Step::DropWaitingLog);
     }
@@ -39,7 +39,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 
 /// When the log that waits for the next store is deleted (Unix time, in seconds); `None` if no log waits.
 pub(crate) fn drop_s(w: &World) -> Option<u64> {
-    w.host.waiting_log_s.map(|since_s| since_s + WAITING_S)
+    w.host.daemons.waiting_log_s.map(|since_s| since_s + WAITING_S)
 }
 
 /// Whether the service gives no rule anything to do or to report.
@@ -49,7 +49,7 @@ pub(crate) fn is_steady(service: &BackupService, now_s: u64) -> bool {
 
 /// Whether the operator has asked for backups: the service is there, or a store is configured, even an unusable one.
 pub(crate) fn are_expected(w: &World) -> bool {
-    w.host.backups.is_some() || !matches!(location(w), Ok(None) | Err(Unsettled::Explained))
+    w.host.daemons.backups.is_some() || !matches!(location(w), Ok(None) | Err(Unsettled::Explained))
 }
 
 /// The first warning about backups that the operator has to see.
@@ -64,7 +64,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
         w.event == Event::UpdateStatus
             || service.report.as_ref().is_none_or(|it| it.is_critical || !it.may_pass)
     };
-    let reported = || w.host.backups.as_ref().filter(lasts)?.trouble(w.now_s);
+    let reported = || w.host.daemons.backups.as_ref().filter(lasts)?.trouble(w.now_s);
     let waiting = || Some(BackupTrouble::LogWaits { until: times::text(drop_s(w)? * 1000)[..10].to_owned() });
     let failed = failed.map(|report| BackupTrouble::Reported { report });
     let trouble = failed.or_else(unsettled).or_else(reported).or_else(|| missing_key(w)).or_else(waiting)?;
@@ -128,7 +128,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
 
 /// The private keys from a Juju secret that the service has in its current settings.
 fn given_keys(w: &World) -> Option<PrivateKeys> {
-    let keys = w.host.backups.as_ref()?.settings.as_ref()?.keys.clone();
+    let keys = w.host.daemons.backups.as_ref()?.settings.as_ref()?.keys.clone();
     keys.filter(|keys| matches!(keys, PrivateKeys::Given(_)))
 }
 
@@ -136,7 +136,7 @@ fn given_keys(w: &World) -> Option<PrivateKeys> {
 fn missing_key(w: &World) -> Option<BackupTrouble> {
     let Some(KeyPlace::Secret(id)) = &w.options.as_ref().ok()?.backups.identity else { return None };
     let (why, application) = (secret(w, id).err()?, w.unit.application().to_owned());
-    w.host.backups.as_ref().map(|_| BackupTrouble::NoKey { id: id.clone(), why, application })
+    w.host.daemons.backups.as_ref().map(|_| BackupTrouble::NoKey { id: id.clone(), why, application })
 }
 
 /// The store, if there is one.
@@ -199,7 +199,7 @@ mod tests {
         let mut w = related();
         let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
         let settings = Some(*settings);
-        w.host.backups = Some(BackupService {
+        w.host.daemons.backups = Some(BackupService {
             settings,
             state: crate::host::DaemonState { is_set_up: true, up_s: Some(1) },
             report: None,
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!((next(&none), note(&none), are_expected(&none)), (None, None, false));
         let w = running();
         assert_eq!((next(&w), note(&w)), (None, None));
-        assert!(!format!("{:?} {:?}", w.host.backups, w.secrets).contains("hidden"));
+        assert!(!format!("{:?} {:?}", w.host.daemons.backups, w.secrets).contains("hidden"));
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
     fn a_key_stays_while_its_secret_cannot_be_read() {
         let mut w = running();
         w.juju.options.as_mut().unwrap().backups.identity = Some(KeyPlace::Secret("secret:k".into()));
-        let settings = w.host.backups.as_mut().unwrap().settings.as_mut().unwrap();
+        let settings = w.host.daemons.backups.as_mut().unwrap().settings.as_mut().unwrap();
         settings.keys = Some(PrivateKeys::of_secret(&bag(&[("key", "AGE")])));
         assert_eq!(next(&w), None);
         assert!(note(&w).unwrap().to_string().contains("juju grant-secret secret:k"));
@@ -244,10 +244,10 @@ mod tests {
     #[test]
     fn it_is_started_again_after_a_refresh_and_reported_if_it_is_silent() {
         let mut w = running();
-        w.host.backups.as_mut().unwrap().state.is_set_up = false;
+        w.host.daemons.backups.as_mut().unwrap().state.is_set_up = false;
         assert!(matches!(next(&w), Some(Next::Do(Step::StartBackupService(_)))));
         let mut w = running();
-        let service = w.host.backups.as_mut().unwrap();
+        let service = w.host.daemons.backups.as_mut().unwrap();
         service.state.up_s = Some(500);
         assert!(!is_steady(service, 0));
         assert!(note(&w).unwrap().to_string().contains("does not work"));

@@ -21,15 +21,15 @@ use crate::world::{AuthorityReply, Credentials, Unread, World};
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
-    let is_due = |step: &Step| w.host.credentials.is_none() || w.attempts.failed(step.kind()).is_none();
+    let is_due = |step: &Step| w.host.tls.credentials.is_none() || w.attempts.failed(step.kind()).is_none();
     let own = internal_authority::next(w).filter(is_due).map(Next::Do);
     own.or_else(|| related_authority::next(w)).or_else(|| take(w))
 }
 
 fn take(w: &World) -> Option<Next> {
-    match (&w.host.credentials, &w.authority.answer) {
+    match (&w.host.tls.credentials, &w.authority.answer) {
         // Files that contain no certificates are useless.
-        (files, AuthorityReply::Usable(new)) if files.is_none() || w.host.certificates.is_none() => {
+        (files, AuthorityReply::Usable(new)) if files.is_none() || w.host.tls.certificates.is_none() => {
             // The others may be changing their authority right now.
             let ca = ca_rotation::needed(w).to_pem();
             Some(Next::Do(Step::WriteCredentials(Credentials { ca, ..new.clone() })))
@@ -75,7 +75,7 @@ fn rejected(w: &World, authority: &str) -> Option<Reason> {
 /// With expired certificates members reach neither each other nor this charm, which looks like a lost quorum:
 /// only new certificates help.
 pub(crate) fn expired(w: &World) -> Option<Reason> {
-    let certificates = w.host.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
+    let certificates = w.host.tls.certificates.as_ref().filter(|own| own.are_useless(w.now_s))?;
     let what = if certificates.days_left(w.now_s) < 0 { "have expired" } else { "are not valid yet" };
     let awaited = || format!("waiting for new ones from {}", w.authority.signer());
     let why = trouble(w).map_or_else(awaited, |trouble| trouble.to_string());
@@ -84,7 +84,7 @@ pub(crate) fn expired(w: &World) -> Option<Reason> {
 
 /// The last days of a certificate or CA in use whose renewal has not happened.
 pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
-    let own = w.host.certificates.as_ref()?;
+    let own = w.host.tls.certificates.as_ref()?;
     let is_overdue = |ca: &&Certificate| tls::seconds(w.now_s) >= ca.overdue_s();
     let authorities = own.issuers.certificates().iter().filter(is_overdue);
     let leaves_s = own.is_overdue(w.now_s).then(|| tls::seconds(own.not_after_s));
@@ -147,7 +147,7 @@ mod tests {
         };
         let told = "relation certificates:1 cannot be read: permission denied; if its other side is gone: juju remove-relation 1 --force";
         let mut w = unread(ready(0));
-        w.host.credentials = None;
+        w.host.tls.credentials = None;
         assert_eq!(done(crate::decide::next(&w)).to_string(), format!("blocked No TLS certificates: {told}"));
         let w = unread(settled(0, &three()));
         assert_eq!(
@@ -164,7 +164,7 @@ mod tests {
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         let told = |w: &World| done(crate::decide::next(w)).to_string();
         assert!(told(&w).contains("recover-quorum"), "{}", told(&w));
-        w.host.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
+        w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
         w.authority.answer = AuthorityReply::Nothing;
         let expired =
             "blocked This unit's certificates have expired, so nobody accepts them (check its clock too): ";
@@ -179,7 +179,7 @@ mod tests {
     fn certificates_that_nobody_has_renewed_block_the_unit_in_their_last_week() {
         let mut w = settled(0, &three());
         let told = |w: &World| done(crate::decide::next(w)).to_string();
-        let own = w.host.certificates.as_mut().unwrap();
+        let own = w.host.tls.certificates.as_mut().unwrap();
         (own.due_s, own.not_after_s) = (w.now_s - 100 * 86_400, w.now_s + 7 * 86_400);
         assert_eq!(told(&w), "active Healthy with 3 known peers (certificates expire in 7 days)");
         w.now_s += 1;
@@ -191,7 +191,7 @@ mod tests {
         for (age_s, is_late) in [(1000, false), (100_000, true)] {
             let life = tls::Validity { not_before_s: now_s - age_s, not_after_s: now_s + 1000 };
             let ca = tls::Authority::create("ca", life).unwrap().certificate_pem;
-            w.host.certificates.as_mut().unwrap().issuers = tls::Bundle::parse(&ca).unwrap();
+            w.host.tls.certificates.as_mut().unwrap().issuers = tls::Bundle::parse(&ca).unwrap();
             assert_eq!(not_renewed(&w).is_some_and(|why| why.to_string().contains("within a day")), is_late);
         }
     }
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn with_invalid_options_no_unit_waits_for_an_authority() {
         let mut w = ready(0);
-        w.host.credentials = None;
+        w.host.tls.credentials = None;
         w.authority.answer = AuthorityReply::Nothing;
         let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
         w.options = Options::parse(&values);

@@ -12,11 +12,11 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
     let Membership::Confirmed(members) = &etcd.membership else { return None };
     let is_well =
         etcd.own_server.status().is_some() && etcd.permission == Permission::Granted && etcd.is_all_well();
-    let has_work = host.restart_due.is_some()
+    let has_work = host.server.restart_due.is_some()
         || !host.has_whole_port_trust()
         || host.half_done().is_some()
-        || host.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
-        || host.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
+        || host.daemons.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
+        || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || status::certificates_need_a_look(host, now_s)
         || status::filling(host, etcd).is_some();
@@ -39,7 +39,7 @@ mod tests {
             w.related = vec![consumer("db:7")];
             let decided = |w: &World| (next(w), publication(w, "token"));
             for _ in 0..2 * 24 * 7 {
-                w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
+                w.host.software.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
                 let (before, due_s) = (decided(&w), look_again_s(&w).unwrap());
                 w.now_s += 1800;
                 assert!(due_s <= w.now_s || decided(&w) == before, "{:?}", decided(&w));

@@ -20,7 +20,7 @@ fn a_new_unit_installs_then_asks_for_certificates() {
     let w = first_hook(0);
     assert!(matches!(next(&w), Next::Do(Step::InstallSnap(_))));
     let mut w = ready(0);
-    w.host.credentials = None;
+    w.host.tls.credentials = None;
     w.authority.answer = AuthorityReply::Nothing;
     assert_eq!(done(next(&w)).to_string(), "waiting Requesting TLS certificates from easyrsa");
     w.authority.answer = AuthorityReply::Incomplete("the client certificate");
@@ -112,14 +112,14 @@ fn a_learner_is_promoted_once_it_runs() {
 fn the_host_trusts_the_authority_without_delaying_other_units() {
     let trust = Next::Do(Step::TrustAuthority(credentials().ca));
     let mut w = ready(2);
-    w.host.trusted = None;
+    w.host.tls.trusted = None;
     w.peers.cluster.cluster = Some(CLUSTER);
     w.etcd.membership = Membership::Confirmed(vec![member(0, false)]);
     assert!(matches!(next(&w), Next::Do(Step::AddLearner { .. })), "joining comes first");
     w.attempts.refused.insert(StepKind::AddLearner);
     assert_eq!(next(&w), trust, "it has time while it waits");
     let mut w = settled(1, &three());
-    w.host.trusted = None;
+    w.host.tls.trusted = None;
     assert_eq!(next(&w), trust, "all have joined");
     w.peers.expected.as_mut().unwrap().insert("etcd/3".parse().unwrap());
     assert!(matches!(next(&w), Next::Done(_)), "the next unit needs to know this member");
@@ -201,7 +201,7 @@ fn a_member_that_the_others_need_is_neither_removed_nor_stopped() {
 fn a_removed_members_data_is_set_aside_only_with_a_confirmed_quorum() {
     let mut w = settled(2, &three());
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     w.peers.own = Databag::from([("member-id".to_owned(), MemberId(102).to_string())]);
     w.etcd.membership =
         Membership::Unconfirmed { cause: "no quorum".into(), last_known: three()[..2].to_vec() };
@@ -233,8 +233,8 @@ fn a_unit_waits_until_a_departing_member_is_removed() {
 fn a_member_that_lost_its_disk_is_replaced_while_the_others_keep_quorum() {
     let mut w = settled(2, &three());
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
-    w.host.data = Data::Empty;
+    w.host.server.service = Service::Stopped;
+    w.host.disk.data = Data::Empty;
     let replace = Next::Do(Step::RemoveMember { member: MemberId(102), reason: Removal::DataLost });
     assert_eq!(next(&w), replace);
     w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
@@ -245,15 +245,15 @@ fn a_member_that_lost_its_disk_is_replaced_while_the_others_keep_quorum() {
 fn half_a_data_directory_is_never_started() {
     let mut w = settled(1, &three());
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
-    w.host.data = Data::Partial("the log (member/wal)");
+    w.host.server.service = Service::Stopped;
+    w.host.disk.data = Data::Partial("the log (member/wal)");
     w.peers.own = Databag::from([("member-id".to_owned(), MemberId(101).to_string())]);
     assert!(matches!(next(&w), Next::Do(Step::ReplaceDamaged { .. })), "the others can do without it");
     w.etcd.membership = Membership::Unconfirmed { cause: "slow".into(), last_known: three() };
     assert_eq!(done(next(&w)).kind, StatusKind::Blocked);
     // The same unit just after its first start, once its old member was removed or its cluster restored.
     w.etcd.membership = Membership::Confirmed(vec![member(0, false), unstarted(1), member(2, false)]);
-    w.host.service = Service::Running;
+    w.host.server.service = Service::Running;
     assert!(matches!(next(&w), Next::Wait(Waiting::Start(_))));
     w.etcd.membership = Membership::Unconfirmed { cause: "slow".into(), last_known: vec![] };
     assert!(matches!(next(&w), Next::Wait(Waiting::Start(_))));
@@ -262,7 +262,7 @@ fn half_a_data_directory_is_never_started() {
     // That start was interrupted, and the cluster has removed the member meanwhile.
     w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(2, false)]);
     assert_eq!(next(&w), Next::Do(Step::StopService));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     let aside = Step::MoveDataAside { why: SetAside::MemberRemoved, place: Place::whole(DATA) };
     assert_eq!(next(&w), Next::Do(aside));
 }
@@ -274,7 +274,7 @@ fn an_invalid_option_neither_stops_nor_changes_a_running_member() {
     w.options = Options::parse(&values);
     assert_eq!(done(next(&w)).to_string(), "blocked port: 0 is not a port; accepted: 1 to 65535");
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService), "it starts with its old file after a reboot");
 }
 
@@ -286,8 +286,8 @@ fn only_options_that_etcd_reads_at_every_start_cause_a_restart() {
         panic!("{:?}", next(&w))
     };
     assert!(restart);
-    w.host.config = Some(ConfigFile::new(settings.render(&version)));
-    w.host.restart_due = Some(RestartDue::default());
+    w.host.server.config = Some(ConfigFile::new(settings.render(&version)));
+    w.host.server.restart_due = Some(RestartDue::default());
     assert_eq!(next(&w), Next::Do(Step::RestartService));
     let mut w = settled(0, &three());
     w.peers.cluster.token = Some("another".into());
@@ -313,7 +313,8 @@ fn an_impossible_channel_is_answered_with_the_next_possible_one() {
 /// Unit `number` of three with a snap from the store, which should be upgraded to 3.5.
 fn told_to_move(number: u32) -> World {
     let mut w = settled(number, &three());
-    w.host.snap = Reading::Known(Some(Installed { revision: "230".into(), version: "3.4.23".into() }));
+    w.host.software.snap =
+        Reading::Known(Some(Installed { revision: "230".into(), version: "3.4.23".into() }));
     w.options.as_mut().unwrap().channel = WantedChannel::Named("3.5/stable".parse().unwrap());
     w
 }
@@ -339,7 +340,7 @@ fn units_upgrade_in_order_and_the_first_saves_a_snapshot() {
 #[test]
 fn a_failed_channel_is_not_tried_again_until_another_is_set() {
     let mut w = told_to_move(0);
-    w.host.upgrade_refused = Some(RefusedUpgrade::parse("3.5/stable\nit did not serve\n"));
+    w.host.software.upgrade_refused = Some(RefusedUpgrade::parse("3.5/stable\nit did not serve\n"));
     let told = "blocked channel 3.5/stable: it did not serve: set channel=3.4/stable, then try again";
     assert_eq!(done(next(&w)).to_string(), told);
     w.options.as_mut().unwrap().channel = WantedChannel::Named("3.4/stable".parse().unwrap());
@@ -349,32 +350,34 @@ fn a_failed_channel_is_not_tried_again_until_another_is_set() {
 #[test]
 fn a_version_that_cannot_be_rolled_back_is_reported_until_it_serves() {
     let mut w = told_to_move(0);
-    w.host.snap = Reading::Known(Some(Installed { revision: "240".into(), version: "3.5.16".into() }));
-    w.host.upgrade_refused = Some(RefusedUpgrade::parse("3.5/stable\nrolling back is unsafe\n"));
+    w.host.software.snap =
+        Reading::Known(Some(Installed { revision: "240".into(), version: "3.5.16".into() }));
+    w.host.software.upgrade_refused = Some(RefusedUpgrade::parse("3.5/stable\nrolling back is unsafe\n"));
     let (own_server, membership) = (w.etcd.own_server.clone(), w.etcd.membership.clone());
     w.etcd.own_server = OwnServer::Down;
     w.etcd.membership = Membership::NobodyToAsk;
-    w.host.service = Service::Failing("panic".into());
+    w.host.server.service = Service::Failing("panic".into());
     w.attempts.failed.insert(StepKind::StartService, "it ended".into());
     let told = "blocked etcd does not start: panic (channel 3.5/stable: rolling back is unsafe); \
                 see juju exec --unit etcd/0 -- journalctl -u snap.etcd.etcd -n 50";
     assert_eq!(done(next(&w)).to_string(), told);
-    (w.etcd.own_server, w.etcd.membership, w.host.service) = (own_server, membership, Service::Running);
-    w.host.tracked_channel = crate::world::TrackedChannel::Wanted;
+    (w.etcd.own_server, w.etcd.membership, w.host.server.service) =
+        (own_server, membership, Service::Running);
+    w.host.software.tracked_channel = crate::world::TrackedChannel::Wanted;
     assert_eq!(next(&w), Next::Do(Step::ForgetRefusedUpgrade));
 }
 
 #[test]
 fn expiring_certificates_are_reported_in_time() {
     let mut w = settled(0, &three());
-    let certificates = w.host.certificates.as_mut().unwrap();
+    let certificates = w.host.tls.certificates.as_mut().unwrap();
     (certificates.due_s, certificates.not_after_s) = (w.now_s - 14 * 86_400, w.now_s + 13 * 86_400 - 1);
     let told = "active Healthy with 3 known peers (certificates expire in 12 days)";
     assert_eq!(done(next(&w)).to_string(), told);
     assert!(certificates_need_a_look(&w.host, w.now_s));
     let mut w = settled(0, &three());
     assert!(!certificates_need_a_look(&w.host, w.now_s));
-    w.host.certificates.as_mut().unwrap().due_s = w.now_s;
+    w.host.tls.certificates.as_mut().unwrap().due_s = w.now_s;
     assert!(!certificates_need_a_look(&w.host, w.now_s), "its renewal is timed work");
     let own = OwnRequest {
         key: credentials().server_key,
@@ -384,14 +387,14 @@ fn expiring_certificates_are_reported_in_time() {
         client: None,
         consumers: Default::default(),
     };
-    w.host.request = Some(own);
+    w.host.tls.request = Some(own);
     assert!(certificates_need_a_look(&w.host, w.now_s), "this unit has to ask");
-    let own = w.host.request.as_mut().unwrap();
+    let own = w.host.tls.request.as_mut().unwrap();
     (own.key, own.made_s) = ("OTHER".to_owned(), w.now_s - 1);
     assert!(!certificates_need_a_look(&w.host, w.now_s), "made for an authority that makes keys itself");
-    w.host.request.as_mut().unwrap().made_s = w.now_s;
+    w.host.tls.request.as_mut().unwrap().made_s = w.now_s;
     assert!(certificates_need_a_look(&w.host, w.now_s), "a killed run may not have shown it");
-    let certificates = w.host.certificates.as_mut().unwrap();
+    let certificates = w.host.tls.certificates.as_mut().unwrap();
     (certificates.due_s, certificates.not_after_s) = (w.now_s + 80, w.now_s + 120);
     assert_eq!(done(next(&w)).to_string(), "active Healthy with 3 known peers", "they are renewed by then");
 }

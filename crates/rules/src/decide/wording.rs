@@ -27,7 +27,7 @@ pub(super) fn wrong_options(errors: &[OptionError]) -> Reason {
 /// A server that was started without a quorum does not answer at all. Only the other units' databags and its
 /// database show that it has peers.
 pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
-    let stored = w.host.roster.known().map_or(0, |roster| roster.voters.len());
+    let stored = w.host.member.roster.known().map_or(0, |roster| roster.voters.len());
     match w.etcd.membership {
         Membership::Unconfirmed { .. } => {}
         Membership::NobodyToAsk if stored > 1 => {}

@@ -18,7 +18,7 @@ pub fn wanted(w: &World, option: &[String]) -> Vec<String> {
     let mut list = lists.find(|list| missing(w, list).is_none()).unwrap_or_else(default);
     // Members have ECDSA keys for each other. A list without a suite for those means that the server's key is RSA, so
     // no client can agree on the one that is added.
-    list.extend(missing_for(&list, false).filter(|_| w.host.port_trust.are_used()).map(str::to_owned));
+    list.extend(missing_for(&list, false).filter(|_| w.host.tls.port_trust.are_used()).map(str::to_owned));
     list
 }
 
@@ -28,7 +28,7 @@ pub fn missing(w: &World, list: &[String]) -> Option<&'static str> {
         AuthorityReply::Usable(new) => Some(new),
         _ => None,
     };
-    let pairs = w.host.credentials.iter().chain(offered).filter(|_| !list.is_empty());
+    let pairs = w.host.tls.credentials.iter().chain(offered).filter(|_| !list.is_empty());
     let mut servers = pairs.filter_map(|files| Certificate::leaf(&files.server_certificate));
     servers.find_map(|server| missing_for(list, server.has_rsa_key))
 }
@@ -52,10 +52,10 @@ mod tests {
         let is_kept =
             |line: &&str| !line.contains("TLS_ECDHE") || listed.iter().any(|one| line.ends_with(one));
         let file: Vec<&str> = w.host.config_text().unwrap().lines().filter(is_kept).collect();
-        w.host.config = Some(ConfigFile::new(file.join("\n") + "\n"));
-        let files = w.host.credentials.clone().unwrap();
+        w.host.server.config = Some(ConfigFile::new(file.join("\n") + "\n"));
+        let files = w.host.tls.credentials.clone().unwrap();
         let with = |pem: &str| Credentials { server_certificate: pem.to_owned(), ..files.clone() };
-        (w.host.credentials, w.authority.answer) =
+        (w.host.tls.credentials, w.authority.answer) =
             (Some(with(certificate)), AuthorityReply::Usable(with(offered)));
         w
     }

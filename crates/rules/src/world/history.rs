@@ -31,15 +31,16 @@ fn published(juju: &JujuFacts, host: &Host) -> Vec<(UnitName, MemberId)> {
 
 /// What the databags say that this unit's data is too old to know. It takes no answer from any server.
 pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
-    let is_changing = host.restore.is_some() || host.recovery.as_ref().is_some_and(Recovery::is_half_done);
-    let found = host.identity.filter(|_| host.data == Data::Present && !is_changing)?;
+    let is_changing =
+        host.member.restore.is_some() || host.member.recovery.as_ref().is_some_and(Recovery::is_half_done);
+    let found = host.member.identity.filter(|_| host.disk.data == Data::Present && !is_changing)?;
     let own = UnitRecord::read(&juju.peers.own);
     let (member, cluster) = own.member.zip(own.cluster)?;
     if found.cluster != cluster {
         // Otherwise it has joined a restored cluster, and has not published that yet.
         let is_current = juju.peers.cluster.cluster == Some(cluster);
         // Data of a cluster that this unit has never known may come from a restore by hand.
-        let was_own = host.owner.as_ref().is_some_and(|owner| owner.cluster == Some(found.cluster));
+        let was_own = host.disk.owner.as_ref().is_some_and(|owner| owner.cluster == Some(found.cluster));
         let is_earlier = was_own || juju.peers.cluster.replaced.contains(&found.cluster);
         return (is_current && is_earlier).then(|| "it is from before a restore".to_owned());
     }
@@ -55,7 +56,7 @@ pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
         0 => found.member == member && roster.known.contains(&member),
         _ => roster.voters == [found.member].into(),
     };
-    let roster = host.roster.known().filter(is_lone)?;
+    let roster = host.member.roster.known().filter(is_lone)?;
     let (unit, _) = published.iter().find(|(_, id)| !roster.known.contains(id))?;
     Some(format!("it is from before {unit} joined"))
 }
@@ -74,9 +75,9 @@ pub fn why_doubted(juju: &JujuFacts, host: &Host, members: &[Member]) -> Option<
         if *unit != juju.unit {
             return is_lone && !juju.event.is_leaving();
         }
-        host.data != Data::Empty
-            && host.identity.is_none_or(|own| own.member == id)
-            && host.dispensable != Some(id)
+        host.disk.data != Data::Empty
+            && host.member.identity.is_none_or(|own| own.member == id)
+            && host.member.dispensable != Some(id)
     };
     let is_removed = |id: &MemberId| juju.peers.all().any(|peer| peer.record.removed.contains(id));
     let mut missing =
@@ -88,7 +89,7 @@ pub fn why_doubted(juju: &JujuFacts, host: &Host, members: &[Member]) -> Option<
 /// The published members that this unit's cluster has removed, as far as others may doubt that. `None` unless
 /// a quorum and this unit's database agree on it.
 pub fn removed(w: &World) -> Option<BTreeSet<MemberId>> {
-    let (members, roster) = (w.members()?, w.host.roster.known()?);
+    let (members, roster) = (w.members()?, w.host.member.roster.known()?);
     let is_lone = members.iter().filter(|member| !member.learner).count() == 1;
     // A unit that was set back waits for this too, although it says that its data is lost.
     let lost = w.peers.visible().filter(|(_, peer)| peer.record.is_data_lost);

@@ -19,19 +19,52 @@ use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::tls::Certificate;
 use std::collections::BTreeMap;
 
-/// This machine.
+/// This machine, by topic.
 #[derive(Debug, Clone)]
+#[allow(missing_docs, reason = "each topic's type says what it is")]
 pub struct Host {
+    pub software: Software,
+    pub server: Server,
+    pub tls: Tls,
+    pub disk: Disk,
+    pub member: OwnMember,
+    pub daemons: Daemons,
+    /// What the earlier charm has left, and what else starts etcd.
+    pub inherited: Inherited,
+    /// The monitoring agent's files.
+    pub checks: Checks,
+}
+
+/// Which etcd is installed, where it comes from, and changes of that.
+#[derive(Debug, Clone)]
+pub struct Software {
     /// The etcd snap.
     pub snap: Reading<Option<Installed>>,
     /// Why the snap cannot be used right now although it is installed.
     pub unready: Option<Unready>,
-    /// Where to install it from if it is missing.
+    /// Where to install etcd from if it is missing.
     pub source: Option<Source>,
     /// Debian's package of etcd is installed too.
     pub package: bool,
     /// Upstream releases, which can run instead of the snap.
     pub releases: Releases,
+    /// What this charm has set in snapd.
+    pub snapd: SnapdRecord,
+    /// What snapd itself reports about its settings.
+    pub snapd_says: SnapdSays,
+    /// The channel that the snap follows.
+    pub tracked_channel: TrackedChannel,
+    /// An unfinished switch to another etcd.
+    pub pending_upgrade: Option<PendingUpgrade>,
+    /// What the snap store had at the last daily check.
+    pub store_check: Option<StoreCheck>,
+    /// A channel, release or attached snap that was tried and rolled back.
+    pub upgrade_refused: Option<RefusedUpgrade>,
+}
+
+/// etcd's service and its configuration.
+#[derive(Debug, Clone)]
+pub struct Server {
     /// etcd's service.
     pub service: Service,
     /// The service's history since it was last started explicitly.
@@ -40,6 +73,17 @@ pub struct Host {
     pub drop_in: Option<String>,
     /// etcd's configuration file.
     pub config: Option<ConfigFile>,
+    /// Set while a restart is due.
+    pub restart_due: Option<RestartDue>,
+    /// What a failing server has found damaged in its data.
+    pub damage: Option<&'static str>,
+    /// A server that keeps exiting says that its cluster has removed it.
+    pub is_removed: bool,
+}
+
+/// This unit's certificates and keys, and whom it trusts.
+#[derive(Debug, Clone)]
+pub struct Tls {
     /// What the server CA has issued for this unit, if all five parts exist.
     pub credentials: Option<Credentials>,
     /// Facts about these certificates.
@@ -54,68 +98,61 @@ pub struct Host {
     pub trusted: Option<String>,
     /// The environment file for root shells.
     pub shell_profile: Option<String>,
+}
+
+/// Where etcd's data is, and whose it is.
+#[derive(Debug, Clone)]
+pub struct Disk {
     /// Where etcd has its data, or will have it.
     pub place: Place,
     /// Where the running server has its files open, if that can be seen.
     pub runs_in: Option<Place>,
+    /// The state of the member's data in `place`.
+    pub data: Data,
+    /// The state of the member's data on the machine's own disk, wherever the data directory is.
+    pub root_data: Data,
+    /// The data in the usual directory is newer than the data in the place named by etcd's configuration.
+    pub usual_is_newer: bool,
+    /// Storage for the data.
+    pub volume: Volume,
     /// Copies of data that were set aside.
     pub kept: Kept,
     /// The room on its disks.
     pub room: Room,
     /// Whose etcd this machine runs, according to the record on its own disk.
     pub owner: Option<Owner>,
-    /// Whose data it is, according to its log.
+}
+
+/// What the data and the charm's records say about this unit's member.
+#[derive(Debug, Clone)]
+pub struct OwnMember {
+    /// Whose data this is, according to its log.
     pub identity: Option<Identity>,
     /// The members that its database has heard of.
     pub roster: Reading<Roster>,
     /// Where the log ends; read only while no quorum answers.
     pub log_end: Reading<LogEnd>,
-    /// What the old store has left there; read only before an upgrade to an etcd without it.
+    /// What the v2 store has left in the log; read only before an upgrade to an etcd without it.
     pub old_records: Reading<OldRecords>,
-    /// What a failing server has found damaged in its data.
-    pub damage: Option<&'static str>,
     /// The last time that this unit's member was replaced because its data was damaged.
     pub healed: Option<Healed>,
-    /// A server that keeps exiting says that its cluster has removed it.
-    pub is_removed: bool,
     /// This unit's member, once it was removed while the unit was leaving.
     pub dispensable: Option<MemberId>,
-    /// The data in the usual directory is newer than the data in the place named by etcd's configuration.
-    pub usual_is_newer: bool,
-    /// What the earlier charm has left, and what else starts etcd.
-    pub inherited: Inherited,
-    /// The monitoring agent's files.
-    pub checks: Checks,
-    /// The backup service, if any of it is there.
-    pub backups: Option<BackupService>,
-    /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
-    pub waiting_log_s: Option<u64>,
-    /// The service for the charm's metrics and etcd's log, likewise.
-    pub monitor: Option<MonitorService>,
-    /// The state of the member's data in `place`.
-    pub data: Data,
     /// An unfinished restore.
     pub restore: Option<Journal>,
     /// A quorum that is being rebuilt from this unit's member.
     pub recovery: Option<Recovery>,
-    /// The state of the member's data on the machine's own disk, wherever the data directory is.
-    pub root_data: Data,
-    /// Storage for the data.
-    pub volume: Volume,
-    /// Set while a restart is due.
-    pub restart_due: Option<RestartDue>,
-    /// What this charm has set in snapd.
-    pub snapd: SnapdRecord,
-    /// What snapd itself reports about these.
-    pub snapd_says: SnapdSays,
-    /// The channel that the snap follows.
-    pub tracked_channel: TrackedChannel,
-    /// An unfinished switch to another etcd.
-    pub pending_upgrade: Option<PendingUpgrade>,
-    /// What the snap store had at the last daily check.
-    pub store_check: Option<StoreCheck>,
-    /// A channel, release or attached snap that was tried and rolled back.
-    pub upgrade_refused: Option<RefusedUpgrade>,
+}
+
+/// The charm's own services.
+#[derive(Debug, Clone)]
+pub struct Daemons {
+    /// The backup service, if any of it is there.
+    pub backups: Option<BackupService>,
+    /// Since when log that no store has taken has been waiting for the next one (Unix time, in seconds).
+    pub waiting_log_s: Option<u64>,
+    /// The service for the charm's metrics and etcd's log, if any of it is there.
+    pub monitor: Option<MonitorService>,
 }
 
 impl Host {
@@ -146,7 +183,7 @@ impl Host {
 
     /// Whether the files are what their record says.
     pub fn has_whole_port_trust(&self) -> bool {
-        let (port_trust, Some(signed)) = (&self.port_trust, &self.credentials) else { return true };
+        let (port_trust, Some(signed)) = (&self.tls.port_trust, &self.tls.credentials) else { return true };
         let has_files = || port_trust.files == self.trust_files(&port_trust.record.trust, signed);
         !port_trust.are_used()
             || (port_trust.has_its_list()
@@ -157,12 +194,12 @@ impl Host {
 
     /// The etcd snap, if it is known to be installed.
     pub fn installed_snap(&self) -> Option<&Installed> {
-        self.snap.known()?.as_ref()
+        self.software.snap.known()?.as_ref()
     }
 
     /// The version of the installed etcd, whatever its source.
     pub fn installed_version(&self) -> Option<Version> {
-        let version = match &self.releases.current {
+        let version = match &self.software.releases.current {
             Some(release) => &release.version,
             None => &self.installed_snap()?.version,
         };
@@ -171,15 +208,15 @@ impl Host {
 
     /// systemd's name for etcd's service.
     pub fn service_name(&self) -> &'static str {
-        if self.releases.current.is_some() { "etcd-release" } else { "snap.etcd.etcd" }
+        if self.software.releases.current.is_some() { "etcd-release" } else { "snap.etcd.etcd" }
     }
 
     /// A change of this unit's data or its etcd that a run has left half done, and that any hook continues.
     pub fn half_done(&self) -> Option<&'static str> {
         let all = [
-            (self.recovery.is_some(), "a recovery"),
-            (self.restore.is_some(), "a restore"),
-            (self.pending_upgrade.is_some(), "an upgrade of etcd"),
+            (self.member.recovery.is_some(), "a recovery"),
+            (self.member.restore.is_some(), "a restore"),
+            (self.software.pending_upgrade.is_some(), "an upgrade of etcd"),
         ];
         all.into_iter().find_map(|(is_there, what)| is_there.then_some(what))
     }
@@ -195,26 +232,27 @@ impl Host {
 
     /// There is certainly no data here, and no unfinished operation has set any aside.
     pub fn has_no_data(&self) -> bool {
-        let is_certain = match &self.volume.mounted {
-            Some(mounted) if self.place.directory() == DataPlace::Storage => {
+        let is_certain = match &self.disk.volume.mounted {
+            Some(mounted) if self.disk.place.directory() == DataPlace::Storage => {
                 mounted.inside.known().is_some_and(|inside| inside.data == Data::Empty)
             }
-            _ => self.place.is_in_snap(),
+            _ => self.disk.place.is_in_snap(),
         };
         // While snapd refreshes the snap, at whoever's request, nothing is where it belongs.
-        let is_installed = self.releases.current.is_some() || matches!(self.snap, Reading::Known(_));
-        self.data == Data::Empty && is_certain && is_installed && self.half_done().is_none()
+        let is_installed =
+            self.software.releases.current.is_some() || matches!(self.software.snap, Reading::Known(_));
+        self.disk.data == Data::Empty && is_certain && is_installed && self.half_done().is_none()
     }
 
     /// What this charm's own client needs to reach etcd.
     pub fn client_credentials(&self) -> Option<crate::etcd::Credentials> {
         let Pair { certificate, key } = self.client_pair()?;
-        let ca_pem = self.credentials.as_ref()?.ca.clone().into();
+        let ca_pem = self.tls.credentials.as_ref()?.ca.clone().into();
         Some(crate::etcd::Credentials { ca_pem, cert_pem: certificate.into(), key_pem: key.into() })
     }
 
     fn client_pair(&self) -> Option<Pair> {
-        self.port_trust.client.clone().or_else(|| self.credentials.as_ref().map(Credentials::shared))
+        self.tls.port_trust.client.clone().or_else(|| self.tls.credentials.as_ref().map(Credentials::shared))
     }
 
     /// The name by which etcd's users and roles know this charm, if its certificate has one.
@@ -224,21 +262,23 @@ impl Host {
 
     /// This machine once its server has started with this configuration.
     pub fn started_with(&self, config: &str) -> Host {
-        Host { config: Some(ConfigFile::new(config)), restart_due: None, ..self.clone() }
+        let server =
+            Server { config: Some(ConfigFile::new(config)), restart_due: None, ..self.server.clone() };
+        Host { server, ..self.clone() }
     }
 
     /// The content of etcd's configuration file, if there is one.
     pub fn config_text(&self) -> Option<&str> {
-        self.config.as_ref().map(ConfigFile::text)
+        self.server.config.as_ref().map(ConfigFile::text)
     }
 
     /// What that file says, if it exists and can be parsed. `None` does not mean that etcd has never run here:
     /// `config` says that.
     pub fn valid_config(&self) -> Option<&OnDisk> {
-        self.config.as_ref()?.parsed().ok()
+        self.server.config.as_ref()?.parsed().ok()
     }
 
-    /// The same, unless the file was emptied or cut short before it says where etcd listens.
+    /// What that file says, unless it was emptied or cut short before it says where etcd listens.
     pub fn whole_config(&self) -> Option<&OnDisk> {
         self.valid_config().filter(|file| !file.listen_client_urls.is_empty())
     }
@@ -246,11 +286,11 @@ impl Host {
     /// The setting that no longer says where the data is, if no running server shows that either. `place` is
     /// then a guess, and may hold an old copy. The charm has written the file by the time it records a cluster.
     pub fn lost_setting(&self) -> Option<&'static str> {
-        self.owner.as_ref()?.cluster.filter(|_| self.runs_in.is_none())?;
-        match &self.config {
+        self.disk.owner.as_ref()?.cluster.filter(|_| self.disk.runs_in.is_none())?;
+        match &self.server.config {
             Some(file) => file.lost_setting(),
             // Removing the snap deletes the file together with what is in the usual place.
-            None => (self.root_data != Data::Empty).then_some("data-dir"),
+            None => (self.disk.root_data != Data::Empty).then_some("data-dir"),
         }
     }
 }

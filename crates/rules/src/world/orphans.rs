@@ -11,7 +11,7 @@ pub const OUT_OF_REACH_S: u64 = 15;
 /// Whether the leader may remove this member because its unit is gone. If unhealthy members prevent that, the
 /// status says so.
 pub fn may_retire(w: &World, member: MemberId) -> bool {
-    let may_act = w.leads() && w.host.restore.is_none() && w.etcd.permission == Permission::Granted;
+    let may_act = w.leads() && w.host.member.restore.is_none() && w.etcd.permission == Permission::Granted;
     let members = w.members().unwrap_or_default();
     let found = members.iter().find(|one| one.id == member);
     may_act

@@ -5,7 +5,7 @@ use super::{Owner, World};
 impl World {
     /// The record on the machine's own disk, if it is this unit's.
     pub fn own_claim(&self) -> Option<&Owner> {
-        self.host.owner.as_ref().filter(|owner| self.is_mine(owner))
+        self.host.disk.owner.as_ref().filter(|owner| self.is_mine(owner))
     }
 
     /// Juju never gives the same peer relation to another application, even one with the same name. Juju 3.4
@@ -17,6 +17,6 @@ impl World {
 
     /// The machine belonged to another unit, and so do the marks of operations that it left unfinished.
     pub fn had_another_owner(&self) -> bool {
-        self.host.owner.is_some() && self.own_claim().is_none()
+        self.host.disk.owner.is_some() && self.own_claim().is_none()
     }
 }

@@ -46,7 +46,7 @@ mod tests {
     fn with(quota: i64, database_bytes: Option<u64>) -> World {
         let mut w = settled(0, &three());
         let file = w.host.config_text().unwrap().replace("bytes: 0", &format!("bytes: {quota}"));
-        (w.host.config, w.etcd.largest_database_bytes) = (Some(ConfigFile::new(file)), database_bytes);
+        (w.host.server.config, w.etcd.largest_database_bytes) = (Some(ConfigFile::new(file)), database_bytes);
         w
     }
 
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_new_member_gets_the_quota_of_the_others() {
         let mut w = with(0, Some(9_000_000));
-        w.host.config = None;
+        w.host.server.config = None;
         w.peers.units.values_mut().for_each(|peer| peer.record.quota = Some(4 << 30));
         assert_eq!([8192, 6_000_000, 1 << 30].map(|option| wanted(&w, option)), [4 << 30, 4 << 30, 1 << 30]);
         w.peers.units.clear();

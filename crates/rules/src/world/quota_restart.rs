@@ -8,7 +8,7 @@ use crate::etcd::quota_bytes;
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
 /// published value.
 pub fn quota(w: &World) -> Option<i64> {
-    if w.host.restart_due.is_some() {
+    if w.host.server.restart_due.is_some() {
         return w.own_record().quota;
     }
     Some(w.host.valid_config()?.quota_backend_bytes)
@@ -24,7 +24,7 @@ pub fn why_not_without_lock(w: &World) -> Option<String> {
         (None, Some(_)) => true,
         (_, None) => false,
     };
-    if w.host.restart_due.is_none() || !is_raised(w.own_record().quota) {
+    if w.host.server.restart_due.is_none() || !is_raised(w.own_record().quota) {
         let why = "the database is full: run the action maintain, or raise quota_backend_bytes";
         return Some(why.to_owned());
     }
@@ -47,7 +47,7 @@ mod tests {
     fn told(number: u32, published: Option<i64>, wanted: i64) -> World {
         let mut w = settled(number, &three());
         w.options.as_mut().unwrap().quota_backend_bytes = wanted;
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         if let Some(published) = published {
             w.peers.own.insert("quota-backend-bytes".to_owned(), published.to_string());
         }
@@ -88,7 +88,7 @@ mod tests {
         assert!(is_refused(&told(0, Some(4 << 30), 1 << 30)), "a smaller quota does not help");
         assert!(is_refused(&told(0, Some(4 << 30), 0)), "the default is 2 GiB");
         let mut w = told(0, Some(0), 4 << 30);
-        w.host.restart_due = None;
+        w.host.server.restart_due = None;
         assert!(is_refused(&w));
     }
 
@@ -96,7 +96,7 @@ mod tests {
     fn the_published_quota_is_the_servers_and_not_the_files() {
         let mut w = told(0, Some(7), 4 << 30);
         assert_eq!(quota(&w), Some(7));
-        w.host.restart_due = None;
+        w.host.server.restart_due = None;
         assert_eq!(quota(&w), Some(0));
     }
 }

@@ -65,7 +65,7 @@ pub fn own(peers: &Peers, host: &Host) -> Option<RecoveryMark> {
 
 /// What was recovered here, as long as its journal exists.
 pub fn recovered(host: &Host) -> Option<RecoveryMark> {
-    host.recovery.as_ref().filter(|one| !one.is_half_done()).map(|one| one.mark.clone())
+    host.member.recovery.as_ref().filter(|one| !one.is_half_done()).map(|one| one.mark.clone())
 }
 
 /// A later recovery has replaced this unit's member, as far as its data and databag identify it.
@@ -75,10 +75,11 @@ pub fn may_predate_recovery(peers: &Peers, host: &Host) -> bool {
     // Units of the earlier charm publish only an address.
     let has_voted = UnitRecord::read(&peers.own).address.is_some();
     let replaces = |later: &RecoveryMark| member.map_or(has_voted, |id| later.replaces.contains(&id));
-    host.data != Data::Empty && newest(peers, host).iter().any(|one| one.number > number && replaces(one))
+    host.disk.data != Data::Empty
+        && newest(peers, host).iter().any(|one| one.number > number && replaces(one))
 }
 
 /// This unit's member, according to its data or else its databag.
 pub fn member_id(peers: &Peers, host: &Host) -> Option<MemberId> {
-    host.identity.map(|identity| identity.member).or(UnitRecord::read(&peers.own).member)
+    host.member.identity.map(|identity| identity.member).or(UnitRecord::read(&peers.own).member)
 }

@@ -108,7 +108,7 @@ fn is_cut_off(w: &World, own: MemberId) -> bool {
     let has_moved = registered.map(|url| host_of(url)).any(|host| !w.addresses.all.contains(host));
     let trusted = UnitTrust::read(&w.peers.own).trusted;
     let has_stale_trust = trusted.is_some()
-        && trusted != w.host.certificates.as_ref().map(|certificates| certificates.trusted.clone());
+        && trusted != w.host.tls.certificates.as_ref().map(|certificates| certificates.trusted.clone());
     has_moved || has_stale_trust
 }
 

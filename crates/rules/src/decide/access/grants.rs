@@ -23,7 +23,7 @@ pub(crate) const SHARED: &str = "shared";
 /// The access list as it should be now: the one in the databag, to which the leader adds what has begun or ended since.
 pub fn current(w: &World) -> AccessList {
     let mut access = w.peers.access.clone();
-    if let Some(draft) = w.host.port_trust.record.draft.as_ref().filter(|_| takes_draft(w)) {
+    if let Some(draft) = w.host.tls.port_trust.record.draft.as_ref().filter(|_| takes_draft(w)) {
         if access.authorities.is_none() {
             access.is_in_use = !draft.server_ca.contains(&Anchor::ServerCaForMembers);
             access.has_own_clients = !draft.server_ca.contains(&Anchor::ServerCaForClients);
@@ -33,7 +33,7 @@ pub fn current(w: &World) -> AccessList {
     if access.authorities.is_none() || !w.writes_for_application() {
         return access;
     }
-    access.is_in_use |= w.host.port_trust.member.as_ref().is_some_and(|own| generation(own).is_some());
+    access.is_in_use |= w.host.tls.port_trust.member.as_ref().is_some_and(|own| generation(own).is_some());
     access.is_closing &= !trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients);
     if let Ok(options) = &w.options {
         let is_own = options.access.is_own.unwrap_or(access.has_own_clients && !access.is_closing);
@@ -49,7 +49,7 @@ pub fn current(w: &World) -> AccessList {
     end_earlier_grants(w, &mut access);
     users::record(w, &mut access);
     // This unit may have restarted for an epoch whose hook Juju has discarded.
-    access.epoch = access.epoch.max(w.host.port_trust.record.epoch);
+    access.epoch = access.epoch.max(w.host.tls.port_trust.record.epoch);
     access
 }
 
@@ -67,14 +67,14 @@ pub(super) fn wants_authorities(w: &World, access: &AccessList) -> bool {
 pub(super) fn takes_draft(w: &World) -> bool {
     let is_good = |ca: &Pair| PairState::of(&ca.certificate, w.now_s) == PairState::Good;
     let has_draft =
-        w.host.port_trust.record.draft.as_ref().is_some_and(|draft| is_good(&draft.authorities.members));
+        w.host.tls.port_trust.record.draft.as_ref().is_some_and(|draft| is_good(&draft.authorities.members));
     has_draft && w.writes_for_application() && wants_authorities(w, &w.peers.access)
 }
 
 /// The common name for the shared pair. It is that of the server CA's shared pair, since etcd's users and roles may
 /// know that name.
 fn shared_name(w: &World) -> String {
-    let signed = w.host.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
+    let signed = w.host.tls.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
     signed.and_then(|leaf| leaf.common_name).unwrap_or_else(|| SHARED_NAME.to_owned())
 }
 

@@ -58,7 +58,7 @@ fn published(w: &World, one: &Related) -> Option<Certificate> {
 ///
 /// Where the condition within a case fails, or no case applies, the relation keeps what it has.
 fn source(w: &World, access: &AccessList, one: &Related) -> Source {
-    let port_trust = &w.host.port_trust;
+    let port_trust = &w.host.tls.port_trust;
     if !port_trust.are_used() {
         return if access.is_in_use { Source::Unchanged } else { Source::ServerCa };
     }
@@ -94,11 +94,11 @@ pub(crate) fn credentials(w: &World, one: &Related) -> Option<(Pair, String)> {
         Source::ServerCa => client_certificates::pair(w, one)?,
         Source::Unchanged => client_certificates::published(w, one)?,
     };
-    let mut ca = w.host.credentials.as_ref()?.ca.clone();
+    let mut ca = w.host.tls.credentials.as_ref()?.ca.clone();
     if one.endpoint == Endpoint::Proxy
         && Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_some())
     {
-        for anchor in &w.host.port_trust.record.trust {
+        for anchor in &w.host.tls.port_trust.record.trust {
             if let Anchor::Own { members, .. } = anchor {
                 ca = format!("{}\n{members}", ca.trim_end());
             }
@@ -119,9 +119,8 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
             Source::Unchanged => published(w, one),
         };
         match leaf.filter(|leaf| generation(leaf).is_some()) {
-            Some(leaf) => {
-                all.extend(w.host.port_trust.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned())
-            }
+            Some(leaf) => all
+                .extend(w.host.tls.port_trust.record.trust.iter().filter(|it| it.has_issued(&leaf)).cloned()),
             None if one.endpoint == Endpoint::Proxy => all.extend(Anchor::SERVER_CA),
             None => all.extend([Anchor::ServerCaForClients]),
         }
@@ -136,7 +135,7 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
     // An earlier charm has not said what it has handed out.
     let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
     if w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::takes_credentials)) {
-        let unknown = w.host.port_trust.record.trust.iter().filter(|_| !before.are_known());
+        let unknown = w.host.tls.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
     // A CA that the access list keeps trusted anyway needs no delay.
@@ -179,7 +178,7 @@ pub(super) fn proxy_delays_switch(w: &World, access: &AccessList, goal: &Anchor)
 /// also counts those of earlier grants.
 pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
     let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
-    let own = still_in_use(w, access).1.filter(|_| w.host.port_trust.are_used());
+    let own = still_in_use(w, access).1.filter(|_| w.host.tls.port_trust.are_used());
     earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 

@@ -44,7 +44,7 @@ fn signatures(access: &AccessList) -> Vec<LastStep> {
 
 /// A step for each answerable request of this relation whose secrets are missing or outdated.
 fn answers(w: &World, access: &AccessList, one: &Related) -> Option<Vec<LastStep>> {
-    let (urls, ca) = (client_urls(w, one)?, &w.host.credentials.as_ref()?.ca);
+    let (urls, ca) = (client_urls(w, one)?, &w.host.tls.credentials.as_ref()?.ca);
     let step = |key: String| {
         let grant = access.grants.get(&key)?;
         let contents = etcd_client::secrets(&grant.name, &urls, ca);

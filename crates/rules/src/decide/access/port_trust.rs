@@ -19,8 +19,9 @@ use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
 /// this charm, and nothing may hold up a revocation. So this rule comes before any rule that can end the hook.
 pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
-    let port_trust = &w.host.port_trust;
-    if !port_trust.are_used() || w.host.credentials.is_none() || w.host.pending_upgrade.is_some() {
+    let port_trust = &w.host.tls.port_trust;
+    if !port_trust.are_used() || w.host.tls.credentials.is_none() || w.host.software.pending_upgrade.is_some()
+    {
         return None;
     }
     let serials = revoked_serials(w, &grants::current(w));
@@ -40,11 +41,12 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
     if !grants::wants_authorities(w, &access) {
         return None;
     }
-    let is_new =
-        !w.was_started() && (w.host.data == Data::Empty || w.storage.is_some()) && w.host.restore.is_none();
+    let is_new = !w.was_started()
+        && (w.host.disk.data == Data::Empty || w.storage.is_some())
+        && w.host.member.restore.is_none();
     let needs = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.needed);
     let known: Trust =
-        needs.chain(w.host.port_trust.record.trust.iter().filter(|_| !is_new)).cloned().collect();
+        needs.chain(w.host.tls.port_trust.record.trust.iter().filter(|_| !is_new)).cloned().collect();
     let is_timely = server_certificate(w).is_some_and(|server| server.is_valid(tls::seconds(w.now_s)));
     let is_well =
         w.own_voter().is_some() && w.members().is_some() && w.etcd.permission == Permission::Granted;
@@ -60,14 +62,14 @@ pub(crate) fn make_authorities(w: &World) -> Option<Next> {
 
 /// This unit's server certificate.
 fn server_certificate(w: &World) -> Option<Certificate> {
-    Certificate::leaf(&w.host.credentials.as_ref()?.server_certificate)
+    Certificate::leaf(&w.host.tls.credentials.as_ref()?.server_certificate)
 }
 
 /// Writes the port trust if its files, its record or this unit's certificates are not what they should be. A running
 /// server is marked for a restart if a trust file or the epoch changes.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let (port_trust, signed, server) =
-        (&w.host.port_trust, w.host.credentials.as_ref()?, server_certificate(w)?);
+        (&w.host.tls.port_trust, w.host.tls.credentials.as_ref()?, server_certificate(w)?);
     let access = grants::current(w);
     if trust::current_generation(w, &access).is_none() && !port_trust.are_used() {
         return None;
@@ -86,7 +88,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         return None;
     }
     let restart = (files != port_trust.files || record.epoch != port_trust.record.epoch)
-        && !w.host.service.is_stopped();
+        && !w.host.server.service.is_stopped();
     Next::unless_failed(
         w,
         Step::WritePortTrust(Box::new(PortTrustChange { record, files, identity, restart })),
@@ -97,15 +99,15 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 fn own_member_certificate(w: &World) -> Option<&Certificate> {
     let is_own =
         |leaf: &&Certificate| generation(leaf).is_some() && leaf.serial == w.unit_serial(w.unit.number());
-    w.host.port_trust.member.as_ref().filter(is_own)
+    w.host.tls.port_trust.member.as_ref().filter(is_own)
 }
 
 /// Whether nothing depends on the port trust files yet: this unit has no certificate of its own from a member CA, and
 /// the files do not exist, are an earlier unit's, or have not been used by any server.
 fn is_fresh(w: &World) -> bool {
-    let is_others = w.host.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
-    let is_unused = w.host.data == Data::Empty && w.host.service.is_stopped();
-    own_member_certificate(w).is_none() && (!w.host.port_trust.are_used() || is_others || is_unused)
+    let is_others = w.host.tls.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
+    let is_unused = w.host.disk.data == Data::Empty && w.host.server.service.is_stopped();
+    own_member_certificate(w).is_none() && (!w.host.tls.port_trust.are_used() || is_others || is_unused)
 }
 
 /// The certificates that this unit has to write for itself, as a member and as a client; `None` if it keeps what it
@@ -126,7 +128,7 @@ fn is_fresh(w: &World) -> bool {
 /// - Its member certificate is of the goal, but has other names than its server certificate.
 /// - Its member certificate is of another generation, and either is not valid now or the switch is safe.
 fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<Identity> {
-    let (port_trust, goal) = (&w.host.port_trust, trust::current_generation(w, access));
+    let (port_trust, goal) = (&w.host.tls.port_trust, trust::current_generation(w, access));
     let may_switch = |goal: &&Authorities| {
         trust::is_everywhere(w, &goal.anchor()) && !handed::proxy_delays_switch(w, access, &goal.anchor())
     };
@@ -137,7 +139,7 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
         let starts = |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
         let is_copy = port_trust.member.as_ref() == Some(server)
-            && port_trust.client == w.host.credentials.as_ref().map(|it| it.shared());
+            && port_trust.client == w.host.tls.credentials.as_ref().map(|it| it.shared());
         // Without the CAs' keys, only a copy of the server certificate could replace a lost member certificate, and the
         // other members may not trust the server CA.
         let copies = !is_copy && (goal.is_some() || !is_lost);
@@ -164,7 +166,7 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let mut all = handed::still_in_use(w, access).0;
     all.extend(trust::current_generation(w, access).map(Authorities::anchor));
     let is_of_server_ca = identity
-        .map_or(own_member_certificate(w).is_none() && w.host.port_trust.member.is_some(), |it| {
+        .map_or(own_member_certificate(w).is_none() && w.host.tls.port_trust.member.is_some(), |it| {
             *it == Identity::Copied
         });
     if is_of_server_ca {
@@ -182,7 +184,7 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
     let leaves: Vec<Certificate> = people.chain(own_member_certificate(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));
-    all.extend(w.host.port_trust.record.trust.iter().filter(has_issued).cloned());
+    all.extend(w.host.tls.port_trust.record.trust.iter().filter(has_issued).cloned());
     all
 }
 
@@ -198,9 +200,9 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
     );
     let is_certain = w.own_voter().is_some() && rotation::who_needs_more(w, &all).is_none();
     let may_drop = is_certain && identity.is_none() && trust::current_generation(w, access).is_some();
-    let begins = is_fresh(w) && w.host.service.is_stopped();
+    let begins = is_fresh(w) && w.host.server.service.is_stopped();
     if !may_drop && !begins {
-        all.extend(w.host.port_trust.record.trust.iter().cloned());
+        all.extend(w.host.tls.port_trust.record.trust.iter().cloned());
     }
     all.retain(|anchor| !matches!(anchor, Anchor::Single(_)) || access.authorities.is_none());
     let requests = access.grants.values().filter(|grant| grant.holder == Holder::EtcdClient);
@@ -217,13 +219,14 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
 /// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
 /// unit's certificates, and of the certificates issued for current grants, are never listed.
 fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
-    let mut all = &access.revoked | &(&w.host.port_trust.record.revoked - &access.withdrawn);
+    let mut all = &access.revoked | &(&w.host.tls.port_trust.record.revoked - &access.withdrawn);
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
     all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
     if all.is_empty() {
         return all;
     }
-    let signed = w.host.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
+    let signed =
+        w.host.tls.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
     let issued = access.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);
@@ -235,14 +238,14 @@ fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
 
 /// What this unit publishes about its port trust in its peer databag; `None` until it uses port trust.
 pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
-    if !w.host.port_trust.are_used() {
+    if !w.host.tls.port_trust.are_used() {
         return None;
     }
     let access = grants::current(w);
     let (handed, delay) = handed::still_in_use(w, &access);
     Some(UnitPortTrust {
         trusted: trust::trusted_by_own_server(w),
-        is_restart_due: w.host.restart_due.is_some(),
+        is_restart_due: w.host.server.restart_due.is_some(),
         dropping: trust::dropping(w),
         needed: needs(w, &access, None),
         handed,

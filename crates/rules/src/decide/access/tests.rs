@@ -93,14 +93,15 @@ fn a_removed_relation_is_refused_for_good_and_an_unreadable_one_is_not() {
 fn a_new_unit_starts_with_what_the_cluster_uses() {
     let mut cluster = Cluster::own(3);
     let mut w = cluster.world(2).clone();
-    let used = w.host.port_trust.record.trust.clone();
-    (w.host.port_trust, w.host.data, w.host.service) = (PortTrust::default(), Data::Empty, Service::Stopped);
+    let used = w.host.tls.port_trust.record.trust.clone();
+    (w.host.tls.port_trust, w.host.disk.data, w.host.server.service) =
+        (PortTrust::default(), Data::Empty, Service::Stopped);
     w.peers.own.clear();
     w.related.clear();
     let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
     let own = Identity::Own(w.peers.access.authorities.clone().unwrap());
     assert_eq!((&change.record.trust, change.identity), (&used, Some(own)));
-    w.host.port_trust.record = change.record;
+    w.host.tls.port_trust.record = change.record;
     assert_eq!(port_trust::update_revocation_list(&w), Some(Next::Do(Step::WriteRevoked(BTreeSet::new()))));
 }
 
@@ -186,9 +187,9 @@ fn a_renewed_certificate_of_a_consumer_leaves_the_one_before_its_time() {
 #[test]
 fn the_server_certificate_is_trusted_only_for_the_gateway_of_3_4() {
     let mut w = Cluster::own(1).world(0).clone();
-    let server = w.host.credentials.as_ref().unwrap().server_certificate.clone();
-    assert!(w.host.port_trust.files[1].contains(&server));
-    w.host.snap =
+    let server = w.host.tls.credentials.as_ref().unwrap().server_certificate.clone();
+    assert!(w.host.tls.port_trust.files[1].contains(&server));
+    w.host.software.snap =
         Reading::Known(Some(crate::host::Installed { revision: "x2".into(), version: "3.5.21".into() }));
     let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
     assert!(change.restart && !change.files[1].contains(&server));

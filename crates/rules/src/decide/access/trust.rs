@@ -17,9 +17,10 @@ pub(crate) fn current_generation<'a>(w: &World, access: &'a AccessList) -> Optio
 /// What this unit's server trusts and will go on trusting. A server that has not loaded the current files yet counts as
 /// trusting only what is in them and was also trusted before.
 pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
-    let (host, written) = (&w.host, &w.host.port_trust.record.trust);
-    let names_them = host.config_text().map_or(host.service.is_stopped(), |text| text.contains(MEMBER));
-    if names_them && (host.restart_due.is_none() || host.service.is_stopped()) {
+    let (host, written) = (&w.host, &w.host.tls.port_trust.record.trust);
+    let names_them =
+        host.config_text().map_or(host.server.service.is_stopped(), |text| text.contains(MEMBER));
+    if names_them && (host.server.restart_due.is_none() || host.server.service.is_stopped()) {
         return written.clone();
     }
     let before = Some(UnitPortTrust::read(&w.peers.own)).filter(UnitPortTrust::are_known);
@@ -29,7 +30,7 @@ pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
 /// Whether a quorum has confirmed the members, and each is known to trust `anchor`. Units use a generation only from
 /// then on, so the generation of this unit's member certificate counts as trusted even while a member is missing.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
-    let is_used = w.host.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
+    let is_used = w.host.tls.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used
         || (trusted_by_own_server(w).contains(anchor)
             && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
@@ -37,7 +38,13 @@ pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
 
 /// Whether every member admits this certificate from a member CA or a client CA.
 pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
-    w.host.port_trust.record.trust.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
+    w.host
+        .tls
+        .port_trust
+        .record
+        .trust
+        .iter()
+        .any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
 /// Whether `trust` includes a single certificate, as consumers on `etcd-client` send them.
@@ -50,7 +57,7 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
     let has_dropped = |port_trust: &UnitPortTrust| {
         port_trust.are_known() && !port_trust.is_restart_due && !has_singles(&port_trust.trusted)
     };
-    let here = !has_singles(&w.host.port_trust.record.trust) && w.host.restart_due.is_none();
+    let here = !has_singles(&w.host.tls.port_trust.record.trust) && w.host.server.restart_due.is_none();
     here && who_does_not(w, |peer| has_dropped(&peer.port_trust)).is_none()
 }
 
@@ -58,10 +65,10 @@ pub(crate) fn has_no_singles(w: &World) -> bool {
 pub(super) fn dropping(w: &World) -> Trust {
     let before = UnitPortTrust::read(&w.peers.own);
     let is_loaded = |port: &Anchor| before.trusted.contains(port) || before.dropping.contains(port);
-    let is_due = w.host.restart_due.is_some() && !w.host.service.is_stopped();
+    let is_due = w.host.server.restart_due.is_some() && !w.host.server.service.is_stopped();
     Anchor::SERVER_CA
         .into_iter()
-        .filter(|port| is_due && is_loaded(port) && !w.host.port_trust.admits(port))
+        .filter(|port| is_due && is_loaded(port) && !w.host.tls.port_trust.admits(port))
         .collect()
 }
 
@@ -73,7 +80,7 @@ pub(crate) fn is_server_ca_dropped(w: &World, port: &Anchor) -> bool {
         [trusted, dropping, needed].iter().any(|it| it.contains(port))
             || (peer.may_be_member() && needed.is_empty())
     };
-    !w.host.port_trust.admits(port)
+    !w.host.tls.port_trust.admits(port)
         && !dropping(w).contains(port)
         && !w.peers.existing().any(|(_, peer)| may_trust(peer))
 }

@@ -89,7 +89,7 @@ fn wanted_prefixes(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
 
 /// Whether this unit's files have a single certificate, or its server may still trust one.
 fn trusts_singles(w: &World) -> bool {
-    trust::has_singles(&w.host.port_trust.record.trust)
+    trust::has_singles(&w.host.tls.port_trust.record.trust)
         || trust::has_singles(&UnitPortTrust::read(&w.peers.own).trusted)
 }
 

@@ -41,8 +41,8 @@ pub(crate) fn rotation_blocker(w: &World) -> Option<Reason> {
 
 /// What this unit publishes. A server that has not been restarted yet trusts what it did before.
 pub(crate) fn own(w: &World) -> UnitTrust {
-    let Some(certificates) = &w.host.certificates else { return UnitTrust::default() };
-    let is_loaded = w.host.restart_due.is_none();
+    let Some(certificates) = &w.host.tls.certificates else { return UnitTrust::default() };
+    let is_loaded = w.host.server.restart_due.is_none();
     UnitTrust { trusted: is_loaded.then(|| certificates.trusted.clone()), needed: Some(own_needs(w)) }
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn needed(w: &World) -> Bundle {
 }
 
 fn own_needs(w: &World) -> Bundle {
-    let used = w.host.certificates.as_ref().map(|own| own.issuers.clone()).unwrap_or_default();
+    let used = w.host.tls.certificates.as_ref().map(|own| own.issuers.clone()).unwrap_or_default();
     used.union(&offered(w).map(|(_, authorities)| authorities).unwrap_or_default()).sorted()
 }
 
@@ -68,7 +68,7 @@ fn earlier(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
 
 /// What this unit has to do for a change of the authority.
 fn movement(w: &World) -> Option<Next> {
-    let (old, certificates) = (w.host.credentials.as_ref()?, w.host.certificates.as_ref()?);
+    let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
     let offer = offered(w);
     let needed = needed(w);
     let all = certificates.trusted.union(&needed).sorted();
@@ -80,7 +80,7 @@ fn movement(w: &World) -> Option<Next> {
             return write(new, &certificates.trusted);
         }
         // This server has never run.
-        if w.host.data == Data::Empty && w.host.service.is_stopped() {
+        if w.host.disk.data == Data::Empty && w.host.server.service.is_stopped() {
             return write(new, &needed);
         }
         // If the files cannot be written, stopping the server does not help.
@@ -91,7 +91,7 @@ fn movement(w: &World) -> Option<Next> {
     if !certificates.trusted.contains_all(&needed) {
         return trust(w, &all);
     }
-    if w.host.restart_due.is_some() {
+    if w.host.server.restart_due.is_some() {
         return None;
     }
     match (differs, &offer) {
@@ -107,7 +107,7 @@ fn movement(w: &World) -> Option<Next> {
 /// certificate has expired, which all units share, the members still accept each other: they keep their
 /// server certificates for now, and stop one after the other.
 fn replace_useless(w: &World, (new, authorities): &Offer<'_>, all: &Bundle) -> Option<Next> {
-    let old = w.host.credentials.as_ref()?;
+    let old = w.host.tls.credentials.as_ref()?;
     let serves =
         tls::why_not_usable(&old.server_certificate, &old.server_key, &old.ca, &[], w.now_s).is_none();
     if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && !trusts(peer, authorities)) {
@@ -119,14 +119,14 @@ fn replace_useless(w: &World, (new, authorities): &Offer<'_>, all: &Bundle) -> O
         server_key: server.server_key.clone(),
         ..(*new).clone()
     };
-    if w.host.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }
+    if w.host.server.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }
 }
 
 /// Whether it is certain that no unit trusts or needs any of these CAs any more.
 pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
-    let Some(certificates) = &w.host.certificates else { return false };
+    let Some(certificates) = &w.host.tls.certificates else { return false };
     let is_free = |all: &Bundle| !authorities.certificates().iter().any(|one| all.contains(one));
-    let own = w.host.restart_due.is_none() && is_free(&certificates.trusted) && is_free(&needed(w));
+    let own = w.host.server.restart_due.is_none() && is_free(&certificates.trusted) && is_free(&needed(w));
     own && who_does_not(w, |peer| peer.trust.trusted.as_ref().is_some_and(is_free)).is_none()
 }
 
@@ -152,7 +152,7 @@ fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> 
 /// The round that comes next on this unit, if the authority changes, and whether all other units are ready for
 /// it. A unit tells its clients in the same hook as its peers.
 fn round<'a>(w: &'a World, (new, authorities): &'a Offer<'_>) -> Option<(Round<'a>, bool)> {
-    let (old, certificates) = (w.host.credentials.as_ref()?, w.host.certificates.as_ref()?);
+    let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
     if !certificates.trusted.contains_all(authorities) {
         return None;
     }
@@ -209,8 +209,8 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
     // Once both ports have left the server CA, only clients read this file.
-    let restart =
-        !w.host.service.is_stopped() && Anchor::SERVER_CA.iter().any(|it| w.host.port_trust.admits(it));
+    let restart = !w.host.server.service.is_stopped()
+        && Anchor::SERVER_CA.iter().any(|it| w.host.tls.port_trust.admits(it));
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

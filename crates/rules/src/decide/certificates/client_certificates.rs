@@ -25,7 +25,7 @@ use crate::world::{AuthorityReply, Related, World};
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
 /// long as that condition holds for it.
 pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
-    let shared = w.host.credentials.as_ref()?;
+    let shared = w.host.tls.credentials.as_ref()?;
     let for_all = Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() };
     if w.inherited_relations().contains(&one.relation.tag()) {
         return Some(for_all);
@@ -58,7 +58,9 @@ pub(crate) fn published(w: &World, one: &Related) -> Option<Pair> {
 /// so the CA of this unit's own certificates is trusted everywhere. A pair overdue for renewal counts as
 /// expired early if the shared one is still good.
 fn serves(w: &World, pair: &Pair) -> bool {
-    let (Some(own), Some(certificates)) = (&w.host.credentials, &w.host.certificates) else { return false };
+    let (Some(own), Some(certificates)) = (&w.host.tls.credentials, &w.host.tls.certificates) else {
+        return false;
+    };
     let authorities = tls::issuers(&own.client_certificate, &certificates.trusted);
     let ends_s = |pem: &str| Certificate::leaf(pem).map_or(i64::MIN, |leaf| leaf.not_after_s);
     let is_overdue = PairState::of(&pair.certificate, w.now_s).is_overdue();

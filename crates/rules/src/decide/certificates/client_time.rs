@@ -67,7 +67,7 @@ impl Round<'_> {
     /// If only the client CA signs for clients, their certificates stay.
     pub fn concerns_clients(&self, w: &World) -> bool {
         w.has_clients()
-            && (self.load == Load::Authority || w.host.port_trust.admits(&Anchor::ServerCaForClients))
+            && (self.load == Load::Authority || w.host.tls.port_trust.admits(&Anchor::ServerCaForClients))
     }
 
     /// Juju passes nothing on before a hook ends.

@@ -40,7 +40,7 @@ pub struct Issue {
 pub(crate) fn next(w: &World) -> Option<Step> {
     let leads = w.leads();
     let record = &w.peers.authority;
-    if let Some(draft) = &w.host.draft
+    if let Some(draft) = &w.host.tls.draft
         && !(w.authority.is_internal() && leads && record.is_replaced_by(draft, w.now_s))
         && w.peers.relation.is_some()
     {
@@ -51,7 +51,7 @@ pub(crate) fn next(w: &World) -> Option<Step> {
         return None;
     }
     let tag = &w.authority.request.as_ref()?.tag;
-    let current = record.with(w.host.draft.as_ref().filter(|_| leads), w.now_s);
+    let current = record.with(w.host.tls.draft.as_ref().filter(|_| leads), w.now_s);
     let certificate = |own: &OwnRequest| {
         let signed_here = own.certificate.as_ref().filter(|pem| current.has_signed(pem, &own.request));
         signed_here.or_else(|| current.certificate_for(tag, &own.request)).cloned()
@@ -59,7 +59,7 @@ pub(crate) fn next(w: &World) -> Option<Step> {
     if let Some(make) = own_request::make(w, KeyKind::Ecdsa, certificate) {
         return Some(make);
     }
-    let certificate = w.host.request.as_ref().and_then(certificate);
+    let certificate = w.host.tls.request.as_ref().and_then(certificate);
     if leads && current.wants_authority(w.now_s) {
         return Some(Step::MakeAuthority);
     }
@@ -77,7 +77,7 @@ fn may_have_no_signer(w: &World) -> bool {
 /// Right after a boot, certificates in use seem to be from the future. New ones would have expired by the
 /// time the clock is right.
 fn is_clock_behind(w: &World) -> bool {
-    let Some(own) = w.host.credentials.as_ref().filter(|_| w.machine_up_s < CLOCK_IS_SET_BY_S) else {
+    let Some(own) = w.host.tls.credentials.as_ref().filter(|_| w.machine_up_s < CLOCK_IS_SET_BY_S) else {
         return false;
     };
     let is_early = |pem: &String| PairState::of(pem, w.now_s) == PairState::Early;
@@ -90,7 +90,7 @@ pub fn to_issue(w: &World) -> Option<Issue> {
         return None;
     }
     let old = &w.peers.authority;
-    let mut record = old.with(w.host.draft.as_ref(), w.now_s);
+    let mut record = old.with(w.host.tls.draft.as_ref(), w.now_s);
     record.certificate.as_ref()?;
     let is_new = record.certificate != old.certificate;
     // If a leader's clock was wrong when it signed, its certificates are signed again.
@@ -172,7 +172,7 @@ mod tests {
     fn internal(leadership: Leadership) -> World {
         let mut w = ready(0);
         w.leadership = leadership;
-        w.host.credentials = None;
+        w.host.tls.credentials = None;
         w.authority.kind = CertificateAuthority::Internal;
         w.authority.relation = None;
         w.authority.request = Some(crate::relations::certificates::Request::new(
@@ -228,14 +228,14 @@ mod tests {
     fn followers_request_certificates_and_the_leader_signs_them() {
         let mut w = internal(Leadership::Follower);
         assert!(matches!(next(&w), Some(Step::MakeRequest { .. })));
-        w.host.request = Some(own(&w));
+        w.host.tls.request = Some(own(&w));
         assert_eq!(next(&w), None);
         w.leadership = Leadership::Leader;
         assert_eq!(next(&w), Some(Step::MakeAuthority));
-        w.host.draft = Some(draft());
+        w.host.tls.draft = Some(draft());
         assert_eq!(next(&w), Some(Step::SignOwn));
         assert!(to_issue(&w).unwrap().keep, "Juju does not have the key yet");
-        w.peers.authority = w.peers.authority.with(w.host.draft.as_ref(), w.now_s);
+        w.peers.authority = w.peers.authority.with(w.host.tls.draft.as_ref(), w.now_s);
         assert_eq!(next(&w), Some(Step::ForgetDraft));
         assert!(!to_issue(&w).unwrap().keep);
     }
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn a_unit_signs_for_itself_while_another_one_is_leaving() {
         let mut w = internal(Leadership::Follower);
-        w.host.request = Some(own(&w));
+        w.host.tls.request = Some(own(&w));
         w.peers.leaving.insert("etcd/1".parse().unwrap());
         assert_eq!(next(&w), None, "only a leader creates the authority");
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
@@ -296,15 +296,15 @@ mod tests {
     #[test]
     fn nothing_is_replaced_because_a_clock_is_behind_after_a_boot() {
         let mut w = internal(Leadership::Leader);
-        w.host.credentials = Some(credentials());
-        w.host.request = Some(own(&w));
+        w.host.tls.credentials = Some(credentials());
+        w.host.tls.request = Some(own(&w));
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
         w.now_s -= 30 * 86_400;
         assert_eq!(next(&w), Some(Step::MakeAuthority), "the clock was ahead when it was created");
         assert!(to_issue(&w).is_some());
         w.machine_up_s = 60;
         assert_eq!((next(&w), to_issue(&w)), (None, None));
-        w.host.credentials = None;
+        w.host.tls.credentials = None;
         assert!(next(&w).is_some(), "there is nothing to lose");
     }
 

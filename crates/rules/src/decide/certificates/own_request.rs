@@ -16,7 +16,7 @@ pub(crate) fn make(
 ) -> Option<Step> {
     let wanted = w.authority.request.as_ref()?;
     let sans: Vec<String> = wanted.sans.iter().cloned().collect();
-    let is_current = w.host.request.as_ref().is_some_and(|own| {
+    let is_current = w.host.tls.request.as_ref().is_some_and(|own| {
         let asked = tls::asked(&own.request).filter(|asked| asked.is_for(&wanted.common_name, &sans));
         asked.is_some_and(|asked| match certificate(own) {
             Some(pem) => !wants_successor(&pem, own.made_s, w.now_s),

@@ -72,19 +72,19 @@ fn wanted(w: &World) -> BTreeMap<Client, String> {
 
 /// Relations that have ended and for which this unit made a request.
 fn gone(w: &World) -> BTreeSet<String> {
-    let asked = w.host.request.iter().flat_map(|own| own.consumers.keys());
+    let asked = w.host.tls.request.iter().flat_map(|own| own.consumers.keys());
     asked.filter(|tag| w.sees_every_relation() && !w.may_have_client(tag)).cloned().collect()
 }
 
 /// A client pair, and this unit's part in it.
 pub(crate) fn client<'a>(w: &'a World, whose: &Client) -> SharedClient<'a> {
-    let own = w.host.request.as_ref();
+    let own = w.host.tls.request.as_ref();
     SharedClient::new(whose, &w.peers.authority, own, &w.authority.signed, w.leads(), w.now_s)
 }
 
 /// The requests that this unit makes, in PEM.
 pub(crate) fn requests(w: &World) -> Vec<&str> {
-    let own = w.host.request.as_ref().map(|own| own.request.as_str());
+    let own = w.host.tls.request.as_ref().map(|own| own.request.as_str());
     let clients = wanted(w).into_keys().filter_map(|whose| client(w, &whose).request());
     own.into_iter().chain(clients).collect()
 }
@@ -92,7 +92,7 @@ pub(crate) fn requests(w: &World) -> Vec<&str> {
 /// Whose certificate is in use here although the authority, which answers others, has withdrawn it.
 pub(crate) fn withdrawn(w: &World) -> Option<String> {
     let CsrReplies::Said(_) = w.authority.signed else { return None };
-    let (own, files) = (w.host.request.as_ref()?, w.host.credentials.as_ref()?);
+    let (own, files) = (w.host.tls.request.as_ref()?, w.host.tls.credentials.as_ref()?);
     if own.key.trim() == files.server_key.trim() && w.authority.signed.to(&own.request).is_none() {
         return Some("the server".to_owned());
     }
@@ -102,7 +102,7 @@ pub(crate) fn withdrawn(w: &World) -> Option<String> {
 
 /// Which of this unit's requests the authority does not sign, and why.
 pub(crate) fn refused(w: &World) -> Option<String> {
-    let own = w.host.request.as_ref()?;
+    let own = w.host.tls.request.as_ref()?;
     if let Some(why) = w.authority.refusals.of(&own.request) {
         return Some(format!("the certificate request of {}: {why}", w.unit));
     }
@@ -154,7 +154,7 @@ mod tests {
         let own = match step {
             Step::MakeRequest { common_name, sans, key } => {
                 let made = match key {
-                    KeyKind::Rsa => rsa(common_name, sans, w.host.request.as_ref().map(|own| &own.key)),
+                    KeyKind::Rsa => rsa(common_name, sans, w.host.tls.request.as_ref().map(|own| &own.key)),
                     KeyKind::Ecdsa => Request::new(common_name, sans).unwrap(),
                 };
                 OwnRequest {
@@ -162,12 +162,18 @@ mod tests {
                     request: made.csr_pem,
                     certificate: None,
                     made_s: w.now_s,
-                    consumers: w.host.request.as_ref().map(|own| own.consumers.clone()).unwrap_or_default(),
-                    client: w.host.request.as_ref().and_then(|own| own.client.clone()),
+                    consumers: w
+                        .host
+                        .tls
+                        .request
+                        .as_ref()
+                        .map(|own| own.consumers.clone())
+                        .unwrap_or_default(),
+                    client: w.host.tls.request.as_ref().and_then(|own| own.client.clone()),
                 }
             }
             Step::RenewClientRequests { make, forget } => {
-                let mut own = w.host.request.clone().unwrap();
+                let mut own = w.host.tls.request.clone().unwrap();
                 own.consumers.retain(|tag, _| !forget.contains(tag));
                 for (whose, name) in make {
                     let made = rsa(name, &[], own.client(whose).map(|own| &own.key));
@@ -178,7 +184,7 @@ mod tests {
             }
             other => panic!("{other}"),
         };
-        w.host.request = Some(own);
+        w.host.tls.request = Some(own);
     }
 
     /// Creates everything that is due; returns the kinds of the steps.
@@ -284,7 +290,7 @@ mod tests {
     fn ecdsa_keys_give_way_to_rsa_at_once_if_unanswered_and_otherwise_when_due() {
         let mut w = fresh(Leadership::Leader);
         settle(&mut w);
-        let own = w.host.request.as_mut().unwrap();
+        let own = w.host.tls.request.as_mut().unwrap();
         let client = own.client.as_mut().unwrap();
         for (key, request) in [(&mut own.key, &mut own.request), (&mut client.key, &mut client.request)] {
             let asked = tls::asked(request).unwrap();
@@ -339,7 +345,7 @@ mod tests {
         w.peers.authority.consumers.insert("db-7".to_owned(), pair.clone());
         w.related.pop();
         assert_eq!(settle(&mut w), [StepKind::RenewClientRequests], "one is gone");
-        assert_eq!((requests(&w).len(), w.host.request.as_ref().unwrap().consumers.len()), (3, 1));
+        assert_eq!((requests(&w).len(), w.host.tls.request.as_ref().unwrap().consumers.len()), (3, 1));
         // The next leader keeps what is good and requests nothing; this one keeps its requests.
         w.leadership = Leadership::Follower;
         assert_eq!(requests(&w).len(), 3);
@@ -358,12 +364,12 @@ mod tests {
         settle(&mut w);
         answer(&mut w, &authority);
         w.peers.authority.client = shared(&w);
-        w.host.credentials.as_mut().unwrap().server_key = w.host.request.clone().unwrap().key;
+        w.host.tls.credentials.as_mut().unwrap().server_key = w.host.tls.request.clone().unwrap().key;
         assert_eq!(withdrawn(&w), None);
         let all = w.authority.signed.clone();
         w.authority.signed = CsrReplies::Said(vec![]);
         assert_eq!(withdrawn(&w).as_deref(), Some("the server"));
-        w.host.credentials.as_mut().unwrap().server_key = "of another authority".to_owned();
+        w.host.tls.credentials.as_mut().unwrap().server_key = "of another authority".to_owned();
         assert_eq!(withdrawn(&w).as_deref(), Some("the client \"client\""));
         w.authority.signed = CsrReplies::Silent;
         assert_eq!(withdrawn(&w), None, "another authority, which has not answered anyone yet");
@@ -380,12 +386,12 @@ mod tests {
             w.authority.signed = CsrReplies::read(&bag);
         };
         let mut w = fresh(Leadership::Follower);
-        w.host.credentials = None;
+        w.host.tls.credentials = None;
         w.authority.answer = crate::world::AuthorityReply::Nothing;
         while let Some(Next::Do(step)) = next(&w) {
             perform(&mut w, &step);
         }
-        let own = w.host.request.as_ref().unwrap().request.clone();
+        let own = w.host.tls.request.as_ref().unwrap().request.clone();
         let error = json!({"code": 102, "name": "DOMAIN_NOT_ALLOWED", "message": "not that one"});
         refuse(&mut w, json!({"request_errors": [{"csr": own, "error": error}]}));
         let told = crate::decide::rig::worlds::done(crate::decide::next(&w)).to_string();

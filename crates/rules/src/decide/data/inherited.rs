@@ -35,10 +35,10 @@ fn is_replaced(w: &World, leftover: &Leftover) -> bool {
         LeftoverKind::AlarmCheck => {
             !w.host.checks.files.values().any(|text| text.contains("check_etcd-alarms.py"))
         }
-        LeftoverKind::RestartRules => w.host.drop_in.is_some(),
-        LeftoverKind::Mount => w.host.volume.unit.is_some(),
-        LeftoverKind::Aliases => w.host.shell_profile.is_some(),
-        LeftoverKind::Authority => w.host.trusted.is_some() || w.authority.is_internal(),
+        LeftoverKind::RestartRules => w.host.server.drop_in.is_some(),
+        LeftoverKind::Mount => w.host.disk.volume.unit.is_some(),
+        LeftoverKind::Aliases => w.host.tls.shell_profile.is_some(),
+        LeftoverKind::Authority => w.host.tls.trusted.is_some() || w.authority.is_internal(),
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn services_that_restart_etcd_are_removed_before_etcd_is_stopped() {
         let mut w = with(&[LeftoverKind::Kicker, LeftoverKind::Aliases]);
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         assert_eq!(removed(&w), [LeftoverKind::Kicker]);
         w.event = Event::Leaving("stop".into());
         assert_eq!(removed(&w), [LeftoverKind::Kicker]);
@@ -93,7 +93,7 @@ mod tests {
         use LeftoverKind::{AlarmCheck, Aliases, Mount, RestartRules};
         let mut w = with(&[AlarmCheck, RestartRules, Mount, Aliases]);
         assert_eq!(removed(&w), [AlarmCheck, RestartRules, Aliases], "nothing else mounts the storage yet");
-        w.host.volume.unit = Some("[Mount]".into());
+        w.host.disk.volume.unit = Some("[Mount]".into());
         w.host
             .checks
             .files
@@ -114,7 +114,7 @@ mod tests {
     fn the_machine_trusts_the_ca_all_the_time() {
         let mut w = with(&[LeftoverKind::Authority]);
         assert_eq!(removed(&w), [LeftoverKind::Authority]);
-        w.host.trusted = None;
+        w.host.tls.trusted = None;
         w.attempts.failed.insert(StepKind::TrustAuthority, "no space left on device".into());
         assert_eq!(removed(&w), []);
     }

@@ -15,14 +15,14 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_voter().filter(|_| w.host.half_done().is_none())?;
     let is_in_the_way =
         |copy: &&KeptCopy| copy.path.strip_prefix(DATA).is_some_and(|rest| rest.starts_with('/'));
-    let movable = w.host.kept.copies.iter().filter(|copy| copy.is_near).filter(is_in_the_way);
+    let movable = w.host.disk.kept.copies.iter().filter(|copy| copy.is_near).filter(is_in_the_way);
     let paths: Vec<String> = movable.map(|copy| copy.path.clone()).collect();
     if paths.is_empty() { None } else { Next::unless_failed(w, Step::PutAway(paths)) }
 }
 
 /// The status note about them.
 pub(crate) fn note(w: &World) -> Option<Warning> {
-    let kept = &w.host.kept;
+    let kept = &w.host.disk.kept;
     let (mib, percent) = (kept.mib(), kept.percent);
     (percent > REPORTED_ABOVE_PERCENT).then_some(Warning::KeptCopies { mib, percent })
 }
@@ -38,7 +38,7 @@ mod tests {
 
     fn with_copy(path: &str, is_near: bool) -> World {
         let mut w = settled(0, &three());
-        w.host.kept =
+        w.host.disk.kept =
             Kept { copies: vec![KeptCopy { path: path.into(), bytes: 3 << 30, is_near }], percent: 10 };
         w
     }
@@ -52,7 +52,7 @@ mod tests {
         assert!(healthy(&with_copy(COPY, false)), "another disk");
         assert!(healthy(&with_copy("/media/etcd/data/member.removed-1", true)));
         let mut w = with_copy(COPY, true);
-        w.host.restore = Some(Journal {
+        w.host.member.restore = Some(Journal {
             recipients: Vec::new(),
             phase: Phase::Restored,
             kept: COPY.into(),
@@ -68,7 +68,7 @@ mod tests {
     fn large_copies_are_reported() {
         let mut w = with_copy("/var/lib/etcd-charm/kept/member.removed-1", true);
         assert_eq!(done(next(&w)).to_string(), "active Healthy with 3 known peers");
-        w.host.kept.percent = 11;
+        w.host.disk.kept.percent = 11;
         let told = " (copies of earlier data take 3072 MiB, 11% of the disk: run the action remove-old-data)";
         assert!(done(next(&w)).to_string().ends_with(told), "{}", done(next(&w)));
     }

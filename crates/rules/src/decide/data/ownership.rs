@@ -21,17 +21,17 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     // another application's data, unfinished work and server, and that server lists members that are not this
     // application's.
     let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_));
-    let is_at_work = w.host.restore.is_some() || w.host.recovery.is_some();
+    let is_at_work = w.host.member.restore.is_some() || w.host.member.recovery.is_some();
     let has_server = !matches!(w.etcd.own_server, OwnServer::Down);
-    if is_new && (w.host.data != Data::Empty || is_at_work || has_server) {
+    if is_new && (w.host.disk.data != Data::Empty || is_at_work || has_server) {
         return Some(Next::done(MembershipReason::NoPeerRelation));
     }
     let whose = foreign(w)?;
     if w.event.is_leaving() {
         return Some(Next::done(MembershipReason::LeftUnchanged));
     }
-    let (place, data, unit) = (w.host.place.to_string(), w.host.place.data.clone(), w.unit.clone());
-    Some(Next::done(if w.host.service.is_stopped() {
+    let (place, data, unit) = (w.host.disk.place.to_string(), w.host.disk.place.data.clone(), w.unit.clone());
+    Some(Next::done(if w.host.server.service.is_stopped() {
         DataReason::Foreign { place, whose, unit, data }
     } else {
         DataReason::ForeignAndRunning { place, whose, unit, data, service: w.host.service_name() }
@@ -49,9 +49,9 @@ pub(crate) fn claim(w: &World) -> Option<Next> {
 
 /// The record is updated with the cluster that the member belongs to.
 pub(crate) fn record(w: &World) -> Option<Next> {
-    w.peers.relation.as_ref().filter(|_| w.host.restore.is_none())?;
+    w.peers.relation.as_ref().filter(|_| w.host.member.restore.is_none())?;
     let wanted = Owner { cluster: Some(w.own_voter()?.cluster), ..claim_of(w) };
-    if w.host.owner.as_ref() == Some(&wanted) {
+    if w.host.disk.owner.as_ref() == Some(&wanted) {
         return None;
     }
     Next::unless_failed(w, Step::ClaimMachine(wanted))
@@ -60,7 +60,7 @@ pub(crate) fn record(w: &World) -> Option<Next> {
 /// The member whose data is here, if it has voted: the record names its cluster only from then on.
 pub(crate) fn voter(w: &World) -> Option<Identity> {
     let claim = w.own_claim()?;
-    w.host.identity.filter(|found| claim.cluster == Some(found.cluster))
+    w.host.member.identity.filter(|found| claim.cluster == Some(found.cluster))
 }
 
 /// The record for a member whose cluster is not known yet.
@@ -80,12 +80,12 @@ pub(crate) fn is_mine_on_storage(w: &World, owner: &Owner) -> bool {
 
 /// This unit's own restore is under way.
 fn is_restoring(w: &World) -> bool {
-    w.host.restore.is_some() && !w.had_another_owner()
+    w.host.member.restore.is_some() && !w.had_another_owner()
 }
 
 /// The data on the machine's own disk is recorded as this unit's.
 pub(crate) fn is_recorded(w: &World) -> bool {
-    w.host.place.directory() != DataPlace::Storage && w.own_claim().is_some()
+    w.host.disk.place.directory() != DataPlace::Storage && w.own_claim().is_some()
 }
 
 /// Whose data it is, if it is not this unit's.
@@ -94,16 +94,17 @@ pub fn foreign(w: &World) -> Option<String> {
         return Some(called(w, owner, ""));
     }
     // Storage has its own owner file, and restored data is identified by the journal.
-    let is_asked = w.host.place.directory() != DataPlace::Storage && !is_restoring(w) && !w.host.package;
-    let has_data = !matches!(w.host.data, Data::Empty | Data::Unreadable(_));
+    let is_asked =
+        w.host.disk.place.directory() != DataPlace::Storage && !is_restoring(w) && !w.host.software.package;
+    let has_data = !matches!(w.host.disk.data, Data::Empty | Data::Unreadable(_));
     let is_strange = if w.peers.relation.is_some() { !is_own(w) } else { w.had_another_owner() };
     (is_asked && has_data && is_strange).then(|| whose(w))
 }
 
 /// A server that runs on storage was started by whoever has claimed that storage.
 fn runs_on_storage_of(w: &World) -> Option<&Owner> {
-    w.host.runs_in.as_ref().filter(|place| place.directory() == DataPlace::Storage)?;
-    let inside = w.host.volume.mounted.as_ref()?.inside.known()?;
+    w.host.disk.runs_in.as_ref().filter(|place| place.directory() == DataPlace::Storage)?;
+    let inside = w.host.disk.volume.mounted.as_ref()?.inside.known()?;
     inside.owner.as_ref().filter(|owner| !is_mine_on_storage(w, owner))
 }
 
@@ -111,7 +112,7 @@ fn is_own(w: &World) -> bool {
     let (own, agreed) = (w.own_record(), w.peers.cluster.cluster);
     let claim = w.own_claim();
     let known = own.cluster.or(claim.and_then(|claim| claim.cluster));
-    if let Some(found) = w.host.identity.map(|identity| identity.cluster) {
+    if let Some(found) = w.host.member.identity.map(|identity| identity.cluster) {
         let others = w.peers.all().filter_map(|peer| peer.record.cluster);
         // The record names an earlier cluster than the databag if the whole machine was set back.
         let recorded = claim.and_then(|claim| claim.cluster);
@@ -137,8 +138,13 @@ fn has_token(w: &World) -> bool {
 }
 
 fn whose(w: &World) -> String {
-    let of = w.host.identity.map(|identity| format!(" of cluster {}", identity.cluster)).unwrap_or_default();
-    match w.host.owner.as_ref().filter(|owner| !owner.unit.is_empty()) {
+    let of = w
+        .host
+        .member
+        .identity
+        .map(|identity| format!(" of cluster {}", identity.cluster))
+        .unwrap_or_default();
+    match w.host.disk.owner.as_ref().filter(|owner| !owner.unit.is_empty()) {
         Some(owner) => called(w, owner, &of),
         None => format!("a member{of} of another application"),
     }
@@ -172,12 +178,12 @@ mod tests {
     /// A unit of a new application on a machine with data of an earlier application of the same name.
     fn redeployed() -> World {
         let mut w = ready(0);
-        w.host.data = Data::Present;
-        w.host.root_data = Data::Present;
-        w.host.identity = identity(FOREIGN);
+        w.host.disk.data = Data::Present;
+        w.host.disk.root_data = Data::Present;
+        w.host.member.identity = identity(FOREIGN);
         let file = "data-dir: /var/snap/etcd/current\ninitial-cluster-token: earlier\n";
-        w.host.config = Some(ConfigFile::new(file));
-        w.host.owner = Some(Owner {
+        w.host.server.config = Some(ConfigFile::new(file));
+        w.host.disk.owner = Some(Owner {
             unit: "etcd/0".into(),
             model: "m".into(),
             relation: "cluster:7".parse().ok(),
@@ -198,9 +204,9 @@ mod tests {
         assert!(status.message.starts_with(told), "{}", status.message);
         assert!(status.message.contains("juju exec --unit etcd/0 'mv /var/snap/etcd/current/member "));
         let mut w = redeployed();
-        w.host.owner = None;
+        w.host.disk.owner = None;
         assert!(done(next(&w)).message.contains("a member of cluster f0 of another application"));
-        w.host.identity = None;
+        w.host.member.identity = None;
         assert_eq!(done(next(&w)).kind, StatusKind::Blocked, "a log that cannot be read proves nothing");
     }
 
@@ -209,7 +215,7 @@ mod tests {
         let mut w = redeployed();
         w.leadership = Leadership::Leader;
         let own = member(0, false);
-        w.host.service = Service::Running;
+        w.host.server.service = Service::Running;
         w.etcd.own_server =
             OwnServer::Answering(Box::new(crate::etcd::MemberStatus { cluster: FOREIGN, ..status(&own) }));
         w.etcd.membership = Membership::Confirmed(three());
@@ -232,7 +238,7 @@ mod tests {
         let mut w = beside_a_server();
         w.peers.relation = None;
         w.event = Event::Leaving("stop".into());
-        w.host.owner.as_mut().unwrap().unit = "etcd/8".into();
+        w.host.disk.owner.as_mut().unwrap().unit = "etcd/8".into();
         assert_eq!(done(next(&w)).kind, StatusKind::Maintenance);
     }
 
@@ -254,7 +260,7 @@ mod tests {
     fn data_of_this_unit_is_recognized_without_a_record() {
         let adopted = |change: &dyn Fn(&mut World)| {
             let mut w = redeployed();
-            w.host.owner = None;
+            w.host.disk.owner = None;
             change(&mut w);
             foreign(&w).is_none()
         };
@@ -264,18 +270,18 @@ mod tests {
         assert!(adopted(&|w| w.peers.own = said("member-id", "64")));
         assert!(adopted(&|w| w.peers.own = said("db-ingress-address", "10.0.0.1")));
         // It was killed before it could say so.
-        assert!(adopted(&|w| w.host.config = Some(ConfigFile::new("initial-cluster-token: token\n"))));
+        assert!(adopted(&|w| w.host.server.config = Some(ConfigFile::new("initial-cluster-token: token\n"))));
         assert!(adopted(&|w| w.peers.cluster.cluster = Some(FOREIGN)));
         assert!(adopted(&|w| {
             w.peers.units.insert("etcd/1".parse().unwrap(), peer_of(&"etcd/1".parse().unwrap()));
-            w.host.identity = identity(CLUSTER);
+            w.host.member.identity = identity(CLUSTER);
         }));
     }
 
     #[test]
     fn a_disk_from_another_cluster_is_foreign() {
         let mut w = settled(0, &three());
-        w.host.identity = identity(FOREIGN);
+        w.host.member.identity = identity(FOREIGN);
         assert!(foreign(&w).is_some());
         // After a restore the application's databag, or the journal, identifies the cluster.
         w.peers.cluster.cluster = Some(FOREIGN);
@@ -286,7 +292,7 @@ mod tests {
     fn a_member_that_was_joining_one_restored_cluster_makes_way_for_the_next() {
         let mut w = settled(0, &three());
         let (first, second) = (ClusterId(0xa1), ClusterId(0xa2));
-        w.host.identity = identity(first);
+        w.host.member.identity = identity(first);
         w.etcd.own_server = OwnServer::Silent("no answer".into());
         (w.peers.cluster.cluster, w.peers.cluster.replaced) = (Some(second), [CLUSTER, first].into());
         assert_eq!(foreign(&w), None);
@@ -300,11 +306,11 @@ mod tests {
     #[test]
     fn a_server_on_storage_of_another_unit_is_left_alone() {
         let mut w = settled(0, &three());
-        w.host.place = Place::whole(paths::STORAGE_DATA);
-        w.host.runs_in = Some(Place::whole(paths::STORAGE_DATA));
+        w.host.disk.place = Place::whole(paths::STORAGE_DATA);
+        w.host.disk.runs_in = Some(Place::whole(paths::STORAGE_DATA));
         let owner = |unit: &str| Some(Owner { unit: unit.into(), model: "m".into(), ..Owner::default() });
         let mount = |w: &mut World, owner| {
-            w.host.volume.mounted = Some(Mounted {
+            w.host.disk.volume.mounted = Some(Mounted {
                 number: (8, 16),
                 source: "/dev/sdb".into(),
                 inside: Reading::Known(Inside { data: Data::Present, owner }),
@@ -319,12 +325,12 @@ mod tests {
         );
         assert_eq!(publication(&w, "t"), Publication::default());
         // This unit's own storage was never mounted.
-        w.host.volume.unit = Some("[Mount]".into());
+        w.host.disk.volume.unit = Some("[Mount]".into());
         w.event = Event::Detaching("data-storage-detaching".into());
         assert_eq!(why_hook_fails(&w, &reason_of(next(&w))), None);
         mount(&mut w, owner("etcd/0"));
         assert_eq!(foreign(&w), None);
-        w.host.runs_in = None;
+        w.host.disk.runs_in = None;
         mount(&mut w, owner("other/0"));
         assert_eq!(foreign(&w), None, "storage that was given to this unit and is not claimed yet");
     }
@@ -335,13 +341,13 @@ mod tests {
         let mut w = redeployed();
         let restore =
             r#"{"phase": "swapping", "kept": "member.before-restore-1", "old_cluster": null, "token": "t"}"#;
-        w.host.restore = serde_json::from_str(restore).unwrap();
-        w.host.recovery = Some(crate::state::recovery::Recovery::of(
+        w.host.member.restore = serde_json::from_str(restore).unwrap();
+        w.host.member.recovery = Some(crate::state::recovery::Recovery::of(
             std::path::Path::new("member.before-recovery-1"),
             "1 etcd/0".parse().unwrap(),
         ));
         assert!(done(next(&w)).message.contains("holds data of etcd/0 of cluster f0"));
-        (w.host.data, w.host.identity) = (Data::Empty, None);
+        (w.host.disk.data, w.host.member.identity) = (Data::Empty, None);
         assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(_))), "its marks are then set aside");
         w.event = Event::Leaving("stop".into());
         assert_eq!(done(next(&w)).message, "Left the cluster", "before it could claim the machine");
@@ -350,13 +356,13 @@ mod tests {
     #[test]
     fn the_machine_is_claimed_before_it_has_data() {
         let mut w = ready(0);
-        w.host.owner = None;
+        w.host.disk.owner = None;
         assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(Owner { cluster: None, .. }))));
         let mut w = settled(0, &three());
-        w.host.owner = Some(Owner { cluster: None, ..w.host.owner.clone().unwrap() });
+        w.host.disk.owner = Some(Owner { cluster: None, ..w.host.disk.owner.clone().unwrap() });
         assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(Owner { cluster: Some(CLUSTER), .. }))));
-        w.host.place = Place::whole(paths::STORAGE_DATA);
-        w.host.data = Data::Empty;
+        w.host.disk.place = Place::whole(paths::STORAGE_DATA);
+        w.host.disk.data = Data::Empty;
         assert_eq!(foreign(&w), None);
     }
 }

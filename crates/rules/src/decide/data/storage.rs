@@ -47,7 +47,9 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         Ok(step) => step.map(Next::Do),
         Err(why) if needs_it(w) => Some(Next::done(why)),
         // A member whose data was never moved there must not depend on unusable storage.
-        Err(_) if is_set_up(w) && w.host.volume.mounted.is_none() && !w.host.place.is_on_storage() => {
+        Err(_)
+            if is_set_up(w) && w.host.disk.volume.mounted.is_none() && !w.host.disk.place.is_on_storage() =>
+        {
             Next::unless_failed(w, Step::UnmountStorage)
         }
         Err(_) => None,
@@ -61,7 +63,7 @@ pub(crate) fn data(w: &World) -> Option<Next> {
     let is_own = owner.is_some_and(|owner| ownership::is_mine_on_storage(w, owner));
     // The owner file is lost, or the earlier charm wrote none, but etcd's configuration shows that the data
     // is this member's.
-    let is_adopted = owner.is_none() && w.host.config.is_some() && w.host.place.is_on_storage();
+    let is_adopted = owner.is_none() && w.host.server.config.is_some() && w.host.disk.place.is_on_storage();
     if !is_own && !is_adopted && inside.data != Data::Empty {
         return foreign(w, attached, owner.cloned().unwrap_or_default());
     }
@@ -72,22 +74,22 @@ pub(crate) fn data(w: &World) -> Option<Next> {
     if let Some(adopt) = adopt(w, attached) {
         return Some(adopt);
     }
-    if w.host.place.is_on_storage() {
+    if w.host.disk.place.is_on_storage() {
         // Once the server has served from its storage, the old copy is only in the way.
-        let is_in_the_way = serves(w) && w.host.root_data != Data::Empty;
+        let is_in_the_way = serves(w) && w.host.disk.root_data != Data::Empty;
         return record(w, inside).or_else(|| is_in_the_way.then(|| aside(SetAside::ElsewhereNow, DATA)));
     }
     // Left behind by a move that was interrupted.
-    (inside.data != Data::Empty && w.host.data == Data::Present)
+    (inside.data != Data::Empty && w.host.disk.data == Data::Present)
         .then(|| aside(SetAside::Unfinished, paths::STORAGE_DATA))
 }
 
 /// Another unit's storage was attached while this unit was restoring.
 fn exchanged(w: &World) -> Option<Next> {
-    let (_, attached) = (w.host.restore.as_ref()?, w.storage.as_ref()?);
-    let inside = w.host.volume.mounted.as_ref()?.inside.known()?;
+    let (_, attached) = (w.host.member.restore.as_ref()?, w.storage.as_ref()?);
+    let inside = w.host.disk.volume.mounted.as_ref()?.inside.known()?;
     let is_foreign = inside.owner.as_ref().is_some_and(|owner| !ownership::is_mine_on_storage(w, owner));
-    (w.host.place.is_on_storage() && is_foreign && inside.data != Data::Empty)
+    (w.host.disk.place.is_on_storage() && is_foreign && inside.data != Data::Empty)
         .then(|| Next::done(another_device(&attached.id)))
 }
 
@@ -107,14 +109,14 @@ fn adopt(w: &World, attached: &Attached) -> Option<Next> {
 /// A file system with the charm's label, or one that it has adopted.
 fn is_ours(w: &World, content: &Content) -> bool {
     let Content::FileSystem { kind, label, uuid } = content else { return false };
-    (kind == "ext4" && label == STORAGE_LABEL) || w.host.volume.adopted.contains(uuid)
+    (kind == "ext4" && label == STORAGE_LABEL) || w.host.disk.volume.adopted.contains(uuid)
 }
 
 /// A settled member moves its data to the storage, if no other restart is due.
 pub(crate) fn move_to_storage(w: &World) -> Option<Next> {
     let (_, inside) = usable(w)?;
     let failed = w.attempts.failed(StepKind::MoveData).or(w.attempts.failed(StepKind::ClaimStorage));
-    if w.host.place.is_on_storage() || inside.data != Data::Empty || failed.is_some() {
+    if w.host.disk.place.is_on_storage() || inside.data != Data::Empty || failed.is_some() {
         return None;
     }
     move_to(w, paths::STORAGE_DATA)
@@ -137,7 +139,9 @@ pub(crate) fn storage_blocker(w: &World) -> Option<DataReason> {
 pub(crate) fn leave(w: &World) -> Option<Next> {
     match w.attempts.failed(StepKind::UnmountStorage) {
         None => is_set_up(w).then_some(Next::Do(Step::UnmountStorage)),
-        Some(error) => w.host.volume.mounted.as_ref().map(|_| Next::Done(detaching::still_in_use(error))),
+        Some(error) => {
+            w.host.disk.volume.mounted.as_ref().map(|_| Next::Done(detaching::still_in_use(error)))
+        }
     }
 }
 
@@ -151,14 +155,14 @@ pub(crate) fn record_owner(w: &World) -> Option<Next> {
 /// This unit has its data on the storage, and is recorded there as its owner.
 pub(crate) fn is_recorded(w: &World) -> bool {
     let owner = usable(w).and_then(|(_, inside)| inside.owner.as_ref());
-    w.host.place.is_on_storage() && owner.is_some_and(|owner| ownership::is_mine_on_storage(w, owner))
+    w.host.disk.place.is_on_storage() && owner.is_some_and(|owner| ownership::is_mine_on_storage(w, owner))
 }
 
 /// Its data is on attached storage that is not mounted, for example right after a boot.
 pub(crate) fn is_awaited(w: &World) -> bool {
-    let volume = &w.host.volume;
+    let volume = &w.host.disk.volume;
     let is_due = w.storage.is_some() && volume.unit.is_some() && volume.mounted.is_none();
-    is_due && w.host.place.is_on_storage()
+    is_due && w.host.disk.place.is_on_storage()
 }
 
 /// A departing unit mounts it too if its data may be needed.
@@ -169,17 +173,18 @@ pub(crate) fn mount_awaited(w: &World) -> Option<Next> {
 
 /// A unit with its data there, or with none yet, does not start without it. A running one keeps running.
 fn needs_it(w: &World) -> bool {
-    let is_new = w.host.data != Data::Present && w.host.service != Service::Running;
-    w.own_status().is_none() && (w.host.place.is_on_storage() || is_new)
+    let is_new = w.host.disk.data != Data::Present && w.host.server.service != Service::Running;
+    w.own_status().is_none() && (w.host.disk.place.is_on_storage() || is_new)
 }
 
 /// Attached, mounted, guarded and readable.
 fn usable(w: &World) -> Option<(&Attached, &Inside)> {
-    if w.host.restore.is_some() {
+    if w.host.member.restore.is_some() {
         // The data is being replaced in place.
         return None;
     }
-    let (Some(attached), Ok(None), Some(mounted)) = (&w.storage, device(w), &w.host.volume.mounted) else {
+    let (Some(attached), Ok(None), Some(mounted)) = (&w.storage, device(w), &w.host.disk.volume.mounted)
+    else {
         return None;
     };
     Some((attached, mounted.inside.known()?))
@@ -199,7 +204,7 @@ fn device(w: &World) -> Use {
     if let Some(error) = failed {
         return unusable("used", error);
     }
-    match &w.host.volume.mounted {
+    match &w.host.disk.volume.mounted {
         Some(other) if other.number != device.number => {
             Err(DataReason::MountPointTaken { id: id.to_owned(), source: other.source.clone() })
         }
@@ -213,7 +218,7 @@ fn device(w: &World) -> Use {
 
 fn nothing_attached(w: &World) -> Use {
     let is_set_up = is_set_up(w) && w.attempts.failed(StepKind::UnmountStorage).is_none();
-    match (w.host.place.is_on_storage(), &w.host.volume.mounted) {
+    match (w.host.disk.place.is_on_storage(), &w.host.disk.volume.mounted) {
         (true, None) => Err(DataReason::NotAttached { unit: w.unit.clone() }),
         // Left by a hook that could not unmount it and was skipped. Or only its rules are left, which would
         // prevent etcd from starting where its data is.
@@ -226,25 +231,26 @@ fn nothing_attached(w: &World) -> Use {
 fn guarded(w: &World, device: &Device) -> Use {
     let Content::FileSystem { uuid, .. } = &device.content else { return Ok(None) };
     let unit = MountUnit::new(STORAGE).text(UNIT, uuid);
-    let is_done = w.host.volume.unit.as_ref() == Some(&unit) && w.host.volume.rules.as_deref() == Some(RULES);
+    let is_done =
+        w.host.disk.volume.unit.as_ref() == Some(&unit) && w.host.disk.volume.rules.as_deref() == Some(RULES);
     Ok((!is_done).then_some(Step::MountStorage { unit, rules: RULES }))
 }
 
 fn unmounted(w: &World, attached: &Attached, device: &Device) -> Use {
     let id = &attached.id;
-    let expected = w.host.volume.unit.as_deref().and_then(MountUnit::uuid);
+    let expected = w.host.disk.volume.unit.as_deref().and_then(MountUnit::uuid);
     let format = Step::FormatStorage { id: id.clone(), device: device.path.clone() };
     match &device.content {
         Content::FileSystem { uuid, .. }
             if is_ours(w, &device.content) || expected == Some(uuid.as_str()) =>
         {
-            if w.host.place.is_on_storage() && expected.is_some_and(|expected| expected != uuid) {
+            if w.host.disk.place.is_on_storage() && expected.is_some_and(|expected| expected != uuid) {
                 return Err(another_device(id));
             }
             let unit = MountUnit::new(STORAGE).text(UNIT, uuid);
             Ok(Some(Step::MountStorage { unit, rules: RULES }))
         }
-        Content::Blank | Content::Noise | Content::Unrecognized if w.host.place.is_on_storage() => {
+        Content::Blank | Content::Noise | Content::Unrecognized if w.host.disk.place.is_on_storage() => {
             Err(another_device(id))
         }
         content if formatting::is_free(w, id, content) => Ok(Some(format)),
@@ -292,14 +298,14 @@ fn record(w: &World, inside: &Inside) -> Option<Next> {
 
 /// The storage contains data that this unit has not written.
 fn foreign(w: &World, attached: &Attached, owner: Owner) -> Option<Next> {
-    if !w.host.place.is_on_storage() && w.host.data == Data::Present {
+    if !w.host.disk.place.is_on_storage() && w.host.disk.data == Data::Present {
         w.own_status().and(w.members())?;
         return Some(aside(SetAside::OfAnother, paths::STORAGE_DATA));
     }
     let question = || question(w, &attached.id, &owner);
     match &w.etcd.membership {
         // systemd keeps trying to start it there.
-        Membership::Confirmed(_) if !w.host.service.is_stopped() => Some(Next::Do(Step::StopService)),
+        Membership::Confirmed(_) if !w.host.server.service.is_stopped() => Some(Next::Do(Step::StopService)),
         Membership::Confirmed(_) => Some(aside(SetAside::OfAnother, paths::STORAGE_DATA)),
         Membership::Unconfirmed { .. } => Some(Next::Wait(Waiting::Members(question()))),
         Membership::NobodyToAsk if is_turn(w) => Some(if is_last_copy(w, &owner) {

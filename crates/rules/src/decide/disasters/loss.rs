@@ -21,7 +21,7 @@ pub(crate) fn is_own(w: &World) -> bool {
 
 /// There is certainly no data here, and no quorum that could give this unit its data again.
 fn has_none(w: &World) -> bool {
-    w.host.has_no_data() && w.host.service.is_stopped() && w.members().is_none()
+    w.host.has_no_data() && w.host.server.service.is_stopped() && w.members().is_none()
 }
 
 /// Another unit that may have data, and why.
@@ -108,11 +108,11 @@ mod tests {
         }));
         assert!(!spoiled(&|w, other| w.peers.cluster.bootstrap_unit = Some(other)));
         assert!(
-            !spoiled(&|w, _| w.host.place = Place::whole(paths::STORAGE_DATA)),
+            !spoiled(&|w, _| w.host.disk.place = Place::whole(paths::STORAGE_DATA)),
             "its storage is not mounted"
         );
-        assert!(!spoiled(&|w, _| w.host.place = Place::whole("/srv/etcd")));
-        assert!(!spoiled(&|w, _| w.host.snap = Reading::Unknown("no revision is in use".into())));
+        assert!(!spoiled(&|w, _| w.host.disk.place = Place::whole("/srv/etcd")));
+        assert!(!spoiled(&|w, _| w.host.software.snap = Reading::Unknown("no revision is in use".into())));
         assert!(is_total(&lost(1)));
     }
 
@@ -136,7 +136,8 @@ mod tests {
     #[test]
     fn a_voter_that_juju_has_never_heard_of_reports_its_member() {
         let mut w = settled(1, &three());
-        w.host.identity = Some(crate::etcd::Identity { member: member(1, false).id, cluster: CLUSTER });
+        w.host.member.identity =
+            Some(crate::etcd::Identity { member: member(1, false).id, cluster: CLUSTER });
         w.etcd.own_server = crate::world::OwnServer::Silent("it waits for its quorum".into());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         let reported = |w: &World| {
@@ -144,7 +145,7 @@ mod tests {
             all.find_map(|(key, value)| value.filter(|_| key == "member-id"))
         };
         assert_eq!(reported(&w), Some(member(1, false).id.to_string()));
-        w.host.owner.as_mut().unwrap().cluster = None;
+        w.host.disk.owner.as_mut().unwrap().cluster = None;
         assert_eq!(reported(&w), None, "it was still joining");
     }
 

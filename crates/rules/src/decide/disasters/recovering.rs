@@ -14,7 +14,7 @@ use crate::step::{Step, StepKind};
 use crate::world::World;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
-    if let Some(step) = w.host.recovery.as_ref().and_then(|recovery| step(w, recovery)) {
+    if let Some(step) = w.host.member.recovery.as_ref().and_then(|recovery| step(w, recovery)) {
         return go_on(w, step);
     }
     if !recovery_marks::predates_recovery(w) {
@@ -28,13 +28,13 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 /// A departing unit puts its previous data back, unless the recovered member has served already: the others
 /// would never learn of a recovery that it finished now.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
-    let recovery = w.host.recovery.as_ref().filter(|_| !w.had_another_owner())?;
+    let recovery = w.host.member.recovery.as_ref().filter(|_| !w.had_another_owner())?;
     let undo = recovery.is_half_done().then(|| Step::UndoRecovery(recovery.clone()));
     go_on(w, undo.or_else(|| step(w, recovery))?)
 }
 
 fn go_on(w: &World, step: Step) -> Option<Next> {
-    let recovery = w.host.recovery.as_ref()?;
+    let recovery = w.host.member.recovery.as_ref()?;
     match w.attempts.failed(step.kind()) {
         Some(why) => Some(Next::done(HealthReason::RecoveryInterrupted {
             step: step.to_string(),
@@ -85,9 +85,9 @@ mod tests {
     fn cut_off(phase: Phase) -> World {
         let mut w = settled(0, &three());
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = Service::Stopped;
+        w.host.server.service = Service::Stopped;
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
-        w.host.recovery = Some(Recovery {
+        w.host.member.recovery = Some(Recovery {
             premises: Default::default(),
             phase,
             kept: "/var/snap/etcd/current/member.before-recovery-1".into(),
@@ -111,13 +111,14 @@ mod tests {
         let mut w = cut_off(Phase::Recovered);
         assert_eq!(next(&w), Next::Do(Step::StartService), "with its usual configuration");
         let mut served = settled(0, &three()[..1]);
-        served.host.recovery.clone_from(&w.host.recovery);
+        served.host.member.recovery.clone_from(&w.host.member.recovery);
         let told = publication(&served, "t").unit.remove(0).1;
         assert_eq!(told["recovery"], Some("1 etcd/0".to_owned()));
         assert_ne!(next(&served), Next::Do(Step::EndRecovery), "nobody knows of it yet");
         served.peers.own = told.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         assert_eq!(next(&served), Next::Do(Step::EndRecovery));
-        w.host.config = w.host.config.map(|config| ConfigFile::new(start_alone(config.text()).unwrap()));
+        w.host.server.config =
+            w.host.server.config.map(|config| ConfigFile::new(start_alone(config.text()).unwrap()));
         assert!(finished(&w));
     }
 
@@ -128,10 +129,11 @@ mod tests {
             let mut w = cut_off(phase);
             let other = w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap();
             other.record.mark = "1 etcd/1 64,66".parse().ok();
-            w.host.config = w.host.config.map(|config| ConfigFile::new(start_alone(config.text()).unwrap()));
+            w.host.server.config =
+                w.host.server.config.map(|config| ConfigFile::new(start_alone(config.text()).unwrap()));
             next(&w)
         };
-        let undo = Next::Do(Step::UndoRecovery(cut_off(Phase::Alone).host.recovery.unwrap()));
+        let undo = Next::Do(Step::UndoRecovery(cut_off(Phase::Alone).host.member.recovery.unwrap()));
         assert_eq!([Phase::Alone, Phase::Recovered].map(overtaken), [undo.clone(), undo]);
     }
 

@@ -108,7 +108,7 @@ mod tests {
         let mut w = settled(1, &three());
         let own = peer_of(&w.unit).record;
         publish(&mut w, &own);
-        w.host.identity = Some(Identity { member: MemberId(101), cluster: CLUSTER });
+        w.host.member.identity = Some(Identity { member: MemberId(101), cluster: CLUSTER });
         w.peers.units.get_mut(&"etcd/0".parse().unwrap()).unwrap().record.mark = mark("1 etcd/0 65,66");
         w.etcd.own_server = OwnServer::Silent("it was not asked".into());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
@@ -120,14 +120,14 @@ mod tests {
         let mut w = back_again();
         assert_eq!(followed(&w.peers, &w.host), Followed::Of("1 etcd/0 65,66".parse().unwrap()));
         assert_eq!(next(&w), Next::Do(Step::StopService), "the other replaced member may be back too");
-        (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+        (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
         let told = done(next(&w));
         assert_eq!(told.kind, StatusKind::Blocked);
         assert!(told.message.contains("quorum on etcd/0") && told.message.contains("bring etcd/0 back"));
         w.etcd.membership = Membership::Confirmed(three()[..1].to_vec());
         assert!(matches!(next(&w), Next::Do(Step::MoveDataAside { .. })));
         // Its next member has an id other than the published one.
-        w.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
+        w.host.member.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
         assert!(!may_predate_recovery(&w.peers, &w.host));
         let mut joined = status(&member(1, false));
         joined.member = MemberId(7);
@@ -140,7 +140,7 @@ mod tests {
         publish(&mut w, &told);
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         assert!(!may_predate_recovery(&w.peers, &w.host), "a missing answer does not make it look replaced");
-        w.host.identity = None;
+        w.host.member.identity = None;
         assert!(!may_predate_recovery(&w.peers, &w.host));
     }
 
@@ -150,7 +150,7 @@ mod tests {
         w.event = crate::event::Event::Leaving("stop".into());
         w.peers.leaving = [w.unit.clone()].into();
         assert_eq!(next(&w), Next::Do(Step::StopService));
-        (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+        (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
         assert!(matches!(next(&w), Next::Wait(_)), "its data stays until the recovered cluster answers");
     }
 
@@ -194,7 +194,7 @@ mod tests {
         let gone: UnitName = "etcd/0".parse().unwrap();
         w.peers.units.remove(&gone);
         w.peers.cluster.mark = mark("1 etcd/0 65,66");
-        w.host.service = Service::Stopped;
+        w.host.server.service = Service::Stopped;
         assert!(predates_recovery(&w));
         assert!(why_down(&w).to_string().contains("bring etcd/0 back"), "Juju still knows it");
         w.peers.expected.as_mut().unwrap().remove(&gone);
@@ -230,7 +230,7 @@ mod tests {
         let mut w = back_again();
         w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.mark = mark("1 etcd/2");
         assert_eq!(followed(&w.peers, &w.host), Followed::Nobody);
-        w.host.service = Service::Stopped;
+        w.host.server.service = Service::Stopped;
         assert!(done(next(&w)).message.starts_with("etcd/0 and etcd/2 each serve"));
     }
 }

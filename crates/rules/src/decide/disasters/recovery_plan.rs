@@ -94,7 +94,7 @@ pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String
 
 /// Why this unit cannot be the survivor, at least for now.
 fn why_not_here(world: &World) -> Option<String> {
-    let is_recovered = world.host.recovery.as_ref().is_some_and(|recovery| !recovery.is_half_done());
+    let is_recovered = world.host.member.recovery.as_ref().is_some_and(|recovery| !recovery.is_half_done());
     if is_recovered && world.members().is_some() {
         return Some(
             "the interrupted recovery is finished, and this unit serves again: remove the lost units (juju remove-unit --force) and add new ones"
@@ -104,7 +104,7 @@ fn why_not_here(world: &World) -> Option<String> {
     if let Some(why) = world.host.why_half_done() {
         return Some(why);
     }
-    match &world.host.data {
+    match &world.host.disk.data {
         Data::Empty => Some("this unit has no data to recover from; run the action on a unit that has data".to_owned()),
         Data::Partial(missing) => Some(format!(
             "this unit's data directory is damaged, {missing} is missing; run the action on another unit, or restore a snapshot"
@@ -112,9 +112,9 @@ fn why_not_here(world: &World) -> Option<String> {
         Data::Unreadable(why) => {
             Some(format!("this unit's data directory cannot be read: {why}; run the action on another unit"))
         }
-        Data::Present if world.host.place.log.is_some() => Some(format!(
+        Data::Present if world.host.disk.place.log.is_some() => Some(format!(
             "etcd's data on this unit is in {}: stop etcd, move the log to {}/member/wal, remove wal-dir from etcd.conf.yml, and run the action again",
-            world.host.place, world.host.place.data
+            world.host.disk.place, world.host.disk.place.data
         )),
         Data::Present if restoring::is_replaced(world) => Some(
             "this unit's data belongs to the cluster from before a restore; run the action on a unit of the restored cluster, or run restore on the leader again"
@@ -248,7 +248,7 @@ fn named(units: &BTreeSet<&UnitName>) -> String {
 /// units that were removed.
 fn voters(world: &World, survey: &Survey) -> usize {
     match wording::voters(world.last_known()).count() {
-        0 => world.host.roster.known().map_or(0, |roster| roster.voters.len()).max(survey.logs.len()),
+        0 => world.host.member.roster.known().map_or(0, |roster| roster.voters.len()).max(survey.logs.len()),
         remembered => remembered,
     }
 }

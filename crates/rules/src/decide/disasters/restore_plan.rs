@@ -85,7 +85,7 @@ pub fn why_not(w: &World) -> Option<String> {
 }
 
 fn why_not_on_this_data(w: &World) -> Option<String> {
-    let why = match &w.host.data {
+    let why = match &w.host.disk.data {
         Data::Partial(_) | Data::Unreadable(_) => {
             "the data on this unit is damaged or cannot be read: see its status".to_owned()
         }
@@ -95,10 +95,10 @@ fn why_not_on_this_data(w: &World) -> Option<String> {
             ),
             _ => "this unit has no member: wait until it is active".to_owned(),
         },
-        _ if w.host.place.log.is_some() || !Journal::can_be_in(Path::new(&w.host.place.data)) => {
+        _ if w.host.disk.place.log.is_some() || !Journal::can_be_in(Path::new(&w.host.disk.place.data)) => {
             format!(
                 "etcd's data is in {}: wait until the charm has moved it to its usual place",
-                w.host.place
+                w.host.disk.place
             )
         }
         Data::Empty | Data::Present => return None,
@@ -161,7 +161,7 @@ pub fn plan(w: &World, heard: &Heard, snapshot: Snapshot) -> Result<Plan, String
 /// the options: no hook rewrites the file of a server that waits for its quorum.
 fn file(w: &World, bytes: u64) -> Result<ConfigFile, String> {
     let wanted = service::own_file(w).map(ConfigFile::new);
-    match (&w.host.data, &w.host.config) {
+    match (&w.host.disk.data, &w.host.server.config) {
         (Data::Empty, _) => wanted
             .ok_or_else(|| "this unit has no address, or an option is invalid: see its status".to_owned()),
         (_, None) => {
@@ -192,7 +192,7 @@ fn fence(w: &World) -> Fence {
         Some(_) if w.etcd.permission == Permission::Granted => Fence::Alarm,
         Some(members) if members.iter().all(|member| Some(member.id) == own) => Fence::Needless,
         Some(_) => Fence::Impossible("etcd's users and roles lock the charm out"),
-        None if w.host.data == Data::Empty || !w.peers.all().any(Peer::may_be_member) => Fence::Needless,
+        None if w.host.disk.data == Data::Empty || !w.peers.all().any(Peer::may_be_member) => Fence::Needless,
         None => Fence::Impossible("no quorum of it answers"),
     }
 }
@@ -225,7 +225,7 @@ pub fn swap(w: &World, heard: &Heard, built: &Plan, kept: PathBuf, token: String
         old_cluster: w.own_cluster().map(|cluster| cluster.to_string()),
         token,
         restored: None,
-        from_nothing: w.host.data == Data::Empty,
+        from_nothing: w.host.disk.data == Data::Empty,
     };
     let swap = Swap { journal, fence: fence(w) };
     #[cfg(any(test, feature = "testing"))]

@@ -25,7 +25,7 @@ use crate::world::{Data, Membership, OwnServer, World};
 const STARTING: &str = "it is reading the restored data";
 
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let Some(journal) = &w.host.restore else { return afterwards(w) };
+    let Some(journal) = &w.host.member.restore else { return afterwards(w) };
     if let Some(stuck) = cannot_go_back(w, journal) {
         return Some(stuck);
     }
@@ -45,15 +45,15 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         // Only the leader can tell the others, and the new leader still runs the old cluster.
         (Phase::Restored, _) if !w.leads() => Some(undo()),
         // The restored data is gone, and no other unit knows about it.
-        (Phase::Restored, _) if matches!(w.host.data, Data::Empty | Data::Partial(_)) => Some(undo()),
+        (Phase::Restored, _) if matches!(w.host.disk.data, Data::Empty | Data::Partial(_)) => Some(undo()),
         (Phase::Restored, _) => None,
     }
 }
 
 /// The restored data is in place, and its server has not been silent for longer than it needs to read it.
 fn is_starting(w: &World, journal: &Journal) -> bool {
-    let is_in_place = w.host.identity.is_some_and(|identity| journal.is_restored(identity.cluster));
-    is_in_place && matches!(w.etcd.own_server, OwnServer::Silent(_)) && !w.host.lifetime.is_overdue()
+    let is_in_place = w.host.member.identity.is_some_and(|identity| journal.is_restored(identity.cluster));
+    is_in_place && matches!(w.etcd.own_server, OwnServer::Silent(_)) && !w.host.server.lifetime.is_overdue()
 }
 
 /// No restore is under way on this unit. A replaced member stops whether the restored cluster answers or not:
@@ -88,7 +88,7 @@ pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     if w.had_another_owner() {
         return None;
     }
-    let Some(journal) = &w.host.restore else { return afterwards(w) };
+    let Some(journal) = &w.host.member.restore else { return afterwards(w) };
     let is_told = journal.is_told(w.peers.cluster.cluster);
     let end = if is_told { Step::EndRestore } else { Step::UndoRestore(journal.clone()) };
     Some(cannot_go_back(w, journal).unwrap_or(Next::Do(end)))
@@ -102,28 +102,29 @@ fn cannot_go_back(w: &World, journal: &Journal) -> Option<Next> {
 /// The cluster that this unit should belong to, as far as it has been told. During a restore it is the
 /// restored one, once that has served and while its data exists.
 pub(crate) fn cluster(w: &World) -> Option<ClusterId> {
-    let Some(journal) = &w.host.restore else { return w.peers.cluster.cluster };
+    let Some(journal) = &w.host.member.restore else { return w.peers.cluster.cluster };
     let restored = || w.own_status().map(|own| own.cluster).filter(|own| journal.is_restored(*own));
-    let is_there = journal.phase == Phase::Restored && w.host.data == Data::Present;
+    let is_there = journal.phase == Phase::Restored && w.host.disk.data == Data::Present;
     is_there.then(|| journal.cluster().or_else(restored)).flatten()
 }
 
 /// What the leader records along with `cluster`: the clusters that it and earlier ones have replaced.
 pub(crate) fn replaced(w: &World, cluster: ClusterId) -> BTreeSet<ClusterId> {
     let agreed = &w.peers.cluster;
-    let own = w.host.restore.as_ref().and_then(|journal| journal.old_cluster.as_ref()?.parse().ok());
+    let own = w.host.member.restore.as_ref().and_then(|journal| journal.old_cluster.as_ref()?.parse().ok());
     agreed.replaced.iter().copied().chain(agreed.cluster).chain(own).filter(|old| *old != cluster).collect()
 }
 
 /// The application's databag says that a restore has replaced the cluster of this unit's data.
 pub(crate) fn is_replaced(w: &World) -> bool {
-    w.host.restore.is_none() && w.own_cluster().is_some_and(|own| w.peers.cluster.replaced.contains(&own))
+    w.host.member.restore.is_none()
+        && w.own_cluster().is_some_and(|own| w.peers.cluster.replaced.contains(&own))
 }
 
 /// This unit's server belongs to another cluster than the agreed one. Unless that [`is_replaced`], somebody may
 /// have restored every member by hand, so it goes on serving until the agreed cluster answers.
 pub(crate) fn leave_old_cluster(w: &World, own: ClusterId) -> Option<Next> {
-    w.peers.cluster.cluster.filter(|agreed| *agreed != own && w.host.restore.is_none())?;
+    w.peers.cluster.cluster.filter(|agreed| *agreed != own && w.host.member.restore.is_none())?;
     Some(if w.members().is_some() { Next::Do(Step::StopService) } else { await_restored(w) })
 }
 
@@ -142,7 +143,7 @@ pub(crate) fn await_restored(w: &World) -> Next {
 /// the leader published.
 pub(crate) fn is_of_old_cluster(w: &World) -> bool {
     let both = w.own_record().cluster.zip(w.peers.cluster.cluster);
-    let differs = both.is_some_and(|(own, agreed)| own != agreed) && w.host.restore.is_none();
+    let differs = both.is_some_and(|(own, agreed)| own != agreed) && w.host.member.restore.is_none();
     (differs || is_replaced(w)) && w.own_status().is_none()
 }
 
@@ -161,7 +162,7 @@ mod tests {
     fn restoring(phase: Phase, serving: Option<ClusterId>) -> World {
         let mut w = settled(0, &three());
         w.leadership = Leadership::Leader;
-        w.host.restore = Some(Journal {
+        w.host.member.restore = Some(Journal {
             recipients: Vec::new(),
             phase,
             kept: "member.before-restore-1".into(),
@@ -212,28 +213,28 @@ mod tests {
         assert_eq!(cluster(&w), Some(RESTORED), "its peers' records are of the old one");
         let told = publication(&w, "t").application.unwrap().1;
         assert_eq!(told["cluster-id"], Some(RESTORED.to_string()));
-        w.host.restore.as_mut().unwrap().phase = Phase::Swapping;
+        w.host.member.restore.as_mut().unwrap().phase = Phase::Swapping;
         assert_eq!(publication(&w, "t").application, None);
-        w.host.restore = None;
+        w.host.member.restore = None;
         assert_eq!(cluster(&w), Some(CLUSTER));
     }
 
     #[test]
     fn an_earlier_revisions_journal_counts_as_published_once_the_cluster_differs() {
         let mut w = restoring(Phase::Restored, None);
-        w.host.restore.as_mut().unwrap().restored = None;
+        w.host.member.restore.as_mut().unwrap().restored = None;
         assert!(!matches!(next(&w), Next::Do(Step::EndRestore)));
         w.peers.cluster.cluster = Some(RESTORED);
         assert!(matches!(next(&w), Next::Do(Step::EndRestore)));
-        w.host.restore.as_mut().unwrap().old_cluster = None;
+        w.host.member.restore.as_mut().unwrap().old_cluster = None;
         assert!(!matches!(next(&w), Next::Do(Step::EndRestore)), "the old cluster is unknown");
     }
 
     #[test]
     fn a_restore_lost_before_publication_leaves_the_old_cluster_alone() {
         let mut w = restoring(Phase::Restored, None);
-        w.host.data = Data::Empty;
-        w.host.service = Service::Stopped;
+        w.host.disk.data = Data::Empty;
+        w.host.server.service = Service::Stopped;
         assert!(matches!(next(&w), Next::Do(Step::UndoRestore(_))), "this unit's member is in the old one");
         assert_eq!(publication(&w, "t").application, None);
         w.attempts.failed.insert(StepKind::UndoRestore, "neither is there".into());

@@ -46,7 +46,7 @@ impl Survey {
             logs.insert(unit.clone(), log(peer, answer, is_there, is_recent));
             gone.extend((!is_there).then(|| unit.clone()));
         }
-        let own = match &world.host.log_end {
+        let own = match &world.host.member.log_end {
             Reading::Known(end) => Log::EndsAt(*end),
             Reading::Unknown(why) => Log::Unknown(why.clone()),
         };
@@ -217,7 +217,7 @@ mod tests {
     fn a_log_that_was_reported_before_the_question_may_have_grown() {
         let heard = Heard { there: [unit(1)].into(), ..Heard::default() };
         let mut w = settled(0, &three());
-        w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+        w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
         w.peers.units.remove(&unit(2));
         w.peers.expected = Some([unit(0), unit(1)].into());
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn every_unit_that_may_have_data_is_asked_for_its_log() {
         let mut w = settled(0, &three());
-        w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+        w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
         for number in [1, 2] {
             w.peers.units.remove(&unit(number));
@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn a_departing_unit_may_have_the_most_recent_data() {
         let mut w = settled(0, &three());
-        w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+        w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
         let mut other = w.peers.units.remove(&unit(2)).unwrap();
         other.record.log = Some(LogEnd { term: 2, index: 20 });

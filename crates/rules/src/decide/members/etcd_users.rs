@@ -11,7 +11,7 @@ use crate::world::{Data, OwnServer, World};
 
 /// Every later rule needs permissions in etcd, except starting a member that has its data.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let is_down = matches!((&w.etcd.own_server, &w.host.data), (OwnServer::Down, Data::Present));
+    let is_down = matches!((&w.etcd.own_server, &w.host.disk.data), (OwnServer::Down, Data::Present));
     if is_down { None } else { why_refused(w).map(Next::Done) }
 }
 
@@ -48,7 +48,7 @@ mod tests {
         let mut w = refused();
         assert!(done(next(&w)).to_string().starts_with(TOLD), "{:?}", next(&w));
         w.options.as_mut().unwrap().debug = true;
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         assert!(done(next(&w)).to_string().starts_with(TOLD), "no restart: {:?}", next(&w));
         // Some versions do not even report their status.
         w.etcd.own_server = OwnServer::Silent("denied".into());
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn a_server_that_is_down_is_started() {
         let mut w = refused();
-        (w.etcd.own_server, w.host.service) = (OwnServer::Down, Service::Stopped);
+        (w.etcd.own_server, w.host.server.service) = (OwnServer::Down, Service::Stopped);
         assert_eq!(next(&w), Next::Do(Step::StartService));
     }
 }

@@ -17,9 +17,9 @@ use crate::world::{Data, Service, World, quorum};
 
 /// Why this unit's data cannot be used to start a member, if so.
 pub(crate) fn damage(w: &World) -> Option<String> {
-    match (&w.host.data, &w.host.service) {
+    match (&w.host.disk.data, &w.host.server.service) {
         (Data::Partial(missing), _) => Some(format!("{missing} is missing")),
-        (Data::Present, Service::Failing(_)) => w.host.damage.map(str::to_owned),
+        (Data::Present, Service::Failing(_)) => w.host.server.damage.map(str::to_owned),
         _ => None,
     }
 }
@@ -33,7 +33,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let error = w.attempts.failed(StepKind::ReplaceDamaged).map(str::to_owned);
     Some(match error.or_else(|| why_not_give_up(w, own)) {
         Some(why) => blocked(&damage, &why),
-        None => Next::Do(Step::ReplaceDamaged { member: own.id, damage, place: w.host.place.clone() }),
+        None => Next::Do(Step::ReplaceDamaged { member: own.id, damage, place: w.host.disk.place.clone() }),
     })
 }
 
@@ -47,7 +47,7 @@ fn without_quorum(w: &World) -> String {
         let remedy = "bring them back, or run the action recover-quorum on the best survivor";
         return format!("the other members have no quorum: {remedy}");
     }
-    let data = &w.host.place.data;
+    let data = &w.host.disk.place.data;
     format!("no other unit reports a member: move {data}/member elsewhere, then run the action restore")
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn started_member(w: &World) -> Option<&Member> {
 
 /// Why this unit's member may not be removed and replaced.
 pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<String> {
-    if let Some(healed) = w.host.healed.filter(|healed| healed.forbids(own.id, w.now_s)) {
+    if let Some(healed) = w.host.member.healed.filter(|healed| healed.forbids(own.id, w.now_s)) {
         let at = utc(&healed);
         return Some(format!(
             "its member was already replaced at {at}, so the disk may be failing: remove this unit and add another"
@@ -69,7 +69,7 @@ pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<String> {
 
 /// Shown to operators for a day: the member works, but its disk may be failing.
 pub(crate) fn note(w: &World) -> Option<Warning> {
-    let healed = w.host.healed.filter(|healed| healed.is_recent(w.now_s))?;
+    let healed = w.host.member.healed.filter(|healed| healed.is_recent(w.now_s))?;
     w.own_status().filter(|own| own.member != healed.member)?;
     let at = utc(&healed);
     Some(Warning::Healed { at })
@@ -77,7 +77,7 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 
 /// When the note expires.
 pub fn note_ends_s(w: &World) -> Option<u64> {
-    note(w).and(w.host.healed).map(|healed| healed.forgotten_s())
+    note(w).and(w.host.member.healed).map(|healed| healed.forgotten_s())
 }
 
 fn utc(healed: &Healed) -> String {
@@ -110,9 +110,10 @@ mod tests {
         .filter_map(|(key, value)| Some((key, value?)))
         .collect();
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = if damage.is_some() { Service::Failing("panic".into()) } else { Service::Stopped };
-        w.host.data = data;
-        w.host.damage = damage;
+        w.host.server.service =
+            if damage.is_some() { Service::Failing("panic".into()) } else { Service::Stopped };
+        w.host.disk.data = data;
+        w.host.server.damage = damage;
         w.etcd.health.insert(MemberId(100), Health::Unhealthy("unreachable".into()));
         w
     }
@@ -147,7 +148,7 @@ mod tests {
         let mut w = damaged(Data::Empty, None);
         let removes = Next::Do(Step::RemoveMember { member: MemberId(100), reason: Removal::DataLost });
         assert_eq!(next(&w), removes);
-        w.host.healed = Some(Healed { at_s: w.now_s - 5, member: MemberId(100) });
+        w.host.member.healed = Some(Healed { at_s: w.now_s - 5, member: MemberId(100) });
         assert_eq!(next(&w), removes);
     }
 
@@ -171,19 +172,19 @@ mod tests {
     #[test]
     fn a_server_that_fails_for_another_reason_is_not_replaced() {
         let mut w = damaged(Data::Present, None);
-        w.host.service = Service::Failing("no space left on device".into());
+        w.host.server.service = Service::Failing("no space left on device".into());
         assert!(!replaces(&w));
         let mut w = damaged(Data::Unreadable("I/O error".into()), None);
-        w.host.service = Service::Failing("panic".into());
+        w.host.server.service = Service::Failing("panic".into());
         assert!(!replaces(&w) && told(&w).contains("I/O error"));
     }
 
     #[test]
     fn a_disk_that_damages_the_next_copy_is_left_to_the_operator() {
         for mut w in [damaged(LOG, None), damaged(Data::Empty, None)] {
-            w.host.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+            w.host.member.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
             assert!(told(&w).contains("remove this unit and add another"), "{}", told(&w));
-            w.host.healed = Some(Healed { at_s: w.now_s - 90_000, member: MemberId(5) });
+            w.host.member.healed = Some(Healed { at_s: w.now_s - 90_000, member: MemberId(5) });
             assert!(matches!(next(&w), Next::Do(_)));
         }
     }
@@ -191,7 +192,7 @@ mod tests {
     #[test]
     fn the_status_mentions_the_replacement_for_a_day() {
         let mut w = settled(0, &three());
-        w.host.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
+        w.host.member.healed = Some(Healed { at_s: w.now_s - 3600, member: MemberId(5) });
         let told = done(next(&w)).to_string();
         let wanted = "active Healthy with 3 known peers (this unit's data was damaged and its member replaced at 2033-05-18 02:33 UTC: check the disk)";
         assert_eq!(told, wanted);

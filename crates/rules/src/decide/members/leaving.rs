@@ -80,7 +80,7 @@ fn leave_cluster(w: &World) -> Option<Next> {
 /// does so, and a unit that is added afterwards needs the data. Or a run was killed while it replaced etcd.
 fn serve_again(w: &World) -> Option<Next> {
     let is_stopped = matches!(
-        (&w.host.data, &w.host.service, &w.etcd.own_server),
+        (&w.host.disk.data, &w.host.server.service, &w.etcd.own_server),
         (Data::Present, Service::Stopped, OwnServer::Down)
     );
     if !is_stopped || stayers(w).is_empty() || w.attempts.failed(StepKind::StartService).is_some() {
@@ -92,9 +92,10 @@ fn serve_again(w: &World) -> Option<Next> {
 /// The data is this unit's, complete, and belongs to the current cluster, and nothing else is under way here.
 fn may_start(w: &World) -> bool {
     let host = &w.host;
-    let is_installed = !host.package && host.config.is_some() && host.installed_version().is_some();
+    let is_installed =
+        !host.software.package && host.server.config.is_some() && host.installed_version().is_some();
     let agreed = w.peers.cluster.cluster;
-    let is_current = host.identity.is_none_or(|own| agreed.is_none_or(|agreed| agreed == own.cluster));
+    let is_current = host.member.identity.is_none_or(|own| agreed.is_none_or(|agreed| agreed == own.cluster));
     !is_data_changing(w)
         && is_installed
         && is_current
@@ -107,17 +108,17 @@ fn may_start(w: &World) -> bool {
 
 /// A restore or recovery is replacing it.
 fn is_data_changing(w: &World) -> bool {
-    w.host.restore.is_some() || w.host.recovery.as_ref().is_some_and(Recovery::is_half_done)
+    w.host.member.restore.is_some() || w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done)
 }
 
 /// Once the relation is gone, it may no longer be possible to find out whether this member is needed. What a
 /// quorum said about a voter before its removal may not hold any more: another member may have died since.
 fn note(w: &World) -> Option<Next> {
-    let member = w.host.identity.map(|it| it.member).or(w.own_record().member)?;
+    let member = w.host.member.identity.map(|it| it.member).or(w.own_record().member)?;
     // It was removed, perhaps by the leader, or is a learner, which only its own unit promotes.
     let counts_no_more = match w.members() {
         Some(members) => !members.iter().any(|one| one.id == member && !one.learner),
-        None => w.host.is_removed,
+        None => w.host.server.is_removed,
     };
     let is_due = counts_no_more && !nobody_stays(w) && !is_dispensable(w);
     if is_due { Next::unless_failed(w, Step::NoteDispensable(member)) } else { None }
@@ -125,8 +126,8 @@ fn note(w: &World) -> Option<Next> {
 
 /// The record is about this very member, as far as its log can be read.
 pub(crate) fn is_dispensable(w: &World) -> bool {
-    let is_it = |noted: MemberId| w.host.identity.is_none_or(|it| it.member == noted);
-    w.host.dispensable.is_some_and(is_it)
+    let is_it = |noted: MemberId| w.host.member.identity.is_none_or(|it| it.member == noted);
+    w.host.member.dispensable.is_some_and(is_it)
 }
 
 /// Why the cluster, or the remaining units, still need this unit's member.
@@ -172,14 +173,14 @@ fn why_needed(w: &World) -> Option<String> {
 
 /// There is no member here.
 fn has_none(w: &World) -> bool {
-    w.host.data == Data::Empty && w.own_status().is_none() && !is_out_of_sight(w)
+    w.host.disk.data == Data::Empty && w.own_status().is_none() && !is_out_of_sight(w)
 }
 
 /// The data may be in another place while it or its etcd is being replaced, or on a disk that is not mounted:
 /// the storage, or one that an operator has chosen.
 fn is_out_of_sight(w: &World) -> bool {
-    let is_under_way = w.host.pending_upgrade.is_some() || is_data_changing(w);
-    (is_under_way && !w.had_another_owner()) || storage::is_awaited(w) || w.host.place.is_elsewhere()
+    let is_under_way = w.host.software.pending_upgrade.is_some() || is_data_changing(w);
+    (is_under_way && !w.had_another_owner()) || storage::is_awaited(w) || w.host.disk.place.is_elsewhere()
 }
 
 /// Without a quorum a member counts as needed, unless a quorum has said before that it is not. If the whole
@@ -250,7 +251,7 @@ fn stay(w: &World, why: &str) -> Option<Next> {
 /// always tried.
 fn distrust(w: &World) -> Option<Next> {
     let is_last = w.event == Event::Leaving(LeavingHook::Stop);
-    let is_own = w.host.credentials.is_some() && !w.had_another_owner();
+    let is_own = w.host.tls.credentials.is_some() && !w.had_another_owner();
     let is_due = is_last && is_own && !w.attempts.done(StepKind::DistrustAuthority);
     if is_due { Next::unless_failed(w, Step::DistrustAuthority) } else { None }
 }

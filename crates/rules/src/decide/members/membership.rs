@@ -41,7 +41,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }
     // According to Juju, no member of this unit has ever voted.
     let is_new = w.own_record().member.is_none();
-    match (&w.host.data, &w.etcd.own_server) {
+    match (&w.host.disk.data, &w.etcd.own_server) {
         (Data::Present, _) | (_, OwnServer::Answering(_)) => member(w),
         (Data::Empty, _) => Some(newcomer(w)),
         (Data::Partial(_), _) if !is_new && was_removed(w) => Some(make_way_for_a_new_member(w)),
@@ -86,21 +86,21 @@ fn await_answer(w: &World, says: &str) -> Next {
 /// started.
 fn is_first_start(w: &World) -> bool {
     let is_awaited = |members| w.own_entry(members).is_some_and(|own| !own.is_started());
-    w.host.service == Service::Running || w.members().is_some_and(is_awaited)
+    w.host.server.service == Service::Running || w.members().is_some_and(is_awaited)
 }
 
 /// A quorum lists no member that could be this unit's, by id, peer URL or name.
 fn was_removed(w: &World) -> bool {
-    w.host.restore.is_none() && w.members().is_some_and(|members| w.own_entry(members).is_none())
+    w.host.member.restore.is_none() && w.members().is_some_and(|members| w.own_entry(members).is_none())
 }
 
 fn make_way_for_a_new_member(w: &World) -> Next {
-    if !w.host.service.is_stopped() {
+    if !w.host.server.service.is_stopped() {
         return Next::Do(Step::StopService);
     }
     let is_of_old_cluster = restoring::is_of_old_cluster(w);
     let why = if is_of_old_cluster { SetAside::ClusterRestored } else { SetAside::MemberRemoved };
-    Next::Do(Step::MoveDataAside { why, place: w.host.place.clone() })
+    Next::Do(Step::MoveDataAside { why, place: w.host.disk.place.clone() })
 }
 
 /// etcd itself refuses the promotion until the learner has caught up; the step is then retried.
@@ -123,7 +123,7 @@ fn awaits_successor(w: &World) -> bool {
 
 /// No member has ever run here.
 fn newcomer(w: &World) -> Next {
-    if w.host.service == Service::Running {
+    if w.host.server.service == Service::Running {
         let says = match &w.etcd.own_server {
             OwnServer::Silent(says) => says.clone(),
             OwnServer::Answering(_) | OwnServer::Down => "it has no data yet".to_owned(),
@@ -222,9 +222,9 @@ fn await_turn(w: &World, other: &Member) -> Next {
 /// Removes this unit's learner if it does not start while other units wait: etcd accepts one learner at a
 /// time.
 fn give_way(w: &World) -> Option<Next> {
-    let members = w.members().filter(|_| w.host.restore.is_none())?;
+    let members = w.members().filter(|_| w.host.member.restore.is_none())?;
     let own = w.own_entry(members).filter(|own| own.learner)?;
-    let before = w.host.kept.copies.iter().filter(|copy| copy.is_of_removed_member()).count();
+    let before = w.host.disk.kept.copies.iter().filter(|copy| copy.is_of_removed_member()).count();
     // According to this run's own attempts or to systemd.
     let has_failed = starting::failed_start(w).is_some() || matches!(starting::start(w), Next::Done(_));
     who_waits(w, members).filter(|_| w.own_status().is_none() && has_failed && before < GIVES_WAY_MAX)?;
@@ -284,11 +284,11 @@ mod tests {
         let mut w = without_the_third();
         assert!(retires(&w));
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = Service::Stopped;
-        w.host.snap = crate::world::Reading::Unknown("snapd does not answer".into());
+        w.host.server.service = Service::Stopped;
+        w.host.software.snap = crate::world::Reading::Unknown("snapd does not answer".into());
         assert!(retires(&w));
         let old = crate::host::Installed { revision: "230".into(), version: "3.4.23".into() };
-        w.host.pending_upgrade = Some(crate::state::upgrade::PendingUpgrade::new(
+        w.host.software.pending_upgrade = Some(crate::state::upgrade::PendingUpgrade::new(
             &Installation::Channel("3.5/stable".parse().unwrap()),
             old,
             None,
@@ -416,7 +416,7 @@ mod tests {
     fn a_learner_that_does_not_start_gives_way_to_waiting_units() {
         let mut w = settled(2, &[member(0, false), member(1, false), member(2, true)]);
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = Service::Failing("no space left on device".into());
+        w.host.server.service = Service::Failing("no space left on device".into());
         w.attempts.failed.insert(StepKind::StartService, "it ended".into());
         let told = "blocked etcd does not start: no space left on device; ";
         assert!(
@@ -428,15 +428,15 @@ mod tests {
         let gives_way = Next::Do(Step::GiveWay(MemberId(102)));
         assert_eq!(next(&w), gives_way);
         let path = "/var/snap/etcd/current/member.removed-1".to_owned();
-        w.host.kept.copies = vec![KeptCopy { path, bytes: 64 << 20, is_near: true }; GIVES_WAY_MAX];
+        w.host.disk.kept.copies = vec![KeptCopy { path, bytes: 64 << 20, is_near: true }; GIVES_WAY_MAX];
         assert!(
             crate::decide::rig::worlds::done(next(&w)).to_string().starts_with(told),
             "it fills the disk"
         );
-        w.host.kept.copies.clear();
+        w.host.disk.kept.copies.clear();
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false)]);
         w.attempts.done.insert(StepKind::GiveWay);
-        (w.host.data, w.host.service) = (Data::Empty, Service::Stopped);
+        (w.host.disk.data, w.host.server.service) = (Data::Empty, Service::Stopped);
         assert!(crate::decide::rig::worlds::done(next(&w)).message.contains("etcd does not start"));
         w.attempts.failed.clear();
         assert_eq!(next(&w), Next::Wait(Waiting::Turn("etcd/3".into())), "it has had its turn");

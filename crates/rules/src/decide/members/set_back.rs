@@ -20,12 +20,12 @@ pub(crate) fn stop(w: &World) -> Option<Next> {
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     let sign = why_set_back(w, &w.host).or_else(|| is_of_earlier_member(w).then(|| EARLIER.to_owned()))?;
-    if !w.host.service.is_stopped() {
+    if !w.host.server.service.is_stopped() {
         return Some(Next::Do(Step::StopService));
     }
     Some(match why_kept(w) {
         Some(why) => Next::done(DataReason::SetBack { sign, why }),
-        None => Next::Do(Step::MoveDataAside { why: SetAside::SetBack, place: w.host.place.clone() }),
+        None => Next::Do(Step::MoveDataAside { why: SetAside::SetBack, place: w.host.disk.place.clone() }),
     })
 }
 
@@ -34,8 +34,9 @@ const EARLIER: &str = "it belongs to an earlier member of this unit";
 /// A quorum lists the member that this unit has published instead of the one whose data is here.
 fn is_of_earlier_member(w: &World) -> bool {
     let lists = |id| w.members().is_some_and(|members| members.iter().any(|member| member.id == id));
-    let both = w.host.identity.map(|found| found.member).zip(w.own_record().member);
-    let is_idle = w.host.data == Data::Present && w.host.restore.is_none() && w.own_status().is_none();
+    let both = w.host.member.identity.map(|found| found.member).zip(w.own_record().member);
+    let is_idle =
+        w.host.disk.data == Data::Present && w.host.member.restore.is_none() && w.own_status().is_none();
     is_idle && both.is_some_and(|(found, published)| lists(published) && !lists(found))
 }
 

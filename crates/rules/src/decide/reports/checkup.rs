@@ -35,7 +35,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<(&'static str, Advice)> {
     let monitoring = (!w.related.iter().any(watches)).then(|| {
         format!("nothing watches etcd: juju integrate {application}:cos-agent with a collector of COS")
     });
-    let client_port = w.host.port_trust.admits(&Anchor::ServerCaForClients).then(|| {
+    let client_port = w.host.tls.port_trust.admits(&Anchor::ServerCaForClients).then(|| {
         format!("anybody with a certificate of the server CA gets in: juju config {application} client_authority=own")
     });
     let plain = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http).then(|| {
@@ -105,7 +105,8 @@ fn zones(w: &World) -> Advice {
 fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
     let application = w.unit.application();
     let topics = ["backups-taken", "backups-off-the-machines", "backups-encrypted", "backups-drilled"];
-    let Some((service, settings)) = w.host.backups.as_ref().and_then(|it| Some((it, it.settings.as_ref()?)))
+    let Some((service, settings)) =
+        w.host.daemons.backups.as_ref().and_then(|it| Some((it, it.settings.as_ref()?)))
     else {
         let advice = match backups::are_expected(w) {
             true => format!("the store is not in use yet: juju status {application} says why"),
@@ -158,7 +159,7 @@ fn disk(w: &World, measured: &Measured) -> Advice {
 
 /// Advice if a database is near its quota, or this unit's disk has no room for a database at its quota.
 fn room(w: &World) -> Advice {
-    let (Some(largest), Some(free)) = (w.etcd.largest_database_bytes, w.host.room.free.known()) else {
+    let (Some(largest), Some(free)) = (w.etcd.largest_database_bytes, w.host.disk.room.free.known()) else {
         return unknown(w);
     };
     let quota = quota_bytes(w.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
@@ -166,7 +167,7 @@ fn room(w: &World) -> Advice {
     if used >= FILLING_PERCENT {
         return Some(format!("a database uses {used}% of its quota: juju run {} maintain", w.unit));
     }
-    let (log, place) = (w.host.room.log_bytes, format!("{} on {}", w.host.place.data, w.unit));
+    let (log, place) = (w.host.disk.room.log_bytes, format!("{} on {}", w.host.disk.place.data, w.unit));
     // A defragmentation makes a copy.
     let needed = room::for_member(quota.saturating_mul(2), log).saturating_sub(largest + log);
     room::shortage(place, needed, *free)

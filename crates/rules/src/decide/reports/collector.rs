@@ -65,9 +65,9 @@ mod tests {
     fn the_target_is_where_the_server_listens() {
         let mut w = settled(0, &three());
         w.juju.options.as_mut().unwrap().port = 2381;
-        w.host.config = Some(ConfigFile::new("listen-metrics-urls: http://127.0.0.1:2381\n"));
+        w.host.server.config = Some(ConfigFile::new("listen-metrics-urls: http://127.0.0.1:2381\n"));
         assert!(config(&w).contains("[\"127.0.0.1:2381\"]"));
-        w.host.config = None;
+        w.host.server.config = None;
         assert!(config(&w).contains("[\"127.0.0.1:2382\"]"));
     }
 }

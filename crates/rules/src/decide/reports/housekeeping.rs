@@ -15,14 +15,14 @@ use crate::world::World;
 /// could pose as any server to this machine. Updating the store takes seconds, so it waits until nobody is waiting for
 /// this unit.
 pub(crate) fn trust(w: &World) -> Option<Next> {
-    let ca = &w.host.credentials.as_ref()?.ca;
+    let ca = &w.host.tls.credentials.as_ref()?.ca;
     if w.authority.is_internal() {
-        return w.host.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
+        return w.host.tls.trusted.as_ref().and_then(|_| Next::unless_failed(w, Step::DistrustAuthority));
     }
     let own = w.peers.authority.certificate.as_ref().and_then(|pem| Bundle::parse(pem).ok());
     let related = own.and_then(|own| Some(Bundle::parse(ca).ok()?.without(&own).to_pem()));
     let ca = Some(related.unwrap_or_else(|| ca.clone()))
-        .filter(|ca| !ca.is_empty() && w.host.trusted.as_ref() != Some(ca))?;
+        .filter(|ca| !ca.is_empty() && w.host.tls.trusted.as_ref() != Some(ca))?;
     let has_time = match w.own_voter() {
         Some(own) => !others_wait_for(w, own.member),
         // The cluster accepts the next learner only some seconds after the previous one.
@@ -42,7 +42,7 @@ fn others_wait_for(w: &World, own: MemberId) -> bool {
 /// Root's shells get their etcdctl environment as soon as there is a server to talk to.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_status()?;
-    let profile = shell_profile(w).filter(|text| w.host.shell_profile.as_ref() != Some(text));
+    let profile = shell_profile(w).filter(|text| w.host.tls.shell_profile.as_ref() != Some(text));
     let write = profile.and_then(|text| Next::unless_failed(w, Step::WriteShellProfile(text)));
     write.or_else(|| snapd::hold(w))
 }
@@ -52,7 +52,7 @@ fn shell_profile(w: &World) -> Option<String> {
     let endpoint = url("127.0.0.1", w.options.as_ref().ok()?.port);
     let template = include_str!("../../../../../templates/etcdctl-environment.sh");
     // A release's programs are not on the usual search path.
-    let etcdctl = match w.host.releases.current {
+    let etcdctl = match w.host.software.releases.current {
         Some(_) => format!("{}/etcdctl", paths::RELEASE),
         None => "etcd.etcdctl".to_owned(),
     };

@@ -36,7 +36,7 @@ pub(super) fn ports(w: &World) -> Option<Ports> {
 /// The URL at which etcd serves its metrics by its configuration file, so an option that the server has not followed
 /// yet changes nothing.
 pub(super) fn configured_url(w: &World) -> Option<String> {
-    let urls = &w.host.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
+    let urls = &w.host.server.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
     urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let is_unread =
         [Endpoint::CosAgent, Endpoint::Prometheus].iter().any(|it| w.why_unread(it.name()).is_some());
     let is_wanted = is_unread || is_related(w, Endpoint::CosAgent) || is_related(w, Endpoint::Prometheus);
-    let have = w.host.monitor.as_ref();
+    let have = w.host.daemons.monitor.as_ref();
     let wanted = match is_wanted && !w.event.is_leaving() {
         true => unit(w).filter(|_| !is_unread).map_or(Wanted::Unchanged, Wanted::With),
         false => Wanted::Nothing,
@@ -104,7 +104,7 @@ mod tests {
     fn start(w: &mut World) -> String {
         let Next::Do(Step::StartMonitor(unit)) = crate::decide::next(w) else { panic!() };
         let state = DaemonState { is_set_up: true, up_s: Some(1) };
-        w.host.monitor = Some(MonitorService { unit: Some(unit.clone()), state });
+        w.host.daemons.monitor = Some(MonitorService { unit: Some(unit.clone()), state });
         assert_eq!(next(w), None);
         unit.lines().find_map(|line| line.split_once("dispatch monitor ")).unwrap().1.to_owned()
     }

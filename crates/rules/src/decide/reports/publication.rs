@@ -91,7 +91,7 @@ pub fn publication(w: &World, token: &str) -> Publication {
 /// This unit's databag on the peer relation.
 fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
     // For the internal CA.
-    let request = w.host.request.as_ref().filter(|_| w.authority.is_internal());
+    let request = w.host.tls.request.as_ref().filter(|_| w.authority.is_internal());
     let request = (REQUEST.to_owned(), request.map(|own| own.request.clone()));
     let member = own_record(w).write(&w.own_record()).into_iter();
     let trust = ca_rotation::own(w).write().into_iter().chain(ca_rotation::clients_told(w, tells_clients));
@@ -142,7 +142,11 @@ fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
 pub(crate) fn owes_its_member(w: &World) -> bool {
     let is_news = w.own_voter().is_some_and(|own| w.own_record().member != Some(own.member));
     let is_unknown = !w.peers.all().any(|peer| peer.record.client_url.is_some());
-    is_news && is_unknown && w.peers.relation.is_some() && w.host.restore.is_none() && leaving::is_needed(w)
+    is_news
+        && is_unknown
+        && w.peers.relation.is_some()
+        && w.host.member.restore.is_none()
+        && leaving::is_needed(w)
 }
 
 /// In both protocols, until the authority has shown that it understands the newer one.
@@ -234,10 +238,10 @@ fn is_set_back(w: &World) -> bool {
 /// published value stays.
 fn log_end(w: &World, before: &UnitRecord) -> Option<LogEnd> {
     let has_voted = w.own_status().is_some() || before.was_member();
-    if w.members().is_some() || w.host.data != Data::Present || !has_voted || is_set_back(w) {
+    if w.members().is_some() || w.host.disk.data != Data::Present || !has_voted || is_set_back(w) {
         return None;
     }
-    match &w.host.log_end {
+    match &w.host.member.log_end {
         Reading::Known(end) => Some(*end),
         Reading::Unknown(_) => before.log,
     }
@@ -280,7 +284,7 @@ fn reached_at(w: &World) -> BTreeMap<String, String> {
 }
 
 fn is_named(w: &World, address: &str) -> bool {
-    let Some(own) = &w.host.credentials else { return false };
+    let Some(own) = &w.host.tls.credentials else { return false };
     let wanted = [address.to_owned()];
     tls::why_not_usable(&own.server_certificate, &own.server_key, &own.ca, &wanted, w.now_s).is_none()
 }
@@ -299,7 +303,7 @@ fn client_url(w: &World) -> Option<String> {
 /// During a port change clients use both the old and the new one.
 fn open_ports(w: &World) -> BTreeSet<u16> {
     let told = client_url(w).and_then(|url| port_of(&url));
-    let listened = told.filter(|_| w.host.restart_due.is_none()).map(|_| ports::client_ports(&w.host));
+    let listened = told.filter(|_| w.host.server.restart_due.is_none()).map(|_| ports::client_ports(&w.host));
     told.into_iter().chain(listened.unwrap_or_default()).collect()
 }
 
@@ -316,9 +320,9 @@ fn application(w: &World, token: &str, mut wanted: Changes) -> Option<(RelationI
 fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     let agreed = &w.peers.cluster;
     if let Some(cluster) = started_cluster(w) {
-        let restored = w.host.restore.as_ref().map(|journal| journal.token.clone());
+        let restored = w.host.member.restore.as_ref().map(|journal| journal.token.clone());
         let inherited =
-            w.host.restore.as_ref().map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
+            w.host.member.restore.as_ref().map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
         return Some(ClusterRecord {
             recipients: inherited.unwrap_or(&agreed.recipients).clone(),
             cluster: Some(cluster),
@@ -331,7 +335,7 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     }
     // No unit was named yet, or the named unit is gone.
     let is_open = agreed.bootstrap_unit.as_ref().is_none_or(|unit| !w.peers.may_exist(unit));
-    (is_open && !w.was_started() && w.host.restore.is_none()).then(|| ClusterRecord {
+    (is_open && !w.was_started() && w.host.member.restore.is_none()).then(|| ClusterRecord {
         token: Some(token.to_owned()),
         bootstrap_unit: Some(w.unit.clone()),
         ..ClusterRecord::default()
@@ -341,7 +345,7 @@ fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
 /// Once written it stays, whoever is leader, until a restore replaces the cluster.
 fn started_cluster(w: &World) -> Option<ClusterId> {
     let agreed = restoring::cluster(w);
-    if agreed.is_some() || w.host.restore.is_some() {
+    if agreed.is_some() || w.host.member.restore.is_some() {
         return agreed;
     }
     let own = w.own_voter().map(|own| own.cluster);
@@ -351,7 +355,8 @@ fn started_cluster(w: &World) -> Option<ClusterId> {
 fn settings(w: &World) -> Option<Changes> {
     w.own_voter().filter(|_| w.juju.version.has_leader_settings() && w.leads())?;
     let urls = peer_urls(w.members()?.iter().filter(|member| member.is_started() && !member.learner));
-    let (token, timer) = (w.peers.cluster.token.as_ref()?, w.host.snapd.options.get(snapd_options::TIMER));
+    let (token, timer) =
+        (w.peers.cluster.token.as_ref()?, w.host.software.snapd.options.get(snapd_options::TIMER));
     Some(changes(&w.peers.settings, &leader_settings(token, &client_url(w)?, &urls, timer)))
 }
 

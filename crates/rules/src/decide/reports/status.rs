@@ -31,7 +31,7 @@ pub(crate) fn next(w: &World) -> Next {
         return Next::Wait(Waiting::Members(reason));
     }
     // Everything that does not need snapd is done.
-    if matches!(w.host.tracked_channel, TrackedChannel::Busy(_)) {
+    if matches!(w.host.software.tracked_channel, TrackedChannel::Busy(_)) {
         return Next::Wait(Waiting::Snapd(reason));
     }
     Next::Done(reason)
@@ -198,7 +198,7 @@ pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
 
 /// An early warning: certificates that are being renewed never get this close.
 fn ending(host: &Host, now_s: u64) -> Option<Warning> {
-    let own = host.certificates.as_ref()?;
+    let own = host.tls.certificates.as_ref()?;
     let days = if own.is_overdue(now_s) { own.days_left(now_s) } else { own.days_left_of_authorities(now_s) };
     (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })
 }
@@ -206,11 +206,13 @@ fn ending(host: &Host, now_s: u64) -> Option<Warning> {
 /// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit
 /// requests them itself.
 pub fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
-    let (Some(certificates), Some(files)) = (&host.certificates, &host.credentials) else { return false };
+    let (Some(certificates), Some(files)) = (&host.tls.certificates, &host.tls.credentials) else {
+        return false;
+    };
     // The server's certificate answers a request of this unit, or a renewal is in progress: a run that was
     // killed may have created the request without publishing it.
-    let answers = host.request.as_ref().is_some_and(|own| own.key.trim() == files.server_key.trim());
-    let is_renewed = host.request.as_ref().is_some_and(|own| own.made_s >= certificates.due_s);
+    let answers = host.tls.request.as_ref().is_some_and(|own| own.key.trim() == files.server_key.trim());
+    let is_renewed = host.tls.request.as_ref().is_some_and(|own| own.made_s >= certificates.due_s);
     ending(host, now_s).is_some() || (certificates.due_s <= now_s && (answers || is_renewed))
 }
 
@@ -263,7 +265,7 @@ mod tests {
     #[test]
     fn what_only_serves_the_operators_shell_hides_no_status() {
         let mut w = settled(0, &three());
-        w.host.shell_profile = None;
+        w.host.tls.shell_profile = None;
         w.attempts.failed.insert(StepKind::WriteShellProfile, "no space left on device".into());
         assert_eq!(done(crate::decide::next(&w)).to_string(), "active Healthy with 3 known peers");
     }

@@ -71,10 +71,12 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::RestartService => data::check_restart(w),
         Step::UpgradeSnap { minor, .. } => data::check_version(w, *minor),
         // Without data, any version may be installed.
-        Step::InstallAttached(_) if w.host.data == Data::Empty => data::check_restart(w),
+        Step::InstallAttached(_) if w.host.disk.data == Data::Empty => data::check_restart(w),
         Step::InstallAttached(wanted) => data::check_version(w, wanted.version.minor_version()),
         Step::SwitchRelease(release) => match release.version.parse::<Version>() {
-            Ok(version) if w.host.data == Data::Present => data::check_version(w, version.minor_version()),
+            Ok(version) if w.host.disk.data == Data::Present => {
+                data::check_version(w, version.minor_version())
+            }
             _ => data::check_restart(w),
         },
         Step::RemoveSnap => data::check_snap_removal(w),
@@ -91,16 +93,19 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::UnmountStorage => data::check_unmount(w),
         Step::ClaimStorage(owner) => data::check_claim(w, owner),
         Step::UndoRestore(_) | Step::AcceptRestore { .. } | Step::EndRestore => {
-            demand(w.host.restore.is_some(), "no restore is under way")
+            demand(w.host.member.restore.is_some(), "no restore is under way")
         }
         Step::LiftFence(number) => actions::check_lift(w, *number),
         Step::ServeAlone { recovery, .. } => data::check_finished_recovery(w, recovery),
         Step::FinishRecovery(recovery) => data::check_opened_recovery(w, recovery),
         Step::UndoRecovery(recovery) => data::check_undone_recovery(w, recovery),
-        Step::EndRecovery => {
-            demand(w.host.recovery.as_ref().is_some_and(|one| !one.is_half_done()), "a recovery is half done")
+        Step::EndRecovery => demand(
+            w.host.member.recovery.as_ref().is_some_and(|one| !one.is_half_done()),
+            "a recovery is half done",
+        ),
+        Step::ResumeUpgrade(_) => {
+            demand(w.host.software.pending_upgrade.is_some(), "no upgrade is under way")
         }
-        Step::ResumeUpgrade(_) => demand(w.host.pending_upgrade.is_some(), "no upgrade is under way"),
         Step::MakeAuthority | Step::MakeGeneration(_) => {
             demand(w.leadership == Leadership::Leader, "only the leader creates the CA")
         }
@@ -110,7 +115,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         }
         Step::WriteChecks { remove, .. } => data::check_removed_files(remove),
         Step::StartBackupService(settings) => demand(
-            w.peers.cluster.cluster == Some(settings.cluster) || w.host.backups.is_some(),
+            w.peers.cluster.cluster == Some(settings.cluster) || w.host.daemons.backups.is_some(),
             "no such cluster is agreed",
         ),
         Step::RemoveBackupService => {
@@ -120,7 +125,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
         }
         Step::DropWaitingLog => demand(
-            w.host.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
+            w.host.daemons.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
             "it may be the only copy of recent revisions",
         ),
         Step::Defragment => {

@@ -46,11 +46,12 @@ fn world(own: u32, mut generated: Vec<Generated>, situation: Situation) -> World
     let mut w = ready(own);
     w.leadership = if leader { Leadership::Leader } else { Leadership::Follower };
     w.event = if leaving { Event::Leaving("stop".into()) } else { Event::Look("config-changed".into()) };
-    w.host.data =
+    w.host.disk.data =
         [Data::Empty, Data::Present, Data::Partial("the log (member/wal)")][usize::from(data)].clone();
-    w.host.service = [Service::Missing, Service::Stopped, Service::Running, Service::Failing("words".into())]
-        [usize::from(service)]
-    .clone();
+    w.host.server.service =
+        [Service::Missing, Service::Stopped, Service::Running, Service::Failing("words".into())]
+            [usize::from(service)]
+        .clone();
     let unit = |number: u32| -> UnitName { format!("etcd/{number}").parse().unwrap() };
     let units: BTreeSet<UnitName> =
         generated.iter().filter(|one| one.4).map(|one| unit(one.0)).chain([w.unit.clone()]).collect();
@@ -127,7 +128,7 @@ proptest! {
         {
             prop_assert_eq!(w.peers.cluster.bootstrap_unit.as_ref(), Some(&w.unit));
             prop_assert!(!w.was_started());
-            prop_assert!(w.host.data != Data::Present);
+            prop_assert!(w.host.disk.data != Data::Present);
         }
     }
 
@@ -136,7 +137,7 @@ proptest! {
         if let Next::Do(Step::MoveDataAside { .. }) = next(&w) {
             let listed = |members: &[Member]| members.iter().any(|one| one.name == w.member_name());
             prop_assert!(w.members().is_some_and(|members| !listed(members)));
-            prop_assert!(matches!(w.host.service, Service::Stopped | Service::Missing));
+            prop_assert!(matches!(w.host.server.service, Service::Stopped | Service::Missing));
         }
     }
 

@@ -37,7 +37,8 @@ impl Scene {
     /// not asked.
     fn is_believed(&self, w: &World) -> bool {
         let host = self.machine.host(w);
-        !host.recovery.as_ref().is_some_and(Recovery::is_half_done) && !may_predate_recovery(&w.peers, &host)
+        !host.member.recovery.as_ref().is_some_and(Recovery::is_half_done)
+            && !may_predate_recovery(&w.peers, &host)
     }
 
     pub fn world(&self) -> World {

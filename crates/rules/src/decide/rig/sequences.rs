@@ -267,7 +267,7 @@ fn verdict(model: &Model) -> Result<(), String> {
     if !is_complete || !is_settled(model) {
         return Err(format!("not settled: voters {voters:?}: {told}"));
     }
-    let is_patched = |unit: &model::Unit| match &unit.host.snap {
+    let is_patched = |unit: &model::Unit| match &unit.host.software.snap {
         Reading::Known(Some(snap)) => snap.revision == model.store.revision,
         _ => false,
     };

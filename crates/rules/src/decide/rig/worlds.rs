@@ -17,7 +17,7 @@ use crate::state::snapd_options::{Hold, SnapdRecord};
 use crate::step::Step;
 use crate::tls::Bundle;
 use crate::world::*;
-use crate::world::{Owner, Source, Volume};
+use crate::world::{Daemons, Disk, OwnMember, Owner, Server, Software, Source, Tls, Volume};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 /// The default of the option.
@@ -103,63 +103,71 @@ pub fn first_hook(number: u32) -> World {
 /// Nothing is installed on it; it is marked as this unit's.
 fn bare_machine(unit: &crate::juju::UnitName) -> Host {
     Host {
-        backups: None,
-        waiting_log_s: None,
-        monitor: None,
-        port_trust: PortTrust::default(),
-        snap: Reading::Known(None),
-        unready: None,
-        source: Some(Source::Channel("3.4/stable".parse().unwrap())),
-        package: false,
-        releases: Releases::default(),
-        service: Service::Missing,
-        lifetime: Lifetime::default(),
-        drop_in: None,
-        config: None,
-        credentials: None,
-        certificates: None,
-        request: None,
-        draft: None,
-        trusted: None,
-        shell_profile: None,
-        place: Place::whole(DATA),
-        runs_in: None,
-        usual_is_newer: false,
-        kept: Kept::default(),
-        room: Room {
-            free: Reading::Known(50 << 30),
-            usual_free: Reading::Known(50 << 30),
-            is_apart: false,
-            log_bytes: 0,
+        software: Software {
+            snap: Reading::Known(None),
+            unready: None,
+            source: Some(Source::Channel("3.4/stable".parse().unwrap())),
+            package: false,
+            releases: Releases::default(),
+            snapd: SnapdRecord::default(),
+            snapd_says: SnapdSays::nothing("it was not asked"),
+            tracked_channel: TrackedChannel::NotAsked,
+            pending_upgrade: None,
+            store_check: None,
+            upgrade_refused: None,
         },
-        owner: Some(Owner {
-            unit: unit.to_string(),
-            model: "m".into(),
-            relation: "cluster:0".parse().ok(),
-            ..Owner::default()
-        }),
-        identity: None,
-        roster: Reading::Unknown("it was not read".into()),
-        log_end: Reading::Unknown("it was not read".into()),
-        old_records: Reading::Unknown("it was not read".into()),
-        damage: None,
-        healed: None,
+        server: Server {
+            service: Service::Missing,
+            lifetime: Lifetime::default(),
+            drop_in: None,
+            config: None,
+            restart_due: None,
+            damage: None,
+            is_removed: false,
+        },
+        tls: Tls {
+            credentials: None,
+            certificates: None,
+            port_trust: PortTrust::default(),
+            request: None,
+            draft: None,
+            trusted: None,
+            shell_profile: None,
+        },
+        disk: Disk {
+            place: Place::whole(DATA),
+            runs_in: None,
+            data: Data::Empty,
+            root_data: Data::Empty,
+            usual_is_newer: false,
+            volume: Volume::default(),
+            kept: Kept::default(),
+            room: Room {
+                free: Reading::Known(50 << 30),
+                usual_free: Reading::Known(50 << 30),
+                is_apart: false,
+                log_bytes: 0,
+            },
+            owner: Some(Owner {
+                unit: unit.to_string(),
+                model: "m".into(),
+                relation: "cluster:0".parse().ok(),
+                ..Owner::default()
+            }),
+        },
+        member: OwnMember {
+            identity: None,
+            roster: Reading::Unknown("it was not read".into()),
+            log_end: Reading::Unknown("it was not read".into()),
+            old_records: Reading::Unknown("it was not read".into()),
+            healed: None,
+            dispensable: None,
+            restore: None,
+            recovery: None,
+        },
+        daemons: Daemons { backups: None, waiting_log_s: None, monitor: None },
         inherited: Inherited::default(),
-        is_removed: false,
-        dispensable: None,
         checks: Checks::default(),
-        data: Data::Empty,
-        restore: None,
-        recovery: None,
-        root_data: Data::Empty,
-        volume: Volume::default(),
-        restart_due: None,
-        tracked_channel: TrackedChannel::NotAsked,
-        pending_upgrade: None,
-        store_check: None,
-        upgrade_refused: None,
-        snapd: SnapdRecord::default(),
-        snapd_says: SnapdSays::nothing("it was not asked"),
     }
 }
 
@@ -182,19 +190,20 @@ pub fn authority() -> Bundle {
 /// Installed, with certificates, service stopped.
 pub fn ready(number: u32) -> World {
     let mut w = first_hook(number);
-    w.host.snap = Reading::Known(Some(Installed { revision: "x1".into(), version: "3.4.23".into() }));
-    w.host.snapd.hold = Some(Hold::Held);
-    w.host.drop_in = Some(include_str!("../../../../../templates/restart.conf").into());
-    w.host.service = Service::Stopped;
-    w.host.credentials = Some(credentials());
-    w.host.certificates = Some(InstalledCertificates {
+    w.host.software.snap =
+        Reading::Known(Some(Installed { revision: "x1".into(), version: "3.4.23".into() }));
+    w.host.software.snapd.hold = Some(Hold::Held);
+    w.host.server.drop_in = Some(include_str!("../../../../../templates/restart.conf").into());
+    w.host.server.service = Service::Stopped;
+    w.host.tls.credentials = Some(credentials());
+    w.host.tls.certificates = Some(InstalledCertificates {
         trusted: authority(),
         issuers: authority(),
         addresses: w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect(),
         not_after_s: 2_000_000_000 + 300 * 86_400,
         due_s: 2_000_000_000 + 200 * 86_400,
     });
-    w.host.trusted = Some(credentials().ca);
+    w.host.tls.trusted = Some(credentials().ca);
     w.authority.answer = AuthorityReply::Usable(credentials());
     w
 }
@@ -245,9 +254,9 @@ pub fn settled(own: u32, members: &[Member]) -> World {
     w.peers.units =
         units.iter().filter(|unit| **unit != w.unit).map(|unit| (unit.clone(), peer_of(unit))).collect();
     w.peers.expected = Some(units);
-    w.host.owner = w.host.owner.map(|owner| Owner { cluster: Some(CLUSTER), ..owner });
-    w.host.service = Service::Running;
-    w.host.data = Data::Present;
+    w.host.disk.owner = w.host.disk.owner.map(|owner| Owner { cluster: Some(CLUSTER), ..owner });
+    w.host.server.service = Service::Running;
+    w.host.disk.data = Data::Present;
     w.etcd.membership = Membership::Confirmed(members.to_vec());
     w.etcd.health = members.iter().map(|member| (member.id, Health::Healthy)).collect();
     w.etcd.largest_database_bytes = Some(20_480);
@@ -293,9 +302,9 @@ pub fn converge_files(w: &mut World) {
     for _ in 0..10 {
         match next(w) {
             Next::Do(Step::WriteConfig { settings, version, .. }) => {
-                w.host.config = Some(ConfigFile::new(settings.render(&version)))
+                w.host.server.config = Some(ConfigFile::new(settings.render(&version)))
             }
-            Next::Do(Step::WriteShellProfile(text)) => w.host.shell_profile = Some(text),
+            Next::Do(Step::WriteShellProfile(text)) => w.host.tls.shell_profile = Some(text),
             _ => return,
         }
     }
@@ -304,26 +313,27 @@ pub fn converge_files(w: &mut World) {
 /// What a step that only writes files or settings leaves on the machine; false for any other step.
 pub fn written(host: &mut Host, step: &Step) -> bool {
     match step {
-        Step::WriteShellProfile(text) => host.shell_profile = Some(text.clone()),
-        Step::WriteReleaseUnit(text) => host.releases.unit = Some(text.clone()),
-        Step::WriteDropIn(text) => host.drop_in = Some((*text).to_owned()),
-        Step::TrustAuthority(ca) => host.trusted = Some(ca.clone()),
-        Step::DistrustAuthority => host.trusted = None,
+        Step::WriteShellProfile(text) => host.tls.shell_profile = Some(text.clone()),
+        Step::WriteReleaseUnit(text) => host.software.releases.unit = Some(text.clone()),
+        Step::WriteDropIn(text) => host.server.drop_in = Some((*text).to_owned()),
+        Step::TrustAuthority(ca) => host.tls.trusted = Some(ca.clone()),
+        Step::DistrustAuthority => host.tls.trusted = None,
         Step::RemoveLeftovers(all) => host.inherited.leftovers.retain(|one| !all.contains(one)),
-        Step::PutAway(paths) => host.kept.copies.retain(|copy| !paths.contains(&copy.path)),
+        Step::PutAway(paths) => host.disk.kept.copies.retain(|copy| !paths.contains(&copy.path)),
         Step::WriteChecks { write, .. } => {
             (host.checks.files, host.checks.restart_due) = (write.clone(), false);
         }
         Step::SetSnapd(options) => {
-            (host.snapd, host.snapd_says) = (options.clone(), SnapdSays::nothing("it was changed since"));
+            (host.software.snapd, host.software.snapd_says) =
+                (options.clone(), SnapdSays::nothing("it was changed since"));
         }
         Step::HoldSnap => {
-            host.snapd.hold = Some(Hold::Held);
-            host.snapd_says = SnapdSays::nothing("it was changed since");
+            host.software.snapd.hold = Some(Hold::Held);
+            host.software.snapd_says = SnapdSays::nothing("it was changed since");
         }
-        Step::WriteRevoked(serials) => host.port_trust.revoked = Some(serials.clone()),
-        Step::ForgetDraft => host.draft = None,
-        Step::ForgetRefusedUpgrade => host.upgrade_refused = None,
+        Step::WriteRevoked(serials) => host.tls.port_trust.revoked = Some(serials.clone()),
+        Step::ForgetDraft => host.tls.draft = None,
+        Step::ForgetRefusedUpgrade => host.software.upgrade_refused = None,
         _ => return false,
     }
     true

@@ -61,8 +61,8 @@ fn kept(w: &World, address: &Option<String>, wanted: &Option<String>, urls: Urls
 /// Names are not checked: they stay the same when addresses change.
 fn awaits_certificate(w: &World, address: &Option<String>) -> bool {
     let address = address.as_ref().and_then(|address| address.parse::<IpAddr>().ok());
-    let (Some(address), Some(certificates)) = (address, &w.host.certificates) else { return false };
-    w.host.data != Data::Empty && !certificates.addresses.contains(&address)
+    let (Some(address), Some(certificates)) = (address, &w.host.tls.certificates) else { return false };
+    w.host.disk.data != Data::Empty && !certificates.addresses.contains(&address)
 }
 
 #[cfg(test)]
@@ -120,9 +120,9 @@ mod tests {
     #[test]
     fn clients_and_members_then_learn_the_new_address() {
         let mut w = moved();
-        let certificates = w.host.certificates.as_mut().unwrap();
+        let certificates = w.host.tls.certificates.as_mut().unwrap();
         certificates.addresses.insert(MOVED.parse().unwrap());
-        w.authority.answer = AuthorityReply::Usable(w.host.credentials.clone().unwrap());
+        w.authority.answer = AuthorityReply::Usable(w.host.tls.credentials.clone().unwrap());
         let Next::Do(Step::WriteConfig { settings, restart: true, .. }) = next(&w) else {
             panic!("{:?}", next(&w))
         };
@@ -136,7 +136,7 @@ mod tests {
         let mut file = service::settings_in(&w, paths::DATA).unwrap().0;
         file.listen_client_urls = vec!["https://10.0.0.1:2379".into(), "https://127.0.0.1:2379".into()];
         file.listen_peer_urls = vec!["https://10.0.0.1:2380".into()];
-        w.host.config = Some(ConfigFile::new(file.render(&w.installed_version().unwrap())));
+        w.host.server.config = Some(ConfigFile::new(file.render(&w.installed_version().unwrap())));
         assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
         // After a boot only the new address is left to listen on.
         w.etcd.own_server = OwnServer::Down;
@@ -145,7 +145,7 @@ mod tests {
         assert_eq!(settings.listen_peer_urls, [format!("https://{MOVED}:2380")]);
         assert_eq!(settings.advertise_client_urls, ["https://10.0.0.1:2379"]);
         w.etcd.own_server = OwnServer::Silent("no quorum".into());
-        w.host.config = Some(ConfigFile::new(settings.render(&w.installed_version().unwrap())));
+        w.host.server.config = Some(ConfigFile::new(settings.render(&w.installed_version().unwrap())));
         assert!(done(next(&w)).to_string().ends_with(MOVED), "the hook must end to publish the request");
         w.etcd.own_server = OwnServer::Answering(Box::new(status(&member(0, false))));
         assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
@@ -164,7 +164,7 @@ mod tests {
         };
         w.options.as_mut().unwrap().bind_to_all_interfaces = false;
         let addresses = w.addresses.all.iter().filter_map(|address| address.parse().ok()).collect();
-        w.host.certificates.as_mut().unwrap().addresses = addresses;
+        w.host.tls.certificates.as_mut().unwrap().addresses = addresses;
         w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
     }
 

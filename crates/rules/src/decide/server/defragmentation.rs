@@ -24,7 +24,7 @@ fn is_calm(w: &World) -> bool {
         && is_complete
         && w.peers.leaving.is_empty()
         && w.host.half_done().is_none()
-        && w.host.restart_due.is_none()
+        && w.host.server.restart_due.is_none()
 }
 
 /// When the window that is open has opened, or the next one does (Unix time, in seconds). So every check within

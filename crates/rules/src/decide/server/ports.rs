@@ -44,7 +44,7 @@ pub(crate) fn client_ports(host: &Host) -> Vec<u16> {
 
 /// This unit's peer URL in the cluster, or the one it will have once it joins.
 pub fn peer_url(w: &World) -> Option<String> {
-    if w.host.data == Data::Empty {
+    if w.host.disk.data == Data::Empty {
         return w.registered_peer_url().or_else(|| wanted_peer_url(w));
     }
     w.registered_peer_url()
@@ -61,7 +61,7 @@ pub(crate) fn ports(w: &World, options: &Options) -> Option<Ports> {
     let wanted = options.management_port;
     let listened = w.host.valid_config().map(|file| ports_of(&file.listen_peer_urls)).unwrap_or_default();
     let peer = match w.registered_peer_url() {
-        _ if w.host.data == Data::Empty => vec![now],
+        _ if w.host.disk.data == Data::Empty => vec![now],
         // Without an answer from the cluster nothing changes.
         None if !listened.is_empty() => listened,
         Some(_) if wanted != now && !client.contains(&wanted) => vec![now, wanted],
@@ -75,7 +75,7 @@ fn client(w: &World, options: &Options, peer: u16) -> Vec<u16> {
     let wanted = options.port;
     let told =
         w.host.valid_config().and_then(|file| Some((port_of(file.advertise_client_urls.first()?)?, file)));
-    let Some((told, file)) = told.filter(|_| w.host.data != Data::Empty) else { return vec![wanted] };
+    let Some((told, file)) = told.filter(|_| w.host.disk.data != Data::Empty) else { return vec![wanted] };
     if wanted == peer {
         return vec![told];
     }
@@ -181,10 +181,10 @@ mod tests {
         let Next::Do(Step::WriteConfig { settings, version, restart: true }) = next(w) else {
             panic!("{:?}", next(w))
         };
-        w.host.config = Some(ConfigFile::new(settings.render(&version)));
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.config = Some(ConfigFile::new(settings.render(&version)));
+        w.host.server.restart_due = Some(RestartDue::default());
         assert_eq!(next(w), Next::Do(Step::RestartService));
-        w.host.restart_due = None;
+        w.host.server.restart_due = None;
         *settings
     }
 
@@ -289,7 +289,7 @@ mod tests {
     fn a_blocked_change_names_the_address_or_port() {
         let mut w = told(2379, 2380);
         w.addresses.peer = Some("10.0.0.9".into());
-        w.host.certificates.as_mut().unwrap().addresses.insert("10.0.0.9".parse().unwrap());
+        w.host.tls.certificates.as_mut().unwrap().addresses.insert("10.0.0.9".parse().unwrap());
         w.attempts.failed.insert(StepKind::MovePeerUrl, "another member has it".into());
         let said = done(next(&w)).to_string();
         assert_eq!(
@@ -310,9 +310,9 @@ mod tests {
     fn a_member_takes_an_address_that_another_has_not_given_up_yet() {
         let mut w = told(2379, 2380);
         (w.addresses.peer, w.addresses.all) = (Some("10.0.0.2".into()), ["10.0.0.2".to_owned()].into());
-        w.host.certificates.as_mut().unwrap().addresses.insert("10.0.0.2".parse().unwrap());
+        w.host.tls.certificates.as_mut().unwrap().addresses.insert("10.0.0.2".parse().unwrap());
         // That restart waits until the other member is healthy.
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         tell_the_cluster(&mut w, "https://10.0.0.2:02380");
         let options = w.options.clone().unwrap();
         assert_eq!(super::next(&w, &options), None);
@@ -326,7 +326,7 @@ mod tests {
     fn a_new_address_is_announced_without_a_restart() {
         let mut w = told(2379, 2380);
         w.addresses.peer = Some("10.0.0.9".into());
-        w.host.certificates.as_mut().unwrap().addresses.insert("10.0.0.9".parse().unwrap());
+        w.host.tls.certificates.as_mut().unwrap().addresses.insert("10.0.0.9".parse().unwrap());
         tell_the_cluster(&mut w, "https://10.0.0.9:2380");
         let Next::Do(Step::WriteConfig { restart, .. }) = next(&w) else { panic!("{:?}", next(&w)) };
         assert!(!restart, "a member with data does not read its advertised URL");

@@ -52,7 +52,7 @@ pub(crate) fn start(w: &World) -> Next {
     // while the data is on storage.
     let keeps_file = w.attempts.failed(StepKind::WriteConfig).is_some()
         && w.host.valid_config().is_some_and(|file| !file.force_new_cluster);
-    match (&w.options, &w.host.config) {
+    match (&w.options, &w.host.server.config) {
         (Ok(_), _) if keeps_file => starting::start(w),
         (Ok(_), _) => write_or_start(w, ClusterState::Existing, alone(w)),
         // Invalid options never keep etcd down: it starts with its previous configuration.
@@ -90,7 +90,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         let restart = !w.host.config_text().is_some_and(|old| crate::etcd::same_at_run_time(old, &wanted));
         return Some(Next::Do(Step::WriteConfig { settings: Box::new(settings), version, restart }));
     }
-    if w.host.restart_due.is_none() {
+    if w.host.server.restart_due.is_none() {
         return ports::next(w, options);
     }
     if let Some(next) = ports::before_restart(w, options) {
@@ -111,7 +111,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 /// A running server cannot be reached once its file no longer says where it listens, and its next start would
 /// fail or begin an empty cluster. Its open files show where its data is.
 pub(crate) fn mend(w: &World) -> Option<Next> {
-    let is_running = w.host.runs_in.is_some() && w.host.data == Data::Present;
+    let is_running = w.host.disk.runs_in.is_some() && w.host.disk.data == Data::Present;
     let (settings, version) = (is_running && w.host.whole_config().is_none()).then(|| own_settings(w))??;
     Next::unless_failed(w, Step::WriteConfig { settings: Box::new(settings), version, restart: true })
 }
@@ -148,8 +148,8 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
     let (client_tls, peer_tls) = tls(w, &version);
     Some(Settings {
         name: w.member_name(),
-        data_dir: w.host.place.data.clone(),
-        wal_dir: w.host.place.log.clone(),
+        data_dir: w.host.disk.place.data.clone(),
+        wal_dir: w.host.disk.place.log.clone(),
         listen_client_urls,
         advertise_client_urls: vec![url(&addresses::client(w)?, *client.first()?)],
         listen_peer_urls: peer
@@ -178,7 +178,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         debug: options.debug,
         client_tls,
         peer_tls,
-        revoked: w.host.port_trust.are_used().then(|| REVOKED.to_owned()),
+        revoked: w.host.tls.port_trust.are_used().then(|| REVOKED.to_owned()),
         force_new_cluster: false,
     })
 }
@@ -192,7 +192,7 @@ fn tls(w: &World, version: &Version) -> (ClientTls, ClientTls) {
         gateway: None,
         ca: file("ca.crt"),
     };
-    if !w.host.port_trust.are_used() {
+    if !w.host.tls.port_trust.are_used() {
         return (signed.clone(), signed);
     }
     let gateway = version.has_gateway_certificate().then(|| MEMBER.to_owned());
@@ -203,7 +203,7 @@ fn tls(w: &World, version: &Version) -> (ClientTls, ClientTls) {
 /// With `auto`, the old store is served if it was served before and holds keys; a new member does as the
 /// others do.
 fn serves_v2(w: &World, options: &Options) -> bool {
-    match (options.enable_v2, &w.host.config) {
+    match (options.enable_v2, &w.host.server.config) {
         // Each request to that store would crash those members.
         (EnableV2::On, _) if version_skew::who_has_none(w).is_some() => false,
         (EnableV2::On, _) => true,
@@ -292,7 +292,7 @@ mod tests {
         };
         assert_eq!(count(&w), 100_000);
         let snap = crate::host::Installed { revision: "x2".into(), version: "3.6.16".into() };
-        w.host.snap = crate::world::Reading::Known(Some(snap));
+        w.host.software.snap = crate::world::Reading::Known(Some(snap));
         assert_eq!(count(&w), 10_000);
         w.options.as_mut().unwrap().snapshot_count = Some(50_000);
         assert_eq!(count(&w), 50_000);
@@ -311,7 +311,7 @@ mod tests {
             w.etcd.v2_store = store;
             assert_eq!(serves(&w), wanted);
         }
-        w.host.config = None;
+        w.host.server.config = None;
         assert!(!serves(&w));
         w.peers.units.values_mut().for_each(|peer| peer.record.serves_v2 = true);
         assert!(serves(&w));
@@ -337,7 +337,7 @@ mod tests {
     #[test]
     fn cipher_suites_for_another_key_are_reported_and_not_written() {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
-        w.host.credentials.as_mut().unwrap().server_certificate =
+        w.host.tls.credentials.as_mut().unwrap().server_certificate =
             include_str!("../../../../ports/src/tls/fixtures/ecdsa.crt").into();
         w.options.as_mut().unwrap().tls_cipher_suites = vec!["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".into()];
         assert_eq!(own_file(&w).as_deref(), w.host.config_text());
@@ -359,7 +359,7 @@ mod tests {
         let options = w.options.clone().unwrap();
         assert_eq!(listened(&w, &options), ["https://0.0.0.0:2379", "http://127.0.0.1:4001"]);
         // A consumer that has not received the new port yet.
-        w.host.config = Some(ConfigFile::new(w.host.config_text().unwrap().replace(":2379", ":4001")));
+        w.host.server.config = Some(ConfigFile::new(w.host.config_text().unwrap().replace(":2379", ":4001")));
         w.peers.units.values_mut().for_each(|peer| peer.record.client_url = None);
         w.related = vec![crate::decide::rig::worlds::consumer("db:7")];
         assert_eq!(listened(&w, &options), ["https://0.0.0.0:2379", "https://0.0.0.0:4001"]);
@@ -372,19 +372,20 @@ mod tests {
         let before = w.host.config_text().unwrap().to_owned();
         assert!(before.contains("listen-metrics-urls: http://127.0.0.1:2381"), "{before}");
         let without = before.lines().filter(|line| !line.starts_with("listen-metrics-urls"));
-        w.host.config = Some(ConfigFile::new(without.map(|line| format!("{line}\n")).collect::<String>()));
+        w.host.server.config =
+            Some(ConfigFile::new(without.map(|line| format!("{line}\n")).collect::<String>()));
         assert!(matches!(next(&w), Some(Next::Do(Step::WriteConfig { restart: true, .. }))));
     }
 
     #[test]
     fn a_member_starts_with_its_previous_file_if_the_new_one_cannot_be_written() {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
-        (w.host.service, w.etcd.own_server) = (crate::world::Service::Stopped, OwnServer::Down);
+        (w.host.server.service, w.etcd.own_server) = (crate::world::Service::Stopped, OwnServer::Down);
         w.options.as_mut().unwrap().debug = true;
         assert!(matches!(start(&w), Next::Do(Step::WriteConfig { .. })));
         w.attempts.failed.insert(StepKind::WriteConfig, "no space left on device".into());
         assert_eq!(start(&w), Next::Do(Step::StartService));
-        w.host.config =
+        w.host.server.config =
             Some(ConfigFile::new(w.host.config_text().unwrap().to_owned() + "force-new-cluster: true\n"));
         assert_ne!(start(&w), Next::Do(Step::StartService), "it would remove the other members");
     }
@@ -393,7 +394,7 @@ mod tests {
     fn a_member_that_keeps_others_from_restarting_is_named() {
         use crate::world::Health;
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         w.attempts.failed.insert(StepKind::RestartService, "etcd/1 holds the lock".into());
         let told = |w: &World| crate::decide::rig::worlds::done(next(w).unwrap()).to_string();
         assert_eq!(told(&w), "waiting Waiting to restart etcd: etcd/1 holds the lock");

@@ -19,25 +19,25 @@ const KNOWN_BY: u32 = 5;
 /// systemd keeps restarting a server that exits, with its current files. The charm starts it again only if
 /// this run has changed something.
 pub(crate) fn start(w: &World) -> Next {
-    let Service::Failing(words) = &w.host.service else { return Next::Do(Step::StartService) };
+    let Service::Failing(words) = &w.host.server.service else { return Next::Do(Step::StartService) };
     let is_changed = !w.attempts.done.is_empty() && !w.attempts.done(START);
-    if is_changed || !w.host.lifetime.is_retried {
+    if is_changed || !w.host.server.lifetime.is_retried {
         return Next::Do(Step::StartService);
     }
     let reason = does_not_start(w, words);
-    let is_known = w.host.lifetime.restarts > KNOWN_BY;
+    let is_known = w.host.server.lifetime.restarts > KNOWN_BY;
     if is_known { Next::Done(reason) } else { Next::Wait(Waiting::Restarts(reason)) }
 }
 
 /// Stops the server and disables it for the next boot.
 pub(crate) fn stop(w: &World) -> Option<Next> {
-    if w.host.service.is_stopped() { None } else { Next::unless_failed(w, Step::StopService) }
+    if w.host.server.service.is_stopped() { None } else { Next::unless_failed(w, Step::StopService) }
 }
 
 /// What this run has tried without success.
 pub(crate) fn failed_start(w: &World) -> Option<Reason> {
     let why = w.attempts.failed(START).filter(|_| !w.attempts.refused(START))?;
-    Some(does_not_start(w, if let Service::Failing(words) = &w.host.service { words } else { why }))
+    Some(does_not_start(w, if let Service::Failing(words) = &w.host.server.service { words } else { why }))
 }
 
 fn does_not_start(w: &World, words: &str) -> Reason {
@@ -51,12 +51,12 @@ fn does_not_start(w: &World, words: &str) -> Reason {
 /// A server that was started but does not answer. If it has been silent for much longer than it needs to read
 /// its database, hooks no longer wait for it.
 pub(crate) fn wait(w: &World, says: &str) -> Next {
-    let words = w.host.lifetime.words.as_ref().map(|words| format!("; last log message: {words}"));
+    let words = w.host.server.lifetime.words.as_ref().map(|words| format!("; last log message: {words}"));
     let told = says.to_owned() + &words.unwrap_or_default();
-    if !w.host.lifetime.is_overdue() {
+    if !w.host.server.lifetime.is_overdue() {
         return Next::Wait(Waiting::Start(told));
     }
-    let minutes = w.host.lifetime.up_s / 60;
+    let minutes = w.host.server.lifetime.up_s / 60;
     Next::done(StartReason::Silent {
         minutes,
         says: told,
@@ -78,13 +78,13 @@ mod tests {
     fn down(service: Service) -> World {
         let mut w = settled(0, &three());
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = service;
+        w.host.server.service = service;
         w
     }
 
     fn ended(times: u32) -> World {
         let mut w = down(Service::Failing("panic: no space".into()));
-        w.host.lifetime = Lifetime { restarts: times, is_retried: true, ..Lifetime::default() };
+        w.host.server.lifetime = Lifetime { restarts: times, is_retried: true, ..Lifetime::default() };
         w
     }
 
@@ -101,11 +101,11 @@ mod tests {
         w.attempts.done.insert(StepKind::StartService);
         assert_eq!(done(next(&w)).to_string(), told);
         let mut w = ended(300);
-        (w.host.data, w.etcd.membership) = (Data::Empty, Membership::NobodyToAsk);
+        (w.host.disk.data, w.etcd.membership) = (Data::Empty, Membership::NobodyToAsk);
         (w.peers.cluster.cluster, w.peers.cluster.token) = (None, Some("t".into()));
         w.peers.units.clear();
         if let Next::Do(Step::WriteConfig { settings, version, .. }) = next(&w) {
-            w.host.config = Some(ConfigFile::new(settings.render(&version)));
+            w.host.server.config = Some(ConfigFile::new(settings.render(&version)));
         }
         assert_eq!(done(next(&w)).to_string(), told, "on its first start too");
     }
@@ -131,11 +131,12 @@ mod tests {
     fn a_silent_server_gets_time_in_proportion_to_its_database() {
         let mut w = down(Service::Running);
         w.etcd.own_server = OwnServer::Silent("connection refused".into());
-        w.host.lifetime = Lifetime { up_s: 100, reading_s: 180, is_retried: true, ..Lifetime::default() };
+        w.host.server.lifetime =
+            Lifetime { up_s: 100, reading_s: 180, is_retried: true, ..Lifetime::default() };
         assert_eq!(done(next(&w)).to_string(), "waiting Waiting for etcd to start: connection refused");
         assert!(matches!(next(&w), Next::Wait(Waiting::Start(_))));
-        w.host.lifetime.up_s = 240;
-        w.host.lifetime.words = Some("waiting for a lock".into());
+        w.host.server.lifetime.up_s = 240;
+        w.host.server.lifetime.words = Some("waiting for a lock".into());
         let told = "etcd was started 4 min ago and does not answer: connection refused; last log message: waiting for a lock";
         let Next::Done(reason) = next(&w) else { panic!("no hook waits for it") };
         assert_eq!(reason.status().to_string(), format!("blocked {told}; {SEE}"));

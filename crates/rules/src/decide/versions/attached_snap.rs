@@ -13,7 +13,7 @@ use crate::world::World;
 pub(crate) fn next(w: &World) -> Option<Next> {
     let wanted = wanted_snap(w).filter(|_| w.own_voter().is_some())?;
     // snapd copies only the usual place, and a rollback needs that copy.
-    let stays = w.host.place.is_elsewhere() || snap_blocker(w).is_some();
+    let stays = w.host.disk.place.is_elsewhere() || snap_blocker(w).is_some();
     (!stays).then(|| Next::Do(Step::InstallAttached(wanted.clone())))
 }
 
@@ -76,7 +76,7 @@ mod tests {
 
         let refused = |attempt: u32| {
             let mut w = told(0, &format!("attached 3.5.33 {attempt}"));
-            w.host.upgrade_refused =
+            w.host.software.upgrade_refused =
                 Some(RefusedUpgrade::parse("the attached snap (etcd 3.5.33)\nit did not serve\n"));
             w
         };
@@ -89,7 +89,8 @@ mod tests {
     fn a_member_that_lost_its_data_joins_with_the_snap_of_the_others() {
         let mut w = told(2, "attached 3.5.33 1");
         w.peers.units.values_mut().for_each(|peer| peer.record.version = "3.5.33".parse().ok());
-        (w.host.data, w.host.service, w.etcd.own_server) = (Data::Empty, Service::Stopped, OwnServer::Down);
+        (w.host.disk.data, w.host.server.service, w.etcd.own_server) =
+            (Data::Empty, Service::Stopped, OwnServer::Down);
         w.etcd.membership = Membership::Confirmed(three()[..2].to_vec());
         assert_eq!(next(&w), Next::Do(Step::InstallAttached("attached 3.5.33 1".parse().unwrap())));
         w.peers.cluster.attached = None;

@@ -72,7 +72,8 @@ mod tests {
     /// Unit `number` of three on this version from the store, which should follow another channel.
     fn on(number: u32, version: &str, channel: &str) -> World {
         let mut w = settled(number, &three());
-        w.host.snap = Reading::Known(Some(Installed { revision: "30703".into(), version: version.into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "30703".into(), version: version.into() }));
         w.options.as_mut().unwrap().channel = WantedChannel::Named(channel.parse().unwrap());
         for peer in w.peers.units.values_mut() {
             peer.record.version = version.parse().ok();
@@ -130,7 +131,8 @@ mod tests {
     #[test]
     fn an_attached_snap_is_downgraded_by_installing_another() {
         let mut w = on(0, "3.7.3", "3.6/stable");
-        w.host.snap = Reading::Known(Some(Installed { revision: "x1".into(), version: "3.7.3".into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "x1".into(), version: "3.7.3".into() }));
         prepare(&mut w, "3.6");
         let told = "blocked channel 3.6/stable: etcd comes from the attached resource: attach another and run install on one unit at a time, or set channel=3.7/stable";
         assert_eq!(done(next(&w)).to_string(), told);

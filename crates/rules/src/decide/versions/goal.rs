@@ -10,7 +10,7 @@ use crate::world::{Reading, TrackedChannel, World};
 
 /// This unit runs a release, or should run one: then neither a channel nor an attached snap applies.
 pub(crate) fn is_for_releases(w: &World) -> bool {
-    w.host.releases.current.is_some() || wants_release(w)
+    w.host.software.releases.current.is_some() || wants_release(w)
 }
 
 /// The operator's channel, if it applies.
@@ -37,7 +37,7 @@ pub(crate) fn refused_channel(w: &World) -> Option<&str> {
 /// The minor version that the operator's channel leads to, if any.
 pub(crate) fn channel_goal(w: &World) -> Reading<Option<Minor>> {
     let Some(channel) = wanted_channel(w) else { return Reading::Known(None) };
-    let minor = match (channel.track, &w.host.tracked_channel) {
+    let minor = match (channel.track, &w.host.software.tracked_channel) {
         (Track::Minor(minor), _) => Some(minor),
         (Track::Latest, TrackedChannel::Wanted) => None,
         (Track::Latest, TrackedChannel::Another { offer: Some(Reading::Known(offer)) }) => {
@@ -84,7 +84,7 @@ pub(crate) fn wants_release(w: &World) -> bool {
 /// The wanted release, if a different one is installed, or the snap.
 pub(crate) fn other_release(w: &World) -> Option<&WantedRelease> {
     let wanted = w.options.as_ref().ok()?.release.as_ref()?;
-    let current = w.host.releases.current.as_ref();
+    let current = w.host.software.releases.current.as_ref();
     (!current.is_some_and(|current| current.is_from(wanted.sum.digits()))).then_some(wanted)
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn other_version(w: &World) -> Option<Version> {
 }
 
 pub(crate) fn ready_release<'a>(w: &'a World, wanted: &WantedRelease) -> Option<&'a Release> {
-    w.host.releases.ready.iter().find(|release| release.is_from(wanted.sum.digits()))
+    w.host.software.releases.ready.iter().find(|release| release.is_from(wanted.sum.digits()))
 }
 
 /// Why the wanted release was rolled back, or why it is installed but does not serve.
@@ -116,7 +116,7 @@ pub(crate) fn why_snap_stays(w: &World) -> Option<&str> {
 
 /// Why the etcd with this name was rolled back, if it was tried.
 fn refused<'a>(w: &'a World, name: &InstallationName) -> Option<&'a str> {
-    let refused = w.host.upgrade_refused.as_ref()?;
+    let refused = w.host.software.upgrade_refused.as_ref()?;
     (refused.target == *name).then_some(&refused.why)
 }
 

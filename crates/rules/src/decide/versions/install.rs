@@ -19,15 +19,15 @@ use crate::world::{Data, Reading, Unready, World};
 const DROP_IN: &str = include_str!("../../../../../templates/restart.conf");
 
 pub(crate) fn next(w: &World) -> Option<Next> {
-    if w.host.package {
+    if w.host.software.package {
         // Two servers must not run side by side, and only an operator can say when this one may stop.
         return Some(Next::done(StartReason::DebianPackage));
     }
-    if w.host.releases.current.is_some() {
+    if w.host.software.releases.current.is_some() {
         return release::unit_file(w).or_else(|| restart_rules(w));
     }
-    match &w.host.snap {
-        Reading::Unknown(cause) => Some(match &w.host.unready {
+    match &w.host.software.snap {
+        Reading::Unknown(cause) => Some(match &w.host.software.unready {
             Some(unready) => Next::Wait(Waiting::Snap(not_usable(w, unready))),
             None => Next::done(StartReason::SnapUnknown { cause: cause.clone() }),
         }),
@@ -42,7 +42,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 /// For a unit that cannot join with what is installed: another etcd, if a suitable one is available. Without
 /// data, nothing depends on the old one.
 pub(crate) fn another(w: &World) -> Option<Next> {
-    if w.host.data != Data::Empty {
+    if w.host.disk.data != Data::Empty {
         return None;
     }
     release::instead(w)
@@ -61,7 +61,7 @@ fn not_usable(w: &World, unready: &Unready) -> Reason {
 }
 
 fn restart_rules(w: &World) -> Option<Next> {
-    (w.host.drop_in.as_deref() != Some(DROP_IN)).then_some(Next::Do(Step::WriteDropIn(DROP_IN)))
+    (w.host.server.drop_in.as_deref() != Some(DROP_IN)).then_some(Next::Do(Step::WriteDropIn(DROP_IN)))
 }
 
 /// Why nothing was installed in this run, if it was tried.
@@ -82,7 +82,7 @@ fn install(w: &World) -> Next {
         return failure;
     }
     let is_for_releases = |error: &OptionError| ["bin-source", "source-sum"].contains(&error.option);
-    match (&w.host.source, &w.options) {
+    match (&w.host.software.source, &w.options) {
         (_, Ok(Options { release: Some(wanted), .. })) => Next::Do(release::fetch_or_switch(w, wanted)),
         // If a release is wanted, even with an invalid option, the snap is not.
         (source, Err(errors)) if source.is_none() || errors.iter().any(is_for_releases) => {
@@ -106,18 +106,18 @@ mod tests {
     #[test]
     fn a_snap_that_cannot_be_used_yet_is_waited_for() {
         let mut w = settled(0, &three());
-        w.host.snap = Reading::Unknown("its files cannot be read".into());
-        (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+        w.host.software.snap = Reading::Unknown("its files cannot be read".into());
+        (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
         for (unready, command) in [
             (Unready::NotMounted("231".into()), "systemctl restart snap-etcd-231.mount"),
             (Unready::NotInUse, "snap enable etcd"),
         ] {
-            w.host.unready = Some(unready);
+            w.host.software.unready = Some(unready);
             let Next::Wait(Waiting::Snap(reason)) = next(&w) else { panic!("{:?}", next(&w)) };
             let command = format!("juju exec --unit etcd/0 -- {command}");
             assert!(reason.to_string().ends_with(&command), "{reason}");
         }
-        w.host.unready = None;
+        w.host.software.unready = None;
         let told = "blocked Cannot tell whether etcd is installed: its files cannot be read: ";
         let Next::Done(reason) = next(&w) else { panic!("waiting does not help: {:?}", next(&w)) };
         assert!(reason.status().to_string().starts_with(told), "{reason}");
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn the_service_ignores_the_machines_proxies() {
         let mut w = settled(0, &three());
-        w.host.drop_in = Some("[Service]\nRestart=always\n".into());
+        w.host.server.drop_in = Some("[Service]\nRestart=always\n".into());
         let Next::Do(Step::WriteDropIn(rules)) = next(&w) else { panic!("{:?}", next(&w)) };
         let unset = rules.lines().filter_map(|line| line.strip_prefix("UnsetEnvironment="));
         let unset: Vec<&str> = unset.flat_map(str::split_whitespace).collect();
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn an_unreachable_store_without_a_proxy_suggests_setting_one() {
         let mut w = first_hook(0);
-        w.host.snapd.hold = Some(Hold::Held);
+        w.host.software.snapd.hold = Some(Hold::Held);
         w.attempts.failed.insert(StepKind::InstallSnap, "cannot reach the snap store: timeout".into());
         let told = "blocked Cannot install etcd: cannot reach the snap store: timeout; ";
         let named = "if the store needs a proxy, set snap_proxy; the next hook will retry";

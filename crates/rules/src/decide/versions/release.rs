@@ -20,14 +20,15 @@ use crate::world::{Data, Place, Service, World, versions};
 pub(crate) fn unit_file(w: &World) -> Option<Next> {
     let template = include_str!("../../../../../templates/etcd-release.service");
     let text = template.replace("{current}", RELEASE).replace("{common}", paths::COMMON);
-    let text = text.replace("{data}", &writable(&w.host.place));
+    let text = text.replace("{data}", &writable(&w.host.disk.place));
     let text = text
         .replace("{capabilities}", capabilities(w))
         .replace("{environment}", &environment(architecture()));
-    if w.host.releases.unit.as_ref() != Some(&text) {
+    if w.host.software.releases.unit.as_ref() != Some(&text) {
         return Some(Next::Do(Step::WriteReleaseUnit(text)));
     }
-    let is_refused = matches!(w.host.service, Service::Failing(_)) && w.host.lifetime.is_sandbox_refused;
+    let is_refused =
+        matches!(w.host.server.service, Service::Failing(_)) && w.host.server.lifetime.is_sandbox_refused;
     let is_due = is_refused && !w.attempts.done(StepKind::WriteReleaseUnit);
     if is_due { Next::unless_failed(w, Step::WriteReleaseUnit(text)) } else { None }
 }
@@ -62,10 +63,10 @@ fn writable(place: &Place) -> String {
 
 /// A server that is not running has nobody to wait for, and another release may fix it.
 pub(crate) fn replace_failed_release(w: &World) -> Option<Next> {
-    let is_down = matches!(w.host.service, Service::Failing(_)) && w.own_status().is_none();
+    let is_down = matches!(w.host.server.service, Service::Failing(_)) && w.own_status().is_none();
     // The first step to another minor version needs a running server, for its snapshot and for a rollback.
     let is_upgrade = other_version(w).is_some_and(|wanted| versions::is_first_on(w, wanted.minor_version()));
-    let may_help = is_down && (!is_upgrade || w.host.data == Data::Empty);
+    let may_help = is_down && (!is_upgrade || w.host.disk.data == Data::Empty);
     // The installed release may not be compatible with the members.
     if may_help || version_skew::is_fresh(w) { follow(w) } else { None }
 }
@@ -80,7 +81,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 /// is written first: one restart is enough for both. Only one refusal is remembered, and that of another
 /// release must not be lost to a failed removal: both would be tried again in every hook.
 fn remove_snap(w: &World) -> Option<Next> {
-    let is_replaced = w.host.releases.current.is_some() && w.host.installed_snap().is_some();
+    let is_replaced = w.host.software.releases.current.is_some() && w.host.installed_snap().is_some();
     let is_refused = why_snap_stays(w).or(refused_release(w)).is_some();
     let is_due = is_replaced && !is_refused && w.attempts.failed(StepKind::ResumeUpgrade).is_none();
     // Without a quorum no member may restart for it, and every hook would wait for that.
@@ -103,7 +104,8 @@ fn change(w: &World) -> Option<Next> {
     let wanted = other_release(w).filter(|_| why_not(w).is_none())?;
     let next = Next::unless_failed(w, fetch_or_switch(w, wanted))?;
     // A unit with the snap does not have the releases' service yet.
-    let needs_service = w.host.releases.current.is_none() && matches!(next, Next::Do(Step::SwitchRelease(_)));
+    let needs_service =
+        w.host.software.releases.current.is_none() && matches!(next, Next::Do(Step::SwitchRelease(_)));
     let service = if needs_service { unit_file(w) } else { None };
     Some(service.unwrap_or(next))
 }
@@ -118,7 +120,7 @@ pub(crate) fn fetch_or_switch(w: &World, wanted: &WantedRelease) -> Step {
 
 /// A machine without data may get any version.
 fn why_not(w: &World) -> Option<VersionReason> {
-    if w.host.data == Data::Empty {
+    if w.host.disk.data == Data::Empty {
         return None;
     }
     let wanted = other_version(w)?;
@@ -129,7 +131,7 @@ fn why_not(w: &World) -> Option<VersionReason> {
 /// Why the unit does not run the operator's release.
 pub(crate) fn release_blocker(w: &World, options: &Options) -> Option<Reason> {
     if options.release.is_none() {
-        let version = &w.host.releases.current.as_ref()?.version;
+        let version = &w.host.software.releases.current.as_ref()?.version;
         return Some(VersionReason::ReleaseStays { version: version.clone() }.into());
     }
     if other_release(w).is_some() {
@@ -142,7 +144,7 @@ pub(crate) fn release_blocker(w: &World, options: &Options) -> Option<Reason> {
 /// Why the wanted release was tried and does not run.
 fn failure(w: &World) -> Option<Reason> {
     if let Some(why) = refused_release(w) {
-        let previous = match w.host.releases.current {
+        let previous = match w.host.software.releases.current {
             Some(_) => "set the previous release again",
             None => "reset the option",
         };
@@ -172,11 +174,11 @@ mod tests {
     fn wants(sum: &str, ready: &[Release]) -> World {
         let mut w = settled(0, &[0, 1, 2].map(|number| member(number, false)));
         let current = Release::new("3.4.23", SUM);
-        w.host.snap = Reading::Known(None);
-        w.host.releases.ready = [std::slice::from_ref(&current), ready].concat();
-        w.host.releases.current = Some(current);
+        w.host.software.snap = Reading::Known(None);
+        w.host.software.releases.ready = [std::slice::from_ref(&current), ready].concat();
+        w.host.software.releases.current = Some(current);
         if let Some(Next::Do(Step::WriteReleaseUnit(text))) = unit_file(&w) {
-            w.host.releases.unit = Some(text);
+            w.host.software.releases.unit = Some(text);
         }
         let options = json!({"bin-source": "/srv/etcd.tar.gz", "source-sum": sum});
         w.options = Options::parse(options.as_object().unwrap());
@@ -190,21 +192,21 @@ mod tests {
             matches!(unit_file(w), Some(Next::Do(Step::WriteReleaseUnit(text))) if is_granted(&text))
         };
         let mut w = wants(SUM, &[]);
-        assert!(w.host.releases.unit.as_ref().unwrap().contains("\nCapabilityBoundingSet=\n"));
+        assert!(w.host.software.releases.unit.as_ref().unwrap().contains("\nCapabilityBoundingSet=\n"));
         w.options.as_mut().unwrap().port = 443;
         assert!(may_bind(&w));
         w = wants(SUM, &[]);
         let file = w.host.config_text().unwrap().replace(":2380", ":380");
-        w.host.config = Some(crate::world::ConfigFile::new(file));
+        w.host.server.config = Some(crate::world::ConfigFile::new(file));
         assert!(may_bind(&w), "the old port is still open");
     }
 
     #[test]
     fn a_refused_sandbox_is_fitted_once_and_the_server_started_again() {
         let mut w = wants(SUM, &[]);
-        (w.host.service, w.etcd.own_server) = (Service::Failing("it ended".into()), OwnServer::Down);
+        (w.host.server.service, w.etcd.own_server) = (Service::Failing("it ended".into()), OwnServer::Down);
         assert_eq!(unit_file(&w), None);
-        (w.host.lifetime.is_sandbox_refused, w.host.lifetime.is_retried) = (true, true);
+        (w.host.server.lifetime.is_sandbox_refused, w.host.server.lifetime.is_retried) = (true, true);
         assert!(matches!(next(&w), Next::Do(Step::WriteReleaseUnit(_))));
         w.attempts.done.insert(StepKind::WriteReleaseUnit);
         assert_eq!(next(&w), Next::Do(Step::StartService));
@@ -213,7 +215,7 @@ mod tests {
     #[test]
     fn the_service_names_an_architecture_that_etcd_does_not_support() {
         assert_eq!(environment("arm64"), "Environment=ETCD_UNSUPPORTED_ARCH=arm64\n");
-        let text = wants(SUM, &[]).host.releases.unit.unwrap();
+        let text = wants(SUM, &[]).host.software.releases.unit.unwrap();
         assert!(text.contains(&format!(".yml\n{}LimitNOFILE=", environment(architecture()))), "{text}");
     }
 
@@ -233,7 +235,8 @@ mod tests {
         {
             let mut w = wants(OTHER, &[Release::new(version, OTHER)]);
             w.peers.units.values_mut().for_each(|peer| peer.record.version = others.parse().ok());
-            (w.host.service, w.etcd.own_server) = (Service::Failing("it ended".into()), OwnServer::Down);
+            (w.host.server.service, w.etcd.own_server) =
+                (Service::Failing("it ended".into()), OwnServer::Down);
             assert_eq!(matches!(next(&w), Next::Do(Step::SwitchRelease(_))), switches, "{version} {others}");
         }
     }
@@ -242,9 +245,9 @@ mod tests {
     fn on_the_snap(ready: &[Release]) -> World {
         let mut w = wants(OTHER, ready);
         let snap = Installed { revision: "230".into(), version: "3.4.23".into() };
-        w.host.snap = Reading::Known(Some(snap));
-        w.host.releases.current = None;
-        w.host.releases.unit = None;
+        w.host.software.snap = Reading::Known(Some(snap));
+        w.host.software.releases.current = None;
+        w.host.software.releases.unit = None;
         let options = w.options.as_mut().unwrap();
         options.channel = WantedChannel::Named("3.4/stable".parse().unwrap());
         options.snapd_refresh = SnapdRefresh::Default;
@@ -257,10 +260,10 @@ mod tests {
         let new = Release::new("3.5.33", OTHER);
         let mut w = on_the_snap(std::slice::from_ref(&new));
         let Next::Do(Step::WriteReleaseUnit(text)) = next(&w) else { panic!("{:?}", next(&w)) };
-        w.host.releases.unit = Some(text);
+        w.host.software.releases.unit = Some(text);
         assert_eq!(next(&w), Next::Do(Step::SwitchRelease(new.clone())));
 
-        w.host.releases.current = Some(new);
+        w.host.software.releases.current = Some(new);
         w.options.as_mut().unwrap().heartbeat_interval_ms = 110;
         assert!(matches!(next(&w), Next::Do(Step::WriteConfig { .. })), "one restart for both");
         converge_files(&mut w);
@@ -268,7 +271,7 @@ mod tests {
         let confirmed = std::mem::replace(&mut w.etcd.membership, Membership::NobodyToAsk);
         assert_ne!(next(&w), Next::Do(Step::RemoveSnap), "no quorum");
         w.etcd.membership = confirmed;
-        w.host.upgrade_refused = Some(RefusedUpgrade::parse(&format!(
+        w.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!(
             "{}\nsnapd is busy\n",
             InstallationName::snap_removal(w.now_s)
         )));
@@ -279,7 +282,7 @@ mod tests {
         );
         w.now_s += 86_400;
         assert_eq!(next(&w), Next::Do(Step::RemoveSnap));
-        w.host.snap = Reading::Known(None);
+        w.host.software.snap = Reading::Known(None);
         assert_eq!(next(&w), Next::Do(Step::ForgetRefusedUpgrade));
     }
 
@@ -287,8 +290,8 @@ mod tests {
     fn the_refusal_of_another_release_outlives_the_replaced_snap() {
         let new = Release::new("3.5.33", OTHER);
         let mut w = on_the_snap(std::slice::from_ref(&new));
-        w.host.releases = wants(OTHER, std::slice::from_ref(&new)).host.releases;
-        w.host.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
+        w.host.software.releases = wants(OTHER, std::slice::from_ref(&new)).host.software.releases;
+        w.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
         converge_files(&mut w);
         assert!(done(next(&w)).to_string().starts_with("blocked bin-source: it did not serve: "));
     }
@@ -297,7 +300,7 @@ mod tests {
     fn a_failed_release_leaves_the_snap_in_place() {
         let new = Release::new("3.5.33", OTHER);
         let mut w = on_the_snap(std::slice::from_ref(&new));
-        w.host.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
+        w.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
         converge_files(&mut w);
         assert_eq!(
             done(next(&w)).to_string(),
@@ -312,11 +315,12 @@ mod tests {
         let new = Release::new("3.5.33", OTHER);
         let mut w = wants(OTHER, std::slice::from_ref(&new));
         w.peers.units.values_mut().for_each(|peer| peer.record.version = "3.5.33".parse().ok());
-        (w.host.data, w.host.service, w.etcd.own_server) = (Data::Empty, Service::Stopped, OwnServer::Down);
+        (w.host.disk.data, w.host.server.service, w.etcd.own_server) =
+            (Data::Empty, Service::Stopped, OwnServer::Down);
         w.etcd.membership = Membership::Confirmed([1, 2].map(|number| member(number, false)).into());
-        w.host.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
+        w.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
         assert_eq!(next(&w), Next::Do(Step::SwitchRelease(new)));
-        w.host.upgrade_refused = None;
+        w.host.software.upgrade_refused = None;
         w.attempts.failed.insert(StepKind::SwitchRelease, "no space left on device".into());
         assert!(done(next(&w)).to_string().starts_with("blocked bin-source: no space left on device; "));
     }
@@ -339,14 +343,14 @@ mod tests {
     fn a_failed_release_is_not_tried_again_until_another_is_set() {
         let new = Release::new("3.5.16", OTHER);
         let mut w = wants(OTHER, std::slice::from_ref(&new));
-        w.host.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
+        w.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit did not serve\n")));
         converge_files(&mut w);
         assert_eq!(
             done(next(&w)).to_string(),
             "blocked bin-source: it did not serve: set the previous release again, or set a later one"
         );
         assert!(replace_failed_release(&w).is_none());
-        w.host.releases.current = Some(new);
+        w.host.software.releases.current = Some(new);
         w.etcd.own_server = OwnServer::Down;
         assert_eq!(
             crate::decide::versions::goal::why_it_is_down(&w).unwrap(),
@@ -358,7 +362,7 @@ mod tests {
         };
         assert!(forgets(&w), "it serves after all");
         w.juju.options = wants(SUM, &[]).juju.options;
-        w.host.releases.current = Some(Release::new("3.4.23", SUM));
+        w.host.software.releases.current = Some(Release::new("3.4.23", SUM));
         assert!(forgets(&w), "another one is wanted");
     }
 
@@ -367,7 +371,7 @@ mod tests {
         for mut w in
             [wants(OTHER, &[]), settled(0, &[member(0, false)]), crate::decide::rig::worlds::first_hook(0)]
         {
-            w.host.package = true;
+            w.host.software.package = true;
             let blocked = crate::reason::StartReason::DebianPackage.into();
             assert_eq!(next(&w), Next::Done(blocked));
         }

@@ -14,28 +14,28 @@ use crate::world::{Reading, World};
 /// changed snapd's options.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let wanted = wanted(w, w.options.as_ref().ok()?);
-    let is_so = wanted == w.host.snapd && !is_overruled(w);
+    let is_so = wanted == w.host.software.snapd && !is_overruled(w);
     if is_so { None } else { Next::unless_failed(w, Step::SetSnapd(wanted)) }
 }
 
 /// Whether an option that this charm has set has changed since. If snapd does not answer, none has.
 fn is_overruled(w: &World) -> bool {
-    let (set, now) = (&w.host.snapd, w.host.snapd_says.options.known());
+    let (set, now) = (&w.host.software.snapd, w.host.software.snapd_says.options.known());
     now.is_some_and(|now| set.options.keys().any(|key| !set.is_in_effect(key, now)))
 }
 
 /// Needed whoever installed etcd's snap: otherwise snapd would refresh, and so restart, all members in the
 /// same window.
 pub(crate) fn hold(w: &World) -> Option<Next> {
-    w.host.installed_snap().filter(|_| w.host.releases.current.is_none() && !is_held(w))?;
+    w.host.installed_snap().filter(|_| w.host.software.releases.current.is_none() && !is_held(w))?;
     Next::unless_failed(w, Step::HoldSnap)
 }
 
 /// According to snapd's current state: somebody may have removed the hold, or installed a snapd that supports
 /// it.
 fn is_held(w: &World) -> bool {
-    let says = &w.host.snapd_says;
-    match (&w.host.snapd.hold, says.version.known()) {
+    let says = &w.host.software.snapd_says;
+    match (&w.host.software.snapd.hold, says.version.known()) {
         (None, _) => false,
         (Some(Hold::Held), _) => says.held.known() != Some(&false),
         (Some(Hold::Unsupported(_)), None) => true,
@@ -50,11 +50,11 @@ pub(crate) fn snapd_blocker(w: &World) -> Option<Reason> {
 }
 
 fn wanted(w: &World, options: &Options) -> SnapdRecord {
-    let hold = w.host.snapd.hold.clone();
+    let hold = w.host.software.snapd.hold.clone();
     // A release does not come from snapd. A snap that a release is about to replace keeps its options until
     // then.
-    let needs_no_snap = options.release.is_some() && matches!(w.host.snap, Reading::Known(None));
-    if needs_no_snap || w.host.releases.current.is_some() {
+    let needs_no_snap = options.release.is_some() && matches!(w.host.software.snap, Reading::Known(None));
+    if needs_no_snap || w.host.software.releases.current.is_some() {
         return SnapdRecord { hold, ..SnapdRecord::default() };
     }
     let usable = |url: &Option<String>| url.clone().filter(|url| is_plain_url(url));
@@ -64,8 +64,13 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
     };
     let direct = direct.filter(|_| http.is_some() || https.is_some());
     let store = &options.snap_store_proxy;
-    let store_id =
-        w.host.snapd.store_id.clone().filter(|_| store.as_ref() == w.host.snapd.options.get(STORE));
+    let store_id = w
+        .host
+        .software
+        .snapd
+        .store_id
+        .clone()
+        .filter(|_| store.as_ref() == w.host.software.snapd.options.get(STORE));
     let all = [
         (TIMER, timer(w, &options.snapd_refresh)),
         (HTTP, http),
@@ -80,7 +85,14 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
 /// This unit's part of the window. While Juju does not list the other units, it stays the same.
 fn timer(w: &World, refresh: &SnapdRefresh) -> Option<String> {
     let Some(units) = &w.peers.expected else {
-        return w.host.snapd.options.get(TIMER).filter(|_| *refresh != SnapdRefresh::Default).cloned();
+        return w
+            .host
+            .software
+            .snapd
+            .options
+            .get(TIMER)
+            .filter(|_| *refresh != SnapdRefresh::Default)
+            .cloned();
     };
     let place = units.iter().filter(|unit| unit.number() < w.unit.number()).count();
     match refresh {
@@ -113,7 +125,7 @@ mod tests {
         let Next::Do(Step::SetSnapd(set)) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(set.options["proxy.http"], "http://10.0.0.9:3128");
         assert_eq!(set.options.len(), 2, "{set:?}");
-        w.host.snapd = set;
+        w.host.software.snapd = set;
         assert!(matches!(next(&w), Next::Do(Step::InstallSnap(_))));
     }
 
@@ -121,18 +133,18 @@ mod tests {
     #[test]
     fn the_snap_is_held_once_no_matter_who_installed_it() {
         let mut w = settled(0, &[member(0, false)]);
-        w.host.snapd.hold = None;
+        w.host.software.snapd.hold = None;
         assert_eq!(next(&w), Next::Do(Step::HoldSnap));
         w.attempts.failed.insert(StepKind::HoldSnap, "snapd is busy".into());
         assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
         w.attempts = crate::world::Attempts::default();
-        w.host.snapd.hold = Some(Hold::Unsupported(None));
+        w.host.software.snapd.hold = Some(Hold::Unsupported(None));
         assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
         w.options =
             Ok(options_of(serde_json::json!({"snap_proxy": "http://10.0.0.9:3128", "snapd_refresh": ""})));
         let Next::Do(Step::SetSnapd(set)) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(set.hold, Some(Hold::Unsupported(None)), "it stays as it is");
-        w.host.snapd = set;
+        w.host.software.snapd = set;
         w.options = Ok(options_of(serde_json::json!({"snapd_refresh": ""})));
         let Next::Do(Step::SetSnapd(set)) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(set, SnapdRecord::from_iter([("hold", "unsupported")]));
@@ -152,14 +164,14 @@ mod tests {
             ("store-id", "of-this-house"),
             ("hold", "held"),
         ];
-        w.host.snapd = SnapdRecord::from_iter(told);
-        w.host.snapd_says.options = Reading::Known(BTreeMap::from([
+        w.host.software.snapd = SnapdRecord::from_iter(told);
+        w.host.software.snapd_says.options = Reading::Known(BTreeMap::from([
             ("proxy.http".to_owned(), "http://10.0.0.9:3128".to_owned()),
             ("proxy.https".to_owned(), "http://10.0.0.9:3128".to_owned()),
             (STORE.to_owned(), "of-this-house".to_owned()),
             ("refresh.timer".to_owned(), "fri".to_owned()),
         ]));
-        w.host.snapd_says.held = Reading::Known(true);
+        w.host.software.snapd_says.held = Reading::Known(true);
         w
     }
 
@@ -170,14 +182,14 @@ mod tests {
             [("proxy.https", Some("http://other:1")), ("proxy.http", None), (STORE, Some("other"))]
         {
             let mut w = told();
-            let Reading::Known(now) = &mut w.host.snapd_says.options else { panic!() };
+            let Reading::Known(now) = &mut w.host.software.snapd_says.options else { panic!() };
             now.remove(key);
             now.extend(value.map(|value| (key.to_owned(), value.to_owned())));
-            assert_eq!(next(&w), Next::Do(Step::SetSnapd(w.host.snapd.clone())), "{key}");
+            assert_eq!(next(&w), Next::Do(Step::SetSnapd(w.host.software.snapd.clone())), "{key}");
             w.attempts.failed.insert(StepKind::SetSnapd, "no snapd".into());
             assert!(matches!(next(&w), Next::Done(_)), "{:?}", next(&w));
             w.attempts = crate::world::Attempts::default();
-            w.host.snapd_says.options = Reading::Unknown("it does not answer".into());
+            w.host.software.snapd_says.options = Reading::Unknown("it does not answer".into());
             assert!(matches!(next(&w), Next::Done(_)), "unknown does not mean different");
         }
     }
@@ -185,16 +197,16 @@ mod tests {
     #[test]
     fn the_snap_is_held_again_if_the_hold_was_removed() {
         let mut w = told();
-        w.host.snapd_says.held = Reading::Known(false);
+        w.host.software.snapd_says.held = Reading::Known(false);
         assert_eq!(next(&w), Next::Do(Step::HoldSnap));
-        w.host.snapd_says.held = Reading::Unknown("it does not answer".into());
+        w.host.software.snapd_says.held = Reading::Unknown("it does not answer".into());
         assert!(matches!(next(&w), Next::Done(_)));
-        w.host.snapd.hold = Some(Hold::Unsupported(Some("2.57.6".into())));
+        w.host.software.snapd.hold = Some(Hold::Unsupported(Some("2.57.6".into())));
         for (version, holds) in [("2.57.6", false), ("2.63", true)] {
-            w.host.snapd_says.version = Reading::Known(version.into());
+            w.host.software.snapd_says.version = Reading::Known(version.into());
             assert_eq!(next(&w) == Next::Do(Step::HoldSnap), holds, "{version}");
         }
-        w.host.snapd.hold = Some(Hold::Unsupported(None));
+        w.host.software.snapd.hold = Some(Hold::Unsupported(None));
         assert_eq!(next(&w), Next::Do(Step::HoldSnap), "recorded without a version");
     }
 

@@ -49,7 +49,7 @@ struct Target<'a> {
 /// An interrupted switch comes before everything else: while snapd is changing the snap it may even seem to
 /// be missing, and its service must not be started on data that is being copied.
 pub(crate) fn unfinished(w: &World) -> Option<Next> {
-    let pending = w.host.pending_upgrade.as_ref()?;
+    let pending = w.host.software.pending_upgrade.as_ref()?;
     // A new unit sees its relation only after `install`, a departing one perhaps not any more.
     let is_new = w.peers.relation.is_none() && matches!(w.event, Event::Look(_));
     if is_new || w.had_another_owner() {
@@ -67,7 +67,7 @@ pub(crate) fn unfinished(w: &World) -> Option<Next> {
 /// needed.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     let resumes = |next: &Next| matches!(next, Next::Do(Step::ResumeUpgrade(_)));
-    unfinished(w).filter(|next| w.host.data == Data::Empty && resumes(next))
+    unfinished(w).filter(|next| w.host.disk.data == Data::Empty && resumes(next))
 }
 
 /// A running voter follows the channel when it is its turn.
@@ -77,16 +77,18 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     } else {
         // A new etcd that could not be rolled back has recovered.
         let is_mended = || {
-            w.own_status().is_some() && w.host.tracked_channel == TrackedChannel::Wanted && way(w).is_none()
+            w.own_status().is_some()
+                && w.host.software.tracked_channel == TrackedChannel::Wanted
+                && way(w).is_none()
         };
         refused_snap(w).is_none() && (refused_channel(w).is_none() || is_mended())
     };
-    if w.host.upgrade_refused.is_some() && is_past {
+    if w.host.software.upgrade_refused.is_some() && is_past {
         return Some(Next::Do(Step::ForgetRefusedUpgrade));
     }
     w.own_voter()?;
     // snapd copies only the usual place, and a rollback needs that copy.
-    if w.host.place.is_elsewhere() || upgrade_blocker(w).is_some() {
+    if w.host.disk.place.is_elsewhere() || upgrade_blocker(w).is_some() {
         return None;
     }
     match way(w)? {
@@ -138,9 +140,8 @@ pub(crate) fn upgrade_blocker(w: &World) -> Option<Reason> {
 
 /// Why the whole application cannot be upgraded to what the store now has in this unit's channel.
 pub fn why_no_rollout(w: &World, offer: Offer) -> Option<String> {
-    let tracked_channel = TrackedChannel::Another { offer: Some(Reading::Known(offer)) };
-    let host = Host { tracked_channel, ..w.host.clone() };
-    let w = World { host, ..w.clone() };
+    let mut w = w.clone();
+    w.host.software.tracked_channel = TrackedChannel::Another { offer: Some(Reading::Known(offer)) };
     match way(&w)? {
         Way::No(why) => Some(why.to_string()),
         Way::Move(_) | Way::Switch(_) => None,
@@ -160,7 +161,7 @@ fn way(w: &World) -> Option<Way<'_>> {
 fn by_offer<'a>(w: &World, channel: &'a Channel, installed: Minor) -> Option<Way<'a>> {
     let no = |why| Some(Way::No(VersionReason::Refused { named: format!("channel {channel}"), why }));
     let stay = Channel::stable(installed);
-    let offer = match (&w.host.tracked_channel, channel.track) {
+    let offer = match (&w.host.software.tracked_channel, channel.track) {
         (TrackedChannel::NotAsked | TrackedChannel::Wanted, _) => return None,
         (TrackedChannel::Busy(why) | TrackedChannel::Unknown(why), _) => {
             return no(Obstacle::SnapUnknown { why: why.clone() });
@@ -229,9 +230,10 @@ mod tests {
     /// Unit `number` of three on 3.4.23 from the store, which should follow another channel.
     fn told(number: u32, channel: &str, offer: Option<Reading<Offer>>) -> World {
         let mut w = settled(number, &three());
-        w.host.snap = Reading::Known(Some(Installed { revision: "230".into(), version: "3.4.23".into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "230".into(), version: "3.4.23".into() }));
         w.options.as_mut().unwrap().channel = WantedChannel::Named(channel.parse().unwrap());
-        w.host.tracked_channel = TrackedChannel::Another { offer };
+        w.host.software.tracked_channel = TrackedChannel::Another { offer };
         w
     }
 
@@ -259,10 +261,8 @@ mod tests {
         assert_eq!(next(&told(1, "3.4/edge", has("3.4.23", "240"))), moves("3.4/edge", "3.4", false));
         assert_eq!(next(&told(2, "3.4/edge/fix", None)), moves("3.4/edge/fix", "3.4", false));
         for tracked_channel in [TrackedChannel::Wanted, TrackedChannel::NotAsked] {
-            let w = World {
-                host: crate::world::Host { tracked_channel, ..told(0, "3.4", None).host },
-                ..told(0, "3.4", None)
-            };
+            let mut w = told(0, "3.4", None);
+            w.host.software.tracked_channel = tracked_channel;
             assert_eq!(done(next(&w)).to_string(), "active Healthy with 3 known peers");
         }
     }
@@ -270,7 +270,8 @@ mod tests {
     #[test]
     fn a_version_without_the_old_store_waits_until_it_is_unused() {
         let mut w = told(0, "3.6/stable", None);
-        w.host.snap = Reading::Known(Some(Installed { revision: "240".into(), version: "3.5.30".into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "240".into(), version: "3.5.30".into() }));
         for peer in w.peers.units.values_mut() {
             peer.record.version = "3.5.30".parse().ok();
         }
@@ -290,10 +291,10 @@ mod tests {
     fn an_upgrade_of_an_earlier_unit_on_this_machine_is_not_continued() {
         let mut w = ready(0);
         let old = Installed { revision: "230".into(), version: "3.4.23".into() };
-        w.host.pending_upgrade =
+        w.host.software.pending_upgrade =
             Some(PendingUpgrade::new(&Installation::Channel("3.5/stable".parse().unwrap()), old, None));
         assert!(matches!(next(&w), Next::Do(Step::ResumeUpgrade(_))));
-        w.host.owner.as_mut().unwrap().relation = "cluster:7".parse().ok();
+        w.host.disk.owner.as_mut().unwrap().relation = "cluster:7".parse().ok();
         assert!(matches!(next(&w), Next::Do(Step::ClaimMachine(_))), "which sets the mark aside");
         w.peers.relation = None;
         assert!(done(next(&w)).to_string().starts_with("waiting Waiting to set aside "));
@@ -335,7 +336,7 @@ mod tests {
 
         let refused = |attempt: u32| {
             let mut w = asked(0, attempt);
-            w.host.upgrade_refused =
+            w.host.software.upgrade_refused =
                 Some(RefusedUpgrade::parse("3.4/stable (revision 240)\nit did not serve\n"));
             w
         };
@@ -343,9 +344,9 @@ mod tests {
         assert_eq!(done(next(&refused(1))).to_string(), told);
         assert_eq!(next(&refused(2)), Next::Do(Step::ForgetRefusedUpgrade));
         let mut moved = refused(1);
-        moved.host.snap =
+        moved.host.software.snap =
             Reading::Known(Some(Installed { revision: "240".into(), version: "3.4.30".into() }));
-        moved.host.tracked_channel = TrackedChannel::Wanted;
+        moved.host.software.tracked_channel = TrackedChannel::Wanted;
         assert_eq!(next(&moved), Next::Do(Step::ForgetRefusedUpgrade), "it serves after all");
     }
 

@@ -16,7 +16,7 @@ pub(crate) fn rollout(w: &World) -> Option<Rollout> {
     let opens_s = options.upgrade_window.as_ref()?.window_s(w.now_s)?;
     let WantedChannel::Named(channel) = &options.channel else { return None };
     let snap = w.host.installed_snap()?;
-    let (checked, newer) = w.host.store_check.as_ref()?.newer_than(snap)?;
+    let (checked, newer) = w.host.software.store_check.as_ref()?.newer_than(snap)?;
     let rollout = Rollout {
         channel: channel.clone(),
         revision: newer.revision.parse().ok()?,
@@ -41,7 +41,7 @@ pub(crate) fn opens_s(w: &World) -> Option<u64> {
 
 /// When to look for a newer etcd again (Unix time, in seconds).
 pub fn daily_check_s(w: &World) -> Option<u64> {
-    Some(w.host.store_check.as_ref().map_or(w.now_s, |last| last.next_s(w.now_s)))
+    Some(w.host.software.store_check.as_ref().map_or(w.now_s, |last| last.next_s(w.now_s)))
 }
 
 #[cfg(test)]
@@ -64,12 +64,13 @@ mod tests {
         w.now_s = OPENS_S + 1800;
         let snap =
             |revision: &str, version: &str| Installed { revision: revision.into(), version: version.into() };
-        w.host.snap = Reading::Known(Some(snap("230", "3.5.16")));
+        w.host.software.snap = Reading::Known(Some(snap("230", "3.5.16")));
         for peer in w.peers.units.values_mut() {
             peer.record.version = "3.5.16".parse().ok();
         }
         let offer = Some(snap(revision, version));
-        w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: Some("3.5/stable".into()), offer });
+        w.host.software.store_check =
+            Some(StoreCheck { at_s: w.now_s, channel: Some("3.5/stable".into()), offer });
         let options = w.options.as_mut().unwrap();
         options.channel = WantedChannel::Named("3.5/stable".parse().unwrap());
         options.upgrade_window = Calendar::parse("Sat 02:00");
@@ -99,7 +100,7 @@ mod tests {
         assert!(stays(|w| w.leadership = Leadership::Follower));
         assert!(stays(|w| w.options.as_mut().unwrap().upgrade_window = None));
         assert!(stays(|w| drop(w.etcd.health.insert(three()[2].id, Health::Unhealthy("down".into())))));
-        assert!(stays(|w| w.host.store_check.as_mut().unwrap().channel = Some("3.5/edge".into())));
+        assert!(stays(|w| w.host.software.store_check.as_mut().unwrap().channel = Some("3.5/edge".into())));
         assert_eq!(rollout(&at_night(("240", "3.6.16"))), None, "a new minor version is for an operator");
         assert_eq!(rollout(&at_night(("240", "3.5.16"))), None, "it is installed");
     }

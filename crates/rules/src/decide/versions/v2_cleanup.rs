@@ -58,12 +58,12 @@ fn is_written(w: &World, options: &Options) -> bool {
 /// The server is running with the small snapshot count.
 fn has_restarted(w: &World) -> bool {
     let is_written = w.options.as_ref().is_ok_and(|options| is_written(w, options));
-    is_written && w.host.restart_due.is_none() && w.own_status().is_some()
+    is_written && w.host.server.restart_due.is_none() && w.own_status().is_some()
 }
 
 /// Whether `goal` could start on this member's log; `None` if that cannot be read.
 fn is_clear(w: &World, goal: Minor) -> Option<bool> {
-    Some(match w.host.old_records.known()? {
+    Some(match w.host.member.old_records.known()? {
         OldRecords::None => true,
         OldRecords::Own => goal == WITHOUT_V2,
         OldRecords::Request(_) | OldRecords::Keys(_) | OldRecords::Removed(_) => false,
@@ -86,7 +86,7 @@ pub(crate) fn ready_for(w: &World) -> Option<Minor> {
 /// A member that is not ready, and why if it is this unit's.
 pub(crate) fn who_is_not_ready(w: &World, goal: Minor) -> Option<String> {
     if ready_for(w) != Some(goal) {
-        let unread = w.host.old_records.why_unknown().filter(|_| has_restarted(w));
+        let unread = w.host.member.old_records.why_unknown().filter(|_| has_restarted(w));
         let why = w.attempts.failed(StepKind::CutLog).or(unread).map(|why| format!(" ({why})"));
         return Some(w.unit.to_string() + &why.unwrap_or_default());
     }
@@ -157,9 +157,10 @@ mod tests {
 
     fn on(version: &str, goal: &str) -> World {
         let mut w = settled(1, &three());
-        w.host.snap = Reading::Known(Some(Installed { revision: "240".into(), version: version.into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "240".into(), version: version.into() }));
         follow(&mut w, goal);
-        w.host.old_records = Reading::Known(OldRecords::None);
+        w.host.member.old_records = Reading::Known(OldRecords::None);
         for peer in w.peers.units.values_mut() {
             peer.record.version = version.parse().ok();
             peer.record.prepared_for = goal.parse().ok();
@@ -180,7 +181,7 @@ mod tests {
     #[test]
     fn members_restart_with_a_small_snapshot_count_before_the_first_upgrade() {
         let mut w = prepared();
-        w.host.config = settled(1, &three()).host.config;
+        w.host.server.config = settled(1, &three()).host.server.config;
         let Next::Do(Step::WriteConfig { settings, restart, .. }) = next(&w) else {
             panic!("{:?}", next(&w))
         };
@@ -197,7 +198,7 @@ mod tests {
     #[test]
     fn a_log_with_requests_to_the_old_store_is_truncated() {
         let mut w = prepared();
-        w.host.old_records = Reading::Known(OldRecords::Request("QGET /".into()));
+        w.host.member.old_records = Reading::Known(OldRecords::Request("QGET /".into()));
         assert_eq!(next(&w), Next::Do(Step::CutLog { entries: 500 }));
         w.attempts.failed.insert(StepKind::CutLog, "no snapshot came".into());
         assert_eq!(
@@ -212,15 +213,15 @@ mod tests {
         let mut w = on("3.6.16", "3.7");
         assert!(!has_restarted(&w), "it needs no restart");
         assert_eq!(ready_for(&w), "3.7".parse().ok());
-        w.host.old_records = Reading::Known(OldRecords::Own);
+        w.host.member.old_records = Reading::Known(OldRecords::Own);
         let Next::Do(Step::WriteConfig { settings, .. }) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(settings.snapshot_count, 499);
         converge_files(&mut w);
         assert_eq!(next(&w), Next::Do(Step::CutLog { entries: 500 }));
-        w.host.old_records = Reading::Known(OldRecords::None);
+        w.host.member.old_records = Reading::Known(OldRecords::None);
         assert!(has_restarted(&w) && ready_for(&w).is_some(), "it does not restart only to undo the setting");
         let mut before = prepared();
-        before.host.old_records = Reading::Known(OldRecords::Own);
+        before.host.member.old_records = Reading::Known(OldRecords::Own);
         assert_eq!(ready_for(&before), Some(WITHOUT_V2), "3.6 takes them");
         assert_eq!(goal(&on("3.7.3", "3.8")), None);
     }
@@ -230,7 +231,8 @@ mod tests {
     fn an_attached_snap_is_prepared_for_whatever_the_channel_says() {
         let mut w = on("3.5.30", "3.5");
         assert_eq!(goal(&w), None);
-        w.host.snap = Reading::Known(Some(Installed { revision: "x1".into(), version: "3.5.30".into() }));
+        w.host.software.snap =
+            Reading::Known(Some(Installed { revision: "x1".into(), version: "3.5.30".into() }));
         w.peers.cluster.attached = "attached 3.6.16 1".parse().ok();
         assert_eq!(goal(&w), Some(WITHOUT_V2));
     }
@@ -239,9 +241,9 @@ mod tests {
     fn a_silent_snap_store_causes_no_restart() {
         let mut w = prepared();
         follow(&mut w, "latest");
-        w.host.tracked_channel = TrackedChannel::Unknown("snapd does not answer".into());
+        w.host.software.tracked_channel = TrackedChannel::Unknown("snapd does not answer".into());
         assert_eq!(snapshot_count(&w, w.options.as_ref().unwrap()), Some(499));
-        w.host.tracked_channel = TrackedChannel::Wanted;
+        w.host.software.tracked_channel = TrackedChannel::Wanted;
         assert_eq!(snapshot_count(&w, w.options.as_ref().unwrap()), None);
     }
 
@@ -261,7 +263,7 @@ mod tests {
         let who = who_is_not_ready(&w, WITHOUT_V2);
         assert_eq!(who.as_deref(), Some("etcd2"), "a member that no unit reports");
         w.peers.units.insert(unit, record);
-        w.host.restart_due = Some(RestartDue::default());
+        w.host.server.restart_due = Some(RestartDue::default());
         assert_eq!(ready_for(&w), None);
     }
 
@@ -283,12 +285,12 @@ mod tests {
     #[test]
     fn an_unreadable_log_does_not_count_as_empty() {
         let mut w = prepared();
-        w.host.old_records = Reading::Unknown("its last record is incomplete".into());
+        w.host.member.old_records = Reading::Unknown("its last record is incomplete".into());
         assert_eq!(ready_for(&w), None);
         assert!(matches!(next(&w), Next::Do(Step::CutLog { .. })), "a snapshot may help");
         w.attempts.failed.insert(StepKind::CutLog, "its last record is incomplete".into());
         assert!(waits(&w).ends_with("waiting for etcd/1 (its last record is incomplete)"));
-        w.host.old_records = Reading::Known(OldRecords::Keys("/old".into()));
+        w.host.member.old_records = Reading::Known(OldRecords::Keys("/old".into()));
         converge_files(&mut w);
         assert!(waits(&w).starts_with("blocked channel 3.6/stable: etcd 3.6 does not start on v2 keys"));
     }

@@ -69,10 +69,10 @@ fn why_not_on_this_data(w: &World, minor: Minor) -> Option<Obstacle> {
     if w.etcd.v2_store != V2Store::Off {
         return Some(Obstacle::ServesV2 { minor });
     }
-    if let Reading::Known(OldRecords::Keys(key)) = &w.host.old_records {
+    if let Reading::Known(OldRecords::Keys(key)) = &w.host.member.old_records {
         return Some(Obstacle::HasV2Keys { minor, key: key.clone() });
     }
-    let Reading::Known(OldRecords::Removed(member)) = w.host.old_records else { return None };
+    let Reading::Known(OldRecords::Removed(member)) = w.host.member.old_records else { return None };
     let member = w.members()?.iter().find(|one| one.id == member)?;
     Some(Obstacle::ListedAsRemoved { name: member.name.clone(), minor })
 }
@@ -118,18 +118,19 @@ pub(crate) fn who_has_none(w: &World) -> Option<(String, Version)> {
 }
 
 fn runs_snap_from_store(w: &World) -> bool {
-    w.host.releases.current.is_none() && w.host.installed_snap().is_some_and(|snap| !snap.is_from_file())
+    w.host.software.releases.current.is_none()
+        && w.host.installed_snap().is_some_and(|snap| !snap.is_from_file())
 }
 
 /// No server has run here yet that could have acknowledged anything.
 pub(crate) fn is_fresh(w: &World) -> bool {
-    w.host.data == Data::Empty && w.host.config.is_none()
+    w.host.disk.data == Data::Empty && w.host.server.config.is_none()
 }
 
 /// A snap without data has acknowledged nothing: it can still be replaced by the version that the cluster
 /// needs, newer or older.
 pub(crate) fn match_member_version(w: &World) -> Option<Next> {
-    let source = w.host.source.as_ref().filter(|_| runs_snap_from_store(w));
+    let source = w.host.software.source.as_ref().filter(|_| runs_snap_from_store(w));
     let Some(Source::Channel(wanted)) = source else { return None };
     let (channel, minor) = match wanted.track {
         Track::Minor(minor) => (wanted.clone(), minor),
@@ -165,7 +166,7 @@ mod tests {
 
     fn install(w: &mut World, version: &str) {
         let installed = Installed { revision: "240".into(), version: version.into() };
-        w.host.snap = Reading::Known(Some(installed));
+        w.host.software.snap = Reading::Known(Some(installed));
     }
 
     /// etcd/0 of three on one version, the others on another.
@@ -266,14 +267,14 @@ mod tests {
             format!("X: etcd 3.6 does not start on v2 keys: {migrate}, set enable_v2=false, then try again")
         );
         w.etcd.v2_store = V2Store::Off;
-        w.host.old_records = Reading::Known(OldRecords::Keys("/old".into()));
+        w.host.member.old_records = Reading::Known(OldRecords::Keys("/old".into()));
         assert_eq!(
             why(&w, "3.6"),
             format!(
                 "X: etcd 3.6 does not start on v2 keys, and this unit's data contains some, such as /old: set enable_v2=true, {migrate} with their directories, set enable_v2=false, then try again"
             )
         );
-        w.host.old_records = Reading::Known(OldRecords::Removed(MemberId(102)));
+        w.host.member.old_records = Reading::Known(OldRecords::Removed(MemberId(102)));
         assert_eq!(
             why(&w, "3.6"),
             "X: this unit's database lists etcd2 as removed, and etcd 3.6 would remove it: set the previous version again, replace that member's unit (juju add-unit, then juju remove-unit), then try again"
@@ -293,7 +294,7 @@ mod tests {
             run(&mut w, &unit, Some(theirs));
             w.etcd.health.insert(member(number, false).id, Health::Healthy);
         }
-        w.host.source = Some(Source::Channel(channel.parse().unwrap()));
+        w.host.software.source = Some(Source::Channel(channel.parse().unwrap()));
         w
     }
 
@@ -341,7 +342,7 @@ mod tests {
             done(next(&w)).to_string().starts_with("blocked Cannot install etcd: cannot reach the store; ")
         );
         w = newcomer("3.4.23", "3.5.16", "3.5");
-        w.host.data = Data::Present;
+        w.host.disk.data = Data::Present;
         assert_ne!(next(&w), becomes("3.5/stable"));
     }
 
@@ -351,14 +352,14 @@ mod tests {
         let becomes = |channel: &str| Next::Do(Step::InstallSnap(Source::Channel(channel.parse().unwrap())));
         for channel in ["3.6/stable", "latest/stable"] {
             let mut w = newcomer("3.5.33", "3.6.16", channel);
-            w.host.config = Some(ConfigFile::new("name: etcd3\n"));
+            w.host.server.config = Some(ConfigFile::new("name: etcd3\n"));
             assert_eq!(next(&w), becomes("3.6/stable"));
             install(&mut w, "3.6.16");
             assert!(matches!(next(&w), Next::Do(Step::AddLearner { .. })));
         }
         // The others were upgraded after it had been added.
         let mut w = newcomer("3.4.23", "3.5.33", "3.5/stable");
-        w.host.config = Some(ConfigFile::new("name: etcd3\n"));
+        w.host.server.config = Some(ConfigFile::new("name: etcd3\n"));
         w.etcd.membership = Membership::Confirmed([three(), vec![unstarted(3)]].concat());
         assert_eq!(next(&w), becomes("3.5/stable"));
         install(&mut w, "3.5.33");

@@ -24,7 +24,7 @@ fn of_other() -> Credentials {
 fn a_member_that_publishes_nothing_stops_the_change() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(of_other());
-    w.host.certificates.as_mut().unwrap().trusted = authority().union(&other()).sorted();
+    w.host.tls.certificates.as_mut().unwrap().trusted = authority().union(&other()).sorted();
     let etcd2 = "etcd/2".parse().unwrap();
     for (unit, peer) in &mut w.peers.units {
         let trusted = (*unit != etcd2).then(|| authority().union(&other()));
@@ -54,12 +54,12 @@ fn a_unit_that_cannot_write_its_files_says_so() {
 fn a_member_with_an_expired_certificate_switches_at_once() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(of_other());
-    w.host.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
+    w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s - 1;
     assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     let Some(Next::Do(Step::WriteCredentials(new))) = next(&w) else { panic!("{:?}", next(&w)) };
     assert_eq!(Bundle::parse(&new.ca).unwrap(), authority().union(&other()).sorted());
-    w.host.service = Service::Running;
+    w.host.server.service = Service::Running;
     w.attempts.failed.insert(StepKind::WriteCredentials, "no space left on device".into());
     assert!(!matches!(next(&w), Some(Next::Do(Step::StopService))), "it would only start and stop again");
 }
@@ -99,7 +99,7 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     first.trust.trusted = Some(before.union(&after));
     w.peers.units.insert(etcd0, first);
     assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     let Some(Next::Do(Step::WriteCredentials(files))) = next(&w) else { panic!("{:?}", next(&w)) };
     assert_eq!(files.server_certificate, old.server_certificate, "the others trust no other yet");
     assert_eq!(files.client_certificate, new.client_certificate);
@@ -114,7 +114,7 @@ fn a_member_whose_ca_is_not_valid_switches_at_once() {
         let mut w = settled(0, &three());
         w.etcd.membership = Membership::Unconfirmed { cause: "bad certificate".into(), last_known: vec![] };
         install(&mut w, &old, &Bundle::parse(&old.ca).unwrap());
-        assert!(w.host.certificates.as_ref().unwrap().not_after_s > w.now_s);
+        assert!(w.host.tls.certificates.as_ref().unwrap().not_after_s > w.now_s);
         w.authority.answer = AuthorityReply::Usable(new);
         assert_eq!(next(&w), Some(Next::Do(Step::StopService)));
     }
@@ -144,8 +144,8 @@ fn files_of_authority(not_before_s: i64, not_after_s: i64) -> Credentials {
 pub(super) fn install(w: &mut World, files: &Credentials, trusted: &Bundle) {
     let files = Credentials { ca: trusted.to_pem(), ..files.clone() };
     let leaves = [files.server_certificate.as_str(), files.client_certificate.as_str()];
-    w.host.certificates = InstalledCertificates::read(&files.ca, &leaves);
-    w.host.credentials = Some(files);
+    w.host.tls.certificates = InstalledCertificates::read(&files.ca, &leaves);
+    w.host.tls.credentials = Some(files);
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn trusting_both(own: u32, members: usize) -> (World, Credentials, Bundle) {
     let both = before.union(&after).sorted();
     let mut w = settled(own, &three()[..members]);
     w.related = vec![consumer("db:7")];
-    w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
+    w.host.software.store_check = Some(StoreCheck { at_s: w.now_s, channel: None, offer: None });
     install(&mut w, &old, &before);
     publish(&mut w);
     w.authority.answer = AuthorityReply::Usable(new.clone());
@@ -125,7 +125,7 @@ fn even_without_a_delay_clients_are_told_in_an_earlier_hook() {
 #[test]
 fn the_time_ends_before_the_old_certificates_do() {
     let (mut w, ..) = trusting_both(0, 3);
-    w.host.certificates.as_mut().unwrap().not_after_s = w.now_s + 660;
+    w.host.tls.certificates.as_mut().unwrap().not_after_s = w.now_s + 660;
     assert_eq!(first_step(&mut w).1, 60);
 }
 

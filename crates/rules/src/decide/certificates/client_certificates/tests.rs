@@ -39,8 +39,8 @@ fn credentials_of(authority: &Authority, client: Pair) -> Credentials {
 fn use_it(w: &mut World, authority: &Authority) -> Pair {
     let shared = pair_of(authority, "client");
     let files = credentials_of(authority, shared.clone());
-    w.host.certificates = InstalledCertificates::read(&files.ca, &[&files.client_certificate]);
-    w.host.credentials = Some(files);
+    w.host.tls.certificates = InstalledCertificates::read(&files.ca, &[&files.client_certificate]);
+    w.host.tls.credentials = Some(files);
     shared
 }
 
@@ -51,7 +51,7 @@ fn world(kind: CertificateAuthority, authority: &Authority) -> (World, Pair) {
     w.authority.kind = kind;
     w.related = vec![consumer("db:7")];
     let shared = use_it(&mut w, authority);
-    w.authority.answer = AuthorityReply::Usable(w.host.credentials.clone().unwrap());
+    w.authority.answer = AuthorityReply::Usable(w.host.tls.credentials.clone().unwrap());
     (w, shared)
 }
 
@@ -134,7 +134,7 @@ fn prometheus_keeps_its_certificate_and_gets_the_new_bundle() {
     w.peers.authority.certificate = Some(new.certificate_pem.clone());
     assert_eq!(given(&w), Some(own));
     assert!(asked(&w).is_empty());
-    w.host.credentials.as_mut().unwrap().ca.push_str(&new.certificate_pem);
+    w.host.tls.credentials.as_mut().unwrap().ca.push_str(&new.certificate_pem);
     let again = asked(&w).into_values().next().unwrap().unwrap();
     assert!(again.contains("ca_cert") && again.matches("BEGIN CERTIFICATE").count() >= 3, "{again}");
 }
@@ -227,7 +227,7 @@ fn the_applications_own_authority_is_forgotten_once_no_unit_trusts_it() {
         w.peers.units.get_mut(&units[1]).unwrap().trust = Default::default();
         assert!(is_kept(&w), "one unit has published nothing");
     }
-    w.host.restart_due = Some(RestartDue::default());
+    w.host.server.restart_due = Some(RestartDue::default());
     assert!(is_kept(&w), "this unit's server has read the older file");
 }
 

@@ -6,7 +6,7 @@ use crate::step::Step;
 use crate::world::{Place, SetAside, World};
 
 pub(super) fn is_set_up(w: &World) -> bool {
-    w.host.volume.unit.is_some() || w.host.volume.rules.is_some()
+    w.host.disk.volume.unit.is_some() || w.host.disk.volume.rules.is_some()
 }
 
 pub(super) fn aside(why: SetAside, directory: &'static str) -> Next {
@@ -21,5 +21,10 @@ pub(super) fn serves(w: &World) -> bool {
 /// The server is stopped while the data is copied, under the cluster's restart lock.
 pub(super) fn move_to(w: &World, to: &'static str) -> Option<Next> {
     let (settings, version) = service::settings_in(w, to).filter(|_| serves(w))?;
-    Some(Next::Do(Step::MoveData { from: w.host.place.clone(), to, settings: Box::new(settings), version }))
+    Some(Next::Do(Step::MoveData {
+        from: w.host.disk.place.clone(),
+        to,
+        settings: Box::new(settings),
+        version,
+    }))
 }

@@ -27,18 +27,18 @@ pub(crate) fn is_in_use(w: &World) -> bool {
 
 /// Storage that this charm has mounted; anything that others mount there is theirs.
 pub(crate) fn keeps(w: &World) -> bool {
-    w.host.volume.mounted.is_some() && w.host.volume.unit.is_some()
+    w.host.disk.volume.mounted.is_some() && w.host.disk.volume.unit.is_some()
 }
 
 /// Juju detaches the storage from a unit that stays: its member continues where its data was before.
 pub(super) fn give_back(w: &World) -> Option<Next> {
-    let Some(mounted) = &w.host.volume.mounted else { return give_up_rules(w) };
-    if w.host.place.is_on_storage() {
+    let Some(mounted) = &w.host.disk.volume.mounted else { return give_up_rules(w) };
+    if w.host.disk.place.is_on_storage() {
         return take_along(w, mounted).or_else(|| starting::stop(w)).or_else(|| give_up_rules(w));
     }
     if let Reading::Known(Inside { data: Data::Present, owner: Some(owner) }) = &mounted.inside
         && ownership::is_mine_on_storage(w, owner)
-        && w.host.data == Data::Present
+        && w.host.disk.data == Data::Present
     {
         // Two copies of one member must never run, and this is no longer the current one.
         return Some(aside(SetAside::ElsewhereNow, paths::STORAGE_DATA));
@@ -48,7 +48,7 @@ pub(super) fn give_back(w: &World) -> Option<Next> {
 
 /// The data of this unit's own member; another member's data is left alone.
 fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
-    let has_run = w.host.config.is_some();
+    let has_run = w.host.server.config.is_some();
     let is_own = match &mounted.inside {
         Reading::Known(Inside { data: Data::Empty, .. }) => false,
         Reading::Known(Inside { owner: Some(owner), .. }) => {
@@ -64,9 +64,9 @@ fn move_home(w: &World) -> Option<Next> {
     if w.attempts.failed(StepKind::MoveData).is_some() {
         return None;
     }
-    match (&w.etcd.own_server, &w.host.service) {
+    match (&w.etcd.own_server, &w.host.server.service) {
         (OwnServer::Answering(own), _) if own.learner => None,
-        (OwnServer::Answering(_), _) if w.host.root_data != Data::Empty => {
+        (OwnServer::Answering(_), _) if w.host.disk.root_data != Data::Empty => {
             Some(aside(SetAside::ElsewhereNow, DATA))
         }
         (OwnServer::Answering(_), _) => Some(move_to(w, DATA).unwrap_or_else(|| match &w.options {
@@ -78,7 +78,7 @@ fn move_home(w: &World) -> Option<Next> {
         }
         // A move that was killed has stopped it.
         (OwnServer::Down, Service::Stopped)
-            if w.host.data == Data::Present && w.attempts.failed(StepKind::StartService).is_none() =>
+            if w.host.disk.data == Data::Present && w.attempts.failed(StepKind::StartService).is_none() =>
         {
             Some(Next::Do(Step::StartService))
         }
@@ -125,7 +125,7 @@ fn give_up_rules(w: &World) -> Option<Next> {
     if is_set_up(w) {
         return Some(Next::Do(Step::UnmountStorage));
     }
-    let stranded = w.host.place.is_on_storage() && w.host.config.is_some();
+    let stranded = w.host.disk.place.is_on_storage() && w.host.server.config.is_some();
     let why = w.attempts.failed(StepKind::MoveData).map(|error| format!(" ({error})")).unwrap_or_default();
     stranded.then(|| Next::done(DataReason::Detached { why, unit: w.unit.clone() }))
 }

@@ -22,7 +22,7 @@ use crate::world::{Data, DataPlace, Reading, Service, SetAside, World, room};
 pub(crate) fn why_place_is_unknown(w: &World) -> Option<Next> {
     let key = w.host.lost_setting()?;
     let usual = match key {
-        "wal-dir" => format!("{}/member/wal", w.host.place.data),
+        "wal-dir" => format!("{}/member/wal", w.host.disk.place.data),
         _ if w.storage.is_some() => STORAGE_DATA.to_owned(),
         _ => DATA.to_owned(),
     };
@@ -31,16 +31,19 @@ pub(crate) fn why_place_is_unknown(w: &World) -> Option<Next> {
 
 /// etcd is not started in a place without the newest data.
 pub(crate) fn why_not_start(w: &World) -> Option<Next> {
-    if !w.host.place.is_elsewhere() || w.host.service == Service::Running || w.own_status().is_some() {
+    if !w.host.disk.place.is_elsewhere()
+        || w.host.server.service == Service::Running
+        || w.own_status().is_some()
+    {
         return None;
     }
-    let place = &w.host.place;
+    let place = &w.host.disk.place;
     let keys = if place.log.is_some() { "data-dir and wal-dir" } else { "data-dir" };
-    let why = match (&w.host.data, &w.host.root_data) {
+    let why = match (&w.host.disk.data, &w.host.disk.root_data) {
         (Data::Empty, Data::Empty) if starts_afresh(w) => return None,
         (Data::Empty, Data::Empty) => DataReason::NothingThere { place: place.to_string() },
         (Data::Empty, _) => DataReason::OnlyInUsualPlace { place: place.to_string(), keys },
-        (Data::Present, Data::Present | Data::Partial(_)) if w.host.usual_is_newer => {
+        (Data::Present, Data::Present | Data::Partial(_)) if w.host.disk.usual_is_newer => {
             DataReason::NewerInUsualPlace { place: place.to_string(), keys }
         }
         _ => return None,
@@ -51,19 +54,20 @@ pub(crate) fn why_not_start(w: &World) -> Option<Next> {
 /// The directory is there, and a quorum confirms that no data of this unit is missing: its member was removed,
 /// has never started, or is being replaced.
 fn starts_afresh(w: &World) -> bool {
-    let Some(members) = w.members().filter(|_| w.host.room.free.known().is_some()) else { return false };
-    let is_given_up = |id| w.host.healed.is_some_and(|healed| healed.member == id);
+    let Some(members) = w.members().filter(|_| w.host.disk.room.free.known().is_some()) else { return false };
+    let is_given_up = |id| w.host.member.healed.is_some_and(|healed| healed.member == id);
     w.own_entry(members).is_none_or(|own| !own.is_started() || is_given_up(own.id))
 }
 
 /// A settled member moves its data to the usual place, if no other restart is due. Attached storage takes
 /// precedence.
 pub(crate) fn move_home(w: &World) -> Option<Next> {
-    let is_seen = w.host.place.is_elsewhere() && w.host.runs_in.as_ref() == Some(&w.host.place);
+    let is_seen =
+        w.host.disk.place.is_elsewhere() && w.host.disk.runs_in.as_ref() == Some(&w.host.disk.place);
     if !is_seen || w.attempts.failed(StepKind::MoveData).is_some() || usable(w).is_some() {
         return None;
     }
-    if serves(w) && w.host.place.directory() != DataPlace::Snap && w.host.root_data != Data::Empty {
+    if serves(w) && w.host.disk.place.directory() != DataPlace::Snap && w.host.disk.root_data != Data::Empty {
         return Some(aside(SetAside::ElsewhereNow, DATA));
     }
     move_to(w, DATA).filter(|_| why_it_stays(w).is_none())
@@ -72,29 +76,31 @@ pub(crate) fn move_home(w: &World) -> Option<Next> {
 /// Data on another disk may be there because the machine's own is too small.
 fn why_it_stays(w: &World) -> Option<String> {
     let host = &w.host;
-    if !host.place.is_elsewhere() || !host.room.is_apart {
+    if !host.disk.place.is_elsewhere() || !host.disk.room.is_apart {
         return None;
     }
     let quota = quota_bytes(host.valid_config()?.quota_backend_bytes);
     let database = quota.max(w.etcd.largest_database_bytes.unwrap_or(0));
-    match &host.room.usual_free {
-        Reading::Known(free) => room::shortage(DATA, room::for_good(database, host.room.log_bytes), *free),
+    match &host.disk.room.usual_free {
+        Reading::Known(free) => {
+            room::shortage(DATA, room::for_good(database, host.disk.room.log_bytes), *free)
+        }
         Reading::Unknown(why) => Some(format!("cannot read the free space of {DATA}: {why}")),
     }
 }
 
 /// The status note about data that is left where it is.
 pub(crate) fn stays_note(w: &World) -> Option<Warning> {
-    Some(Warning::DataStays { why: why_it_stays(w)?, place: w.host.place.to_string() })
+    Some(Warning::DataStays { why: why_it_stays(w)?, place: w.host.disk.place.to_string() })
 }
 
 /// Why the data has not been moved yet.
 pub(crate) fn move_home_blocker(w: &World) -> Option<Reason> {
-    w.own_status().filter(|_| w.host.place.is_elsewhere() && why_it_stays(w).is_none())?;
+    w.own_status().filter(|_| w.host.disk.place.is_elsewhere() && why_it_stays(w).is_none())?;
     let not_moved = w.attempts.failed(StepKind::MoveData);
     let error = not_moved.or(w.attempts.failed(StepKind::MoveDataAside));
     let why = error.unwrap_or("cannot see which files the server has open").to_owned();
-    let place = w.host.place.to_string();
+    let place = w.host.disk.place.to_string();
     Some(match not_moved.is_some() && w.attempts.refused(StepKind::MoveData) {
         true => DataReason::NotMovedHomeYet { place, why }.into(),
         false => DataReason::NotMovedHome { place, why }.into(),
@@ -114,9 +120,9 @@ mod tests {
     /// A settled member with its data there; `root`: what is in the usual place.
     fn settled_in(place: Place, root: Data) -> World {
         let mut w = settled(0, &three());
-        w.host.place = place.clone();
-        w.host.runs_in = Some(place);
-        w.host.root_data = root;
+        w.host.disk.place = place.clone();
+        w.host.disk.runs_in = Some(place);
+        w.host.disk.root_data = root;
         converge_files(&mut w);
         w
     }
@@ -131,8 +137,8 @@ mod tests {
 
     fn stopped(mut w: World) -> World {
         w.etcd.own_server = OwnServer::Down;
-        w.host.service = Service::Stopped;
-        w.host.runs_in = None;
+        w.host.server.service = Service::Stopped;
+        w.host.disk.runs_in = None;
         w
     }
 
@@ -168,7 +174,7 @@ mod tests {
     #[test]
     fn data_is_moved_only_if_the_member_runs_there() {
         let mut w = settled_in(moved(), Data::Present);
-        w.host.runs_in = None;
+        w.host.disk.runs_in = None;
         let told = done(next(&w)).message;
         assert!(told.contains("/srv/etcd") && told.contains("cannot see"), "{told}");
         let mut w = settled_in(moved(), Data::Empty);
@@ -180,14 +186,14 @@ mod tests {
     #[test]
     fn data_stays_on_another_disk_until_the_usual_one_has_room_for_good() {
         let mut w = settled_in(moved(), Data::Present);
-        (w.host.room.is_apart, w.host.room.usual_free) = (true, Reading::Known(4 << 30));
+        (w.host.disk.room.is_apart, w.host.disk.room.usual_free) = (true, Reading::Known(4 << 30));
         assert_eq!(next(&w), aside(SetAside::ElsewhereNow, DATA), "so that it can be removed");
-        w.host.root_data = Data::Empty;
+        w.host.disk.root_data = Data::Empty;
         let told = "active Healthy with 3 known peers (etcd's data stays in /srv/etcd: 4835 MiB are needed in /var/snap/etcd/current, 4096 MiB are free)";
         assert_eq!(done(next(&w)).to_string(), told);
-        w.host.room.usual_free = Reading::Unknown("I/O error".into());
+        w.host.disk.room.usual_free = Reading::Unknown("I/O error".into());
         assert!(done(next(&w)).message.ends_with("I/O error)"));
-        w.host.room.usual_free = Reading::Known(5 << 30);
+        w.host.disk.room.usual_free = Reading::Known(5 << 30);
         assert!(matches!(next(&w), Next::Do(Step::MoveData { to: DATA, .. })));
     }
 
@@ -196,20 +202,20 @@ mod tests {
         let mut w = stopped(settled_in(Place::whole(DATA), Data::Present));
         let misspelled = w.host.config_text().unwrap().replace("data-dir", "data_dir");
         for text in [Some(misspelled), Some(String::new()), None] {
-            w.host.config = text.map(ConfigFile::new);
+            w.host.server.config = text.map(ConfigFile::new);
             assert_eq!(
                 next(&w),
                 Next::done(DataReason::PlaceUnknown { key: "data-dir", usual: DATA.into() })
             );
         }
-        w.host.config = Some(ConfigFile::new(format!("data-dir: {DATA}")));
+        w.host.server.config = Some(ConfigFile::new(format!("data-dir: {DATA}")));
         assert!(matches!(next(&w), Next::Do(Step::WriteConfig { .. })), "one line is enough");
     }
 
     #[test]
     fn a_running_server_shows_what_its_emptied_file_has_to_say() {
         let mut w = settled_in(moved(), Data::Present);
-        w.host.config = Some(ConfigFile::new(""));
+        w.host.server.config = Some(ConfigFile::new(""));
         w.etcd.own_server = OwnServer::Silent("it has no configuration yet".into());
         let Next::Do(Step::WriteConfig { settings, .. }) = next(&w) else { panic!("{:?}", next(&w)) };
         assert_eq!(settings.data_dir, "/srv/etcd");
@@ -234,14 +240,14 @@ mod tests {
             status.message
         };
         let mut w = stopped(settled_in(moved(), Data::Present));
-        w.host.usual_is_newer = true;
+        w.host.disk.usual_is_newer = true;
         assert!(told(&w).contains("the data in /var/snap/etcd/current is newer"));
-        w.host.usual_is_newer = false;
-        w.host.data = Data::Empty;
+        w.host.disk.usual_is_newer = false;
+        w.host.disk.data = Data::Empty;
         assert!(told(&w).contains("while /var/snap/etcd/current holds data"));
-        w.host.root_data = Data::Empty;
+        w.host.disk.root_data = Data::Empty;
         assert!(told(&w).contains("mount it or put the data back"));
-        w.host.data = Data::Unreadable("/srv/etcd/member/wal: I/O error".into());
+        w.host.disk.data = Data::Unreadable("/srv/etcd/member/wal: I/O error".into());
         assert!(told(&w).contains("I/O error"));
     }
 

@@ -8,7 +8,7 @@ use crate::world::World;
 
 /// Whether nothing is lost if the storage with this id is formatted. etcd's data must be elsewhere.
 pub(super) fn is_free(w: &World, id: &str, content: &Content) -> bool {
-    let (volume, mark) = (&w.host.volume, w.storage_mark(id));
+    let (volume, mark) = (&w.host.disk.volume, w.storage_mark(id));
     // Found empty by an earlier run that was killed while formatting.
     let is_begun = volume.formatting.as_ref() == Some(&mark);
     // Earlier revisions of the charm have left no other trace than the mount unit.
@@ -34,16 +34,16 @@ mod tests {
         let format = Next::Do(Step::FormatStorage { id: "data/0".into(), device: "/dev/sdb".into() });
         for mut w in [ready(0), settled(0, &three())] {
             attach(&mut w, Content::Noise);
-            w.host.volume.used = ["data/9 m", "data/0 n"].map(str::to_owned).into();
+            w.host.disk.volume.used = ["data/9 m", "data/0 n"].map(str::to_owned).into();
             assert_eq!(next(&w), format);
-            w.host.volume.used.insert("data/0 m".into());
+            w.host.disk.volume.used.insert("data/0 m".into());
             let told = done(next(&w)).to_string();
             assert!(
                 told.contains("storage data/0 (/dev/sdb) holds unknown data and was not touched"),
                 "{told}"
             );
-            w.host.volume.used.clear();
-            w.host.volume.unit = Some("[Mount]\n".into());
+            w.host.disk.volume.used.clear();
+            w.host.disk.volume.unit = Some("[Mount]\n".into());
             assert_ne!(next(&w), format);
         }
     }

@@ -8,7 +8,7 @@ use crate::world::{World, room};
 /// A learner that runs out of space would keep the others from joining.
 pub(crate) fn why_no_room_to_join(w: &World) -> Option<Next> {
     let needed = room::for_member(w.etcd.largest_database_bytes.unwrap_or(0), 0);
-    let shortage = room::shortage(&w.host.place.data, needed, *w.host.room.free.known()?)?;
+    let shortage = room::shortage(&w.host.disk.place.data, needed, *w.host.disk.room.free.known()?)?;
     Some(Next::done(DataReason::NoRoomToJoin { shortage }))
 }
 
@@ -24,7 +24,8 @@ mod tests {
     fn removed() -> World {
         let mut w = settled(2, &three());
         w.etcd.membership = Membership::Confirmed(three()[..2].to_vec());
-        (w.etcd.own_server, w.host.service, w.host.data) = (OwnServer::Down, Service::Stopped, Data::Empty);
+        (w.etcd.own_server, w.host.server.service, w.host.disk.data) =
+            (OwnServer::Down, Service::Stopped, Data::Empty);
         w
     }
 
@@ -35,7 +36,7 @@ mod tests {
     #[test]
     fn a_unit_joins_only_with_room_for_the_database() {
         let mut w = removed();
-        w.host.room.free = Reading::Known(1 << 30);
+        w.host.disk.room.free = Reading::Known(1 << 30);
         assert!(joins(&w));
         w.etcd.largest_database_bytes = Some(1 << 30);
         let told = "blocked No room to join the cluster: 1458 MiB are needed in /var/snap/etcd/current, 1024 MiB are free; free some space, or run the action remove-old-data";
@@ -45,9 +46,9 @@ mod tests {
     #[test]
     fn a_removed_member_joins_again_in_the_operators_directory_if_that_exists() {
         let mut w = removed();
-        w.host.place = Place::whole("/srv/etcd");
+        w.host.disk.place = Place::whole("/srv/etcd");
         assert!(joins(&w));
-        w.host.room.free = Reading::Unknown("no such directory".into());
+        w.host.disk.room.free = Reading::Unknown("no such directory".into());
         assert!(done(next(&w)).message.contains("but nothing is there"));
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn attach(w: &mut World, content: Content) {
 /// Mounted and guarded, with this content.
 pub(super) fn mount(w: &mut World, data: Data, owner: Option<Owner>) {
     attach(w, ours(UUID));
-    w.host.volume = Volume {
+    w.host.disk.volume = Volume {
         mounted: Some(Mounted {
             number: (8, 16),
             source: "/dev/sdb".into(),
@@ -52,8 +52,8 @@ pub(super) fn owner(unit: &str, voters: usize) -> Option<Owner> {
 fn gets_data_of_another(voters: usize) -> World {
     let mut w = ready(3);
     mount(&mut w, Data::Present, owner("etcd/0", voters));
-    w.host.place = Place::whole(paths::STORAGE_DATA);
-    w.host.data = Data::Present;
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
+    w.host.disk.data = Data::Present;
     w
 }
 
@@ -61,7 +61,7 @@ fn gets_data_of_another(voters: usize) -> World {
 fn settled_there() -> World {
     let mut w = settled(0, &three());
     mount(&mut w, Data::Present, owner("etcd/0", 3));
-    w.host.place = Place::whole(paths::STORAGE_DATA);
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
     converge_files(&mut w);
     w
 }
@@ -79,10 +79,10 @@ fn only_empty_devices_are_formatted_and_only_the_charms_file_systems_mounted() {
     attach(&mut w, Content::Unrecognized);
     assert!(told(&w).starts_with("blocked storage data/0 (/dev/sdb) holds unknown data and was not touched"));
     for another in ["data/9 m", "data/0 n"] {
-        w.host.volume.formatting = Some(another.into());
+        w.host.disk.volume.formatting = Some(another.into());
         assert_ne!(next(&w), format, "another storage was being formatted");
     }
-    w.host.volume.formatting = Some("data/0 m".into());
+    w.host.disk.volume.formatting = Some("data/0 m".into());
     assert_eq!(next(&w), format);
     attach(&mut w, ours(UUID));
     assert!(matches!(next(&w), Next::Do(Step::MountStorage { unit, .. }) if unit.contains(UUID)));
@@ -122,15 +122,16 @@ fn an_already_mounted_file_system_is_adopted_and_remembered() {
         attach(&mut w, file_system(kind, label));
         let adopt = Step::AdoptStorage { device: "/dev/sdb".into(), uuid: UUID.into(), label: gets_one };
         assert_eq!(next(&w), Next::Do(adopt), "{kind} {label}");
-        w.host.volume.adopted.insert(UUID.into());
+        w.host.disk.volume.adopted.insert(UUID.into());
         assert!(matches!(next(&w), Next::Do(Step::MoveData { .. })), "{kind} {label}");
         // Detached and attached again, with its mount unit.
-        w.host.volume = Volume { adopted: w.host.volume.adopted, ..Volume::default() };
+        w.host.disk.volume = Volume { adopted: w.host.disk.volume.adopted, ..Volume::default() };
         assert!(matches!(next(&w), Next::Do(Step::MountStorage { .. })), "{kind} {label}");
         // Adopted by a revision that recorded nothing: only its mount unit names it.
-        w.host.volume = Volume { unit: Some(MountUnit::new(STORAGE).text(UNIT, UUID)), ..Volume::default() };
+        w.host.disk.volume =
+            Volume { unit: Some(MountUnit::new(STORAGE).text(UNIT, UUID)), ..Volume::default() };
         assert!(matches!(next(&w), Next::Do(Step::MountStorage { .. })), "{kind} {label}");
-        w.host.volume = Volume::default();
+        w.host.disk.volume = Volume::default();
         assert!(told(&w).contains("was not touched"), "{kind} {label}: {}", told(&w));
     }
 }
@@ -140,10 +141,10 @@ fn a_running_member_continues_beside_an_unusable_device_and_says_so() {
     let mut w = settled(0, &three());
     attach(&mut w, Content::Other("LVM2_member".into()));
     assert!(told(&w).starts_with("blocked storage data/0 (/dev/sdb) holds LVM2_member"), "{}", told(&w));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     assert_eq!(next(&w), Next::Do(Step::StartService), "its data is elsewhere");
-    w.host.volume.rules = Some(RULES.into());
+    w.host.disk.volume.rules = Some(RULES.into());
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "the old rules would keep etcd from starting");
 }
 
@@ -151,9 +152,9 @@ fn a_running_member_continues_beside_an_unusable_device_and_says_so() {
 fn without_its_storage_a_member_is_not_started() {
     let mut w = settled_there();
     assert_eq!(told(&w), "active Healthy with 3 known peers");
-    w.host.volume.mounted = None;
-    w.host.data = Data::Empty;
-    w.host.service = Service::Stopped;
+    w.host.disk.volume.mounted = None;
+    w.host.disk.data = Data::Empty;
+    w.host.server.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     assert!(matches!(next(&w), Next::Do(Step::MountStorage { .. })));
     let mut leaving = w.clone();
@@ -171,7 +172,7 @@ fn without_its_storage_a_member_is_not_started() {
 #[test]
 fn a_settled_member_moves_its_data_once_and_cleans_up() {
     let mut w = settled(0, &three());
-    w.host.root_data = Data::Present;
+    w.host.disk.root_data = Data::Present;
     mount(&mut w, Data::Empty, None);
     assert!(matches!(next(&w), Next::Do(Step::ClaimStorage(new)) if new.unit == "etcd/0"));
     mount(&mut w, Data::Empty, owner("etcd/0", 3));
@@ -184,10 +185,10 @@ fn a_settled_member_moves_its_data_once_and_cleans_up() {
     let unfinished = aside(SetAside::Unfinished, paths::STORAGE_DATA);
     assert_eq!(next(&w), unfinished, "killed before etcd's file named the new place");
     let mut w = settled_there();
-    w.host.root_data = Data::Present;
+    w.host.disk.root_data = Data::Present;
     assert_eq!(next(&w), aside(SetAside::ElsewhereNow, DATA));
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService), "not before it has served from there");
 }
 
@@ -196,7 +197,7 @@ fn a_killed_move_starts_etcd_first() {
     let mut w = settled(0, &three());
     mount(&mut w, Data::Empty, owner("etcd/0", 3));
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService));
 }
 
@@ -272,21 +273,21 @@ fn detaching_storage_leaves_the_member_running() {
     w.storage = None;
     assert!(matches!(next(&w), Next::Do(Step::MoveData { to: DATA, .. })));
     let mut back = w.clone();
-    back.host.place = Place::whole(DATA);
-    back.host.root_data = Data::Present;
+    back.host.disk.place = Place::whole(DATA);
+    back.host.disk.root_data = Data::Present;
     assert_eq!(next(&back), aside(SetAside::ElsewhereNow, paths::STORAGE_DATA));
     mount(&mut back, Data::Empty, owner("etcd/0", 3));
     back.storage = None;
     assert_eq!(next(&back), Next::Do(Step::UnmountStorage));
-    back.host.volume = Volume::default();
+    back.host.disk.volume = Volume::default();
     converge_files(&mut back);
     assert_eq!(told(&back), "active Healthy with 3 known peers");
     w.attempts.failed.insert(StepKind::MoveData, "no space".into());
     assert_eq!(next(&w), Next::Do(Step::StopService));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage));
-    w.host.volume = Volume::default();
+    w.host.disk.volume = Volume::default();
     assert!(
         told(&w).starts_with("blocked etcd's data is on storage that was detached (no space)"),
         "{}",
@@ -302,12 +303,12 @@ fn the_storage_records_the_number_of_voters_and_is_unmounted_last() {
     let alone = [member(0, false)];
     let mut w = settled(0, &alone);
     mount(&mut w, Data::Present, owner("etcd/0", 3));
-    w.host.place = Place::whole(paths::STORAGE_DATA);
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
     w.event = Event::Leaving("data-storage-detaching".into());
     assert!(matches!(next(&w), Next::Do(Step::ClaimStorage(new)) if new.voters == Some(1)));
     mount(&mut w, Data::Present, owner("etcd/0", 1));
     assert_eq!(next(&w), Next::Do(Step::StopService));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     w.etcd.membership = Membership::NobodyToAsk;
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage));
@@ -325,7 +326,7 @@ fn full_storage_neither_holds_up_a_departing_unit_nor_stops_other_rules() {
     w.etcd.membership = Membership::Confirmed(three()[..2].to_vec());
     full(&mut w);
     assert_eq!(told(&w), blocked);
-    w.host.restart_due = Some(RestartDue::default());
+    w.host.server.restart_due = Some(RestartDue::default());
     assert_eq!(next(&w), Next::Do(Step::RestartService));
     let mut w = detaching(&[member(0, false)]);
     mount(&mut w, Data::Present, owner("etcd/0", 3));
@@ -338,7 +339,7 @@ fn full_storage_neither_holds_up_a_departing_unit_nor_stops_other_rules() {
 fn detaching(members: &[crate::etcd::Member]) -> World {
     let mut w = settled(0, members);
     mount(&mut w, Data::Present, owner("etcd/0", members.len()));
-    w.host.place = Place::whole(paths::STORAGE_DATA);
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
     converge_files(&mut w);
     w.event = Event::Detaching("data-storage-detaching".into());
     w.storage = None;
@@ -353,7 +354,7 @@ fn fails(w: &World) -> Option<String> {
 fn a_killed_move_back_starts_etcd_first() {
     let mut w = detaching(&three());
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService));
     w.attempts.failed.insert(StepKind::StartService, "it ends".into());
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "the others can do without it");
@@ -391,9 +392,9 @@ fn the_hook_fails_while_the_storage_is_in_use() {
     assert_eq!(fails(&w), None, "any other hook");
     w.attempts.failed.clear();
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "it is tried again");
-    w.host.volume.unit = None;
+    w.host.disk.volume.unit = None;
     w.event = Event::Detaching("data-storage-detaching".into());
-    w.host.volume.rules = None;
+    w.host.disk.volume.rules = None;
     assert_eq!(fails(&w), None, "what others mount there is theirs");
 }
 

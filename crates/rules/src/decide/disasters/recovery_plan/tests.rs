@@ -10,7 +10,7 @@ use crate::world::{Membership, OwnServer, Reading};
 fn survivor() -> World {
     let mut w = settled(0, &three()[..2]);
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
-    w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+    w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
     w.peers.own.insert("log-inquiry".into(), "1".into());
     for peer in w.peers.units.values_mut() {
         (peer.record.log, peer.record.inquiry) = (Some(LogEnd { term: 2, index: 9 }), Some(1));
@@ -61,7 +61,8 @@ fn a_recovery_that_was_just_finished_does_not_count_as_unfinished() {
     let mut w = settled(0, &three()[..1]);
     assert_eq!(why_not_here(&w), None);
     let (kept, mark) = ("member.before-recovery-1".into(), "1 etcd/0".parse().unwrap());
-    w.host.recovery = Some(Recovery { phase: Phase::Recovered, kept, mark, premises: Premises::default() });
+    w.host.member.recovery =
+        Some(Recovery { phase: Phase::Recovered, kept, mark, premises: Premises::default() });
     let told = why_not_here(&w).unwrap();
     assert!(told.starts_with("the interrupted recovery is finished"), "{told}");
     w.etcd.membership = Membership::NobodyToAsk;
@@ -73,7 +74,7 @@ fn a_recovery_that_was_just_finished_does_not_count_as_unfinished() {
 #[test]
 fn a_unit_that_may_only_be_cut_off_makes_no_second_cluster() {
     let mut w = settled(0, &three());
-    w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+    w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
     let lost = ["etcd/1", "etcd/2"];
     let told = refused(&w, true, &[]).unwrap();
@@ -90,7 +91,7 @@ fn a_unit_that_may_only_be_cut_off_makes_no_second_cluster() {
 fn servers_that_are_only_slow_to_start_are_waited_for() {
     let planned = |count: u64, without: &[&str]| {
         let (mut w, voters) = (survivor(), BTreeSet::from_iter((100..100 + count).map(MemberId)));
-        w.host.roster = Reading::Known(Roster { known: voters.clone(), voters });
+        w.host.member.roster = Reading::Known(Roster { known: voters.clone(), voters });
         plan(&w, &there(&["etcd/1"]), &consent(true, without))
     };
     let told = planned(3, &[]).unwrap_err();

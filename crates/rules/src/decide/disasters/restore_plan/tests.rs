@@ -35,7 +35,7 @@ fn nothing_is_restored_while_etcd_is_being_replaced() {
     let mut w = leader(&three());
     assert_eq!(why_not(&w), None);
     let old = Installed { revision: "230".into(), version: "3.4.23".into() };
-    w.host.pending_upgrade =
+    w.host.software.pending_upgrade =
         Some(PendingUpgrade::new(&Installation::Channel("3.5/stable".parse().unwrap()), old, None));
     assert!(why_not(&w).unwrap().starts_with("an upgrade of etcd has not finished on this unit"));
 }
@@ -59,7 +59,7 @@ fn the_replaced_cluster_is_known_even_if_its_server_is_silent() {
     assert_eq!(old(&w), Some(CLUSTER.to_string()));
     w.etcd.own_server = OwnServer::Silent("it waits for its quorum".into());
     assert_eq!(old(&w), None);
-    w.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
+    w.host.member.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
     assert_eq!(old(&w), Some(CLUSTER.to_string()));
 }
 

@@ -19,7 +19,7 @@ fn leaver(members: &[Member], stay: &[&str]) -> World {
     w.juju.peers.leaving.insert(w.juju.unit.clone());
     let units = stay.iter().map(|unit| unit.parse().unwrap());
     w.peers.expected = Some(units.chain([w.unit.clone()]).collect());
-    w.host.identity = IDENTITY;
+    w.host.member.identity = IDENTITY;
     w
 }
 
@@ -80,9 +80,9 @@ fn a_silent_cluster_does_not_permit_leaving() {
     assert_eq!(waits_for(&w), "Leaving: no quorum");
     w.etcd.membership = Membership::NobodyToAsk;
     assert!(waits_for(&w).contains("may be the only copy"));
-    w.host.dispensable = Some(MemberId(100));
+    w.host.member.dispensable = Some(MemberId(100));
     assert_eq!(next(&w), Next::Do(Step::StopService), "it was removed before");
-    w.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
+    w.host.member.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
     assert!(waits_for(&w).contains("may be the only copy"), "of another member");
 }
 
@@ -101,10 +101,10 @@ fn a_member_is_recorded_as_dispensable_only_once_it_is_removed() {
     // In its last hook the unit sees no other, but its own server was turned away.
     w.etcd.membership = Membership::NobodyToAsk;
     w.etcd.own_server = OwnServer::Down;
-    w.host.service = Service::Failing("it ended".into());
-    w.host.is_removed = true;
+    w.host.server.service = Service::Failing("it ended".into());
+    w.host.server.is_removed = true;
     assert_eq!(next(&w), noted);
-    w.host.dispensable = Some(MemberId(100));
+    w.host.member.dispensable = Some(MemberId(100));
     assert_eq!(next(&w), Next::Do(Step::StopService));
 }
 
@@ -117,13 +117,13 @@ fn data_that_is_elsewhere_during_an_upgrade_does_not_count_as_none() {
         old,
         None,
     );
-    w.host.pending_upgrade = Some(pending.clone());
-    w.host.data = Data::Empty;
+    w.host.software.pending_upgrade = Some(pending.clone());
+    w.host.disk.data = Data::Empty;
     (w.etcd.own_server, w.etcd.membership) = (OwnServer::Down, Membership::NobodyToAsk);
     assert_eq!(next(&w), Next::Do(Step::ResumeUpgrade(pending)));
     w.attempts.failed.insert(StepKind::ResumeUpgrade, "snapd is still changing the etcd snap".into());
     assert!(waits_for(&w).contains("may be the only copy"));
-    w.host.owner.as_mut().unwrap().relation = "cluster:7".parse().ok();
+    w.host.disk.owner.as_mut().unwrap().relation = "cluster:7".parse().ok();
     assert_eq!(next(&w), Next::Do(Step::StopService), "the upgrade was another unit's");
 }
 
@@ -134,8 +134,9 @@ fn an_interrupted_recovery_is_undone_before_the_unit_leaves() {
         let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
         let mut recovery = Recovery::of(Path::new("member.before-recovery-1"), "1 etcd/0".parse().unwrap());
         recovery.phase = phase;
-        w.host.recovery = Some(recovery.clone());
-        (w.host.data, w.host.service, w.etcd.own_server) = (data, Service::Stopped, OwnServer::Down);
+        w.host.member.recovery = Some(recovery.clone());
+        (w.host.disk.data, w.host.server.service, w.etcd.own_server) =
+            (data, Service::Stopped, OwnServer::Down);
         w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
         assert_eq!(next(&w), Next::Do(Step::UndoRecovery(recovery)), "{phase:?}");
         w.attempts.failed.insert(StepKind::UndoRecovery, "no space left on device".into());
@@ -147,8 +148,9 @@ fn an_interrupted_recovery_is_undone_before_the_unit_leaves() {
 fn data_that_cannot_be_put_back_does_not_count_as_none() {
     let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
     let journal = r#"{"phase": "swapping", "kept": "k", "old_cluster": null, "token": "t"}"#;
-    w.host.restore = serde_json::from_str(journal).unwrap();
-    (w.host.data, w.host.service, w.etcd.own_server) = (Data::Empty, Service::Stopped, OwnServer::Down);
+    w.host.member.restore = serde_json::from_str(journal).unwrap();
+    (w.host.disk.data, w.host.server.service, w.etcd.own_server) =
+        (Data::Empty, Service::Stopped, OwnServer::Down);
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };
     w.attempts.failed.insert(StepKind::UndoRestore, "input/output error".into());
     assert!(why_hook_fails(&w, &reason_of(next(&w))).is_some());
@@ -158,11 +160,12 @@ fn data_that_cannot_be_put_back_does_not_count_as_none() {
 #[test]
 fn data_on_a_disk_that_is_not_mounted_does_not_count_as_none() {
     let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
-    w.host.place = Place::whole("/srv/etcd");
-    (w.host.data, w.host.service, w.etcd.own_server) = (Data::Empty, Service::Stopped, OwnServer::Down);
+    w.host.disk.place = Place::whole("/srv/etcd");
+    (w.host.disk.data, w.host.server.service, w.etcd.own_server) =
+        (Data::Empty, Service::Stopped, OwnServer::Down);
     w.etcd.membership = Membership::NobodyToAsk;
     assert!(waits_for(&w).contains("may be the only copy"));
-    w.host.place = Place::whole(crate::paths::DATA);
+    w.host.disk.place = Place::whole(crate::paths::DATA);
     assert_eq!(next(&w), Next::Do(Step::DistrustAuthority), "there is none");
 }
 
@@ -176,7 +179,7 @@ fn the_last_member_just_stops() {
 #[test]
 fn the_authority_is_trusted_until_the_units_last_hook() {
     let mut w = leaver(&[member(0, false)], &[]);
-    (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+    (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
     w.etcd.membership = Membership::NobodyToAsk;
     w.event = Event::Leaving("cluster-relation-departed".into());
     assert_eq!(done(next(&w)).message, "Left the cluster");
@@ -191,7 +194,7 @@ fn the_authority_is_trusted_until_the_units_last_hook() {
 fn a_stopped_member_serves_again_when_a_new_unit_needs_its_data() {
     let mut w = leaver(&[member(0, false)], &[]);
     assert_eq!(next(&w), Next::Do(Step::StopService));
-    (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+    (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
     w.etcd.membership = Membership::NobodyToAsk;
     w.attempts.failed.insert(StepKind::DistrustAuthority, "no update-ca-certificates".into());
     assert_eq!(done(next(&w)).message, "Left the cluster");
@@ -203,9 +206,9 @@ fn a_stopped_member_serves_again_when_a_new_unit_needs_its_data() {
         old,
         None,
     );
-    w.host.pending_upgrade = Some(pending.clone());
+    w.host.software.pending_upgrade = Some(pending.clone());
     assert_eq!(next(&w), Next::Do(Step::ResumeUpgrade(pending)), "a run was killed during it");
-    w.host.pending_upgrade = None;
+    w.host.software.pending_upgrade = None;
     w.attempts.failed.insert(StepKind::StartService, "no space left on device".into());
     assert!(waits_for(&w).contains("may be the only copy"));
 }

@@ -30,9 +30,9 @@ fn told(w: &World, key: &str) -> Option<String> {
 fn with_roster(own: u32, voters: &[u64], known: &[u64]) -> World {
     let mut w = settled(own, &three());
     publish(&mut w, &peer_of(&unit(own)).record);
-    w.host.identity = Some(Identity { member: member(own, false).id, cluster: CLUSTER });
+    w.host.member.identity = Some(Identity { member: member(own, false).id, cluster: CLUSTER });
     let ids = |all: &[u64]| all.iter().copied().map(MemberId).collect();
-    w.host.roster = Reading::Known(Roster { voters: ids(voters), known: ids(known) });
+    w.host.member.roster = Reading::Known(Roster { voters: ids(voters), known: ids(known) });
     w
 }
 
@@ -45,7 +45,7 @@ fn founder() -> World {
 }
 
 fn stopped(mut w: World) -> World {
-    (w.host.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
+    (w.host.server.service, w.etcd.own_server) = (Service::Stopped, OwnServer::Down);
     w
 }
 
@@ -59,7 +59,7 @@ fn a_founder_that_was_set_back_stops_and_joins_again_once_the_others_can_do_with
     let mut w = stopped(founder());
     let status = done(next(&w)).to_string();
     assert!(status.starts_with("blocked This unit's data was set back, it is from before etcd/1 joined"));
-    w.host.log_end = Reading::Known(LogEnd { term: 9, index: 9999 });
+    w.host.member.log_end = Reading::Known(LogEnd { term: 9, index: 9999 });
     assert_eq!(told(&w, "raft-log"), None, "it must not be taken for the best survivor");
     assert_eq!(told(&w, "member-data").as_deref(), Some("lost"));
     assert!(
@@ -99,7 +99,7 @@ fn data_that_explains_every_published_member_was_not_set_back() {
     publish(&mut w, &UnitRecord { mark: "1 etcd/0".parse().ok(), ..peer_of(&unit(0)).record });
     assert!(!is_set_back(&w), "they have not followed its recovery yet");
     let mut w = founder();
-    w.host.roster = Reading::Unknown("I/O error".into());
+    w.host.member.roster = Reading::Unknown("I/O error".into());
     assert!(!is_set_back(&w));
 }
 
@@ -107,8 +107,8 @@ fn data_that_explains_every_published_member_was_not_set_back() {
 #[test]
 fn a_machine_from_before_a_restore_stops_and_joins_again() {
     let (mut w, earlier) = (founder(), ClusterId(0xb0));
-    w.host.identity = Some(Identity { member: MemberId(7), cluster: earlier });
-    w.host.owner.as_mut().unwrap().cluster = Some(earlier);
+    w.host.member.identity = Some(Identity { member: MemberId(7), cluster: earlier });
+    w.host.disk.owner.as_mut().unwrap().cluster = Some(earlier);
     assert_eq!(next(&w), STOP);
     let mut w = stopped(w);
     let mut alone = w.clone();
@@ -122,13 +122,13 @@ fn a_machine_from_before_a_restore_stops_and_joins_again() {
 #[test]
 fn the_data_of_an_earlier_member_makes_way_for_a_new_one() {
     let mut w = stopped(with_roster(1, &[7, 100, 102], &[7, 100, 102]));
-    w.host.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
+    w.host.member.identity = Some(Identity { member: MemberId(7), cluster: CLUSTER });
     assert!(is_set_aside(&w));
     // With another member that a recovery has replaced, it would have a quorum.
     let mark = "1 etcd/0 7,8".parse().ok();
     w.peers.units.values_mut().for_each(|peer| peer.record.mark.clone_from(&mark));
     publish(&mut w, &UnitRecord { mark, ..peer_of(&unit(1)).record });
-    (w.host.service, w.etcd.membership) = (Service::Running, founder().etcd.membership);
+    (w.host.server.service, w.etcd.membership) = (Service::Running, founder().etcd.membership);
     assert_eq!(next(&w), STOP);
 }
 
@@ -140,10 +140,10 @@ fn a_list_without_a_published_voter_counts_only_once_its_removal_is_published() 
     let mut w = stopped(with_roster(1, &all, &all));
     assert!(!doubts(&w, &three()) && doubts(&w, alone) && doubts(&w, pair));
     assert!(doubts(&w, &[member(0, false), member(1, true), member(2, false)]), "it has voted");
-    w.host.data = Data::Empty;
+    w.host.disk.data = Data::Empty;
     assert!(!doubts(&w, pair), "it has nothing to lose");
     assert!(doubts(&w, alone), "but it must not join that one");
-    w.host.data = Data::Present;
+    w.host.disk.data = Data::Present;
 
     // An operator has removed its member by hand.
     let mut other = with_roster(0, &[100, 102], &all);
@@ -152,7 +152,7 @@ fn a_list_without_a_published_voter_counts_only_once_its_removal_is_published() 
     assert_eq!(told(&other, "removed-members").as_deref(), Some("65"));
     w.peers.units.get_mut(&unit(0)).unwrap().record.removed = [MemberId(101)].into();
     assert!(!doubts(&w, pair));
-    other.host.roster = with_roster(0, &[100, 102], &[100, 102]).host.roster;
+    other.host.member.roster = with_roster(0, &[100, 102], &[100, 102]).host.member.roster;
     assert_eq!(told(&other, "removed-members"), None, "it has never heard of that member");
 }
 
@@ -169,7 +169,7 @@ fn a_leader_with_a_rival_retires_no_member() {
 #[test]
 fn data_that_was_restored_by_hand_was_not_set_back() {
     let mut w = with_roster(0, &[100, 101, 102], &[100, 101, 102]);
-    w.host.identity = Some(Identity { member: MemberId(7), cluster: ClusterId(0xd2) });
+    w.host.member.identity = Some(Identity { member: MemberId(7), cluster: ClusterId(0xd2) });
     assert_eq!(why_set_back(&w, &w.host), None);
     w.peers.cluster.replaced.insert(ClusterId(0xd2));
     assert_eq!(why_set_back(&w, &w.host).as_deref(), Some("it is from before a restore"));

@@ -63,7 +63,7 @@ fn the_older_request_is_withdrawn_once_the_newer_one_is_understood() {
     let mut w = ready(0);
     let addresses = w.addresses.all.clone();
     w.authority.request = Some(Request::new(&w.unit, &addresses, &[]));
-    w.host.request = Some(OwnRequest {
+    w.host.tls.request = Some(OwnRequest {
         key: "KEY".to_owned(),
         request: "REQUEST".to_owned(),
         certificate: None,
@@ -94,7 +94,7 @@ fn seen_from_elsewhere(own: u32, named: bool) -> World {
     let authority = Authority::create("etcd", validity).unwrap();
     let sans = if named { vec![address.clone()] } else { vec!["10.0.0.1".to_owned()] };
     let asked = tls::Request::new("etcd", &sans).unwrap();
-    let credentials = w.host.credentials.as_mut().unwrap();
+    let credentials = w.host.tls.credentials.as_mut().unwrap();
     credentials.server_certificate = authority.sign_member(&asked.csr_pem, "etcd", &sans, validity).unwrap();
     (credentials.server_key, credentials.ca) = (asked.key_pem, authority.certificate_pem);
     w.related = vec![Related { ingress: Reading::Known(Some(address)), ..consumer("db:7") }];
@@ -150,7 +150,7 @@ fn units_publish_what_choosing_a_survivor_needs() {
     w.peers.units.values_mut().next().unwrap().record.log = Some(end);
     assert_eq!(told(&w, "sees-quorum"), Some("yes".to_owned()));
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
-    w.host.log_end = Reading::Known(end);
+    w.host.member.log_end = Reading::Known(end);
     assert_eq!((told(&w, "raft-log"), told(&w, "sees-quorum")), (Some("3 47".to_owned()), None));
 }
 
@@ -185,7 +185,7 @@ fn units_answer_an_inquiry_into_their_logs_until_all_have_a_quorum() {
     other(&mut w, None);
     assert_eq!(told(&w), None);
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: three() };
-    w.host.log_end = Reading::Known(end);
+    w.host.member.log_end = Reading::Known(end);
     assert_eq!(told(&w), Some("4".to_owned()));
     w.peers.own.insert("log-inquiry".to_owned(), "7".to_owned());
     assert_eq!((told(&w), own_inquiry(&w)), (None, 7), "it is open already");

@@ -93,9 +93,9 @@ pub(super) fn offers() -> [Credentials; 3] {
 }
 
 fn install(host: &mut Host, files: Credentials) {
-    host.certificates =
+    host.tls.certificates =
         InstalledCertificates::read(&files.ca, &[&files.server_certificate, &files.client_certificate]);
-    host.credentials = Some(files);
+    host.tls.credentials = Some(files);
 }
 
 /// Returns how many keys have changed.
@@ -116,7 +116,7 @@ impl Cluster {
             w.authority.request = Some(Request::new(&w.unit, &w.addresses.all, &[]));
             (w.authority.answer, w.authority.has_units) = (AuthorityReply::Usable(offer.clone()), false);
             w.juju.peers.own.insert("db-ingress-address".into(), format!("10.0.0.{}", number + 1));
-            w.host.trusted = Some(offer.ca.clone());
+            w.host.tls.trusted = Some(offer.ca.clone());
             converge_files(&mut w);
             let pair = [("ca", &offer.ca), ("cert", &offer.client_certificate), ("key", &offer.client_key)];
             let pair = pair.map(|(key, value)| (format!("client_{key}"), value.clone()));
@@ -176,11 +176,11 @@ impl Cluster {
                 .health
                 .insert(member.id, if *is_up { Health::Healthy } else { Health::Unhealthy("down".into()) });
         }
-        (w.etcd.own_server, w.host.service) = match are_up[at] {
+        (w.etcd.own_server, w.host.server.service) = match are_up[at] {
             true => (OwnServer::Answering(Box::new(status(&three()[at]))), Service::Running),
             false => (OwnServer::Down, Service::Stopped),
         };
-        let asks = w.leads() && w.host.port_trust.are_used();
+        let asks = w.leads() && w.host.tls.port_trust.are_used();
         w.etcd.users =
             if asks { Reading::Known(self.users.clone()) } else { Reading::Unknown("not asked".into()) };
         w.now_s = self.now_s;
@@ -241,37 +241,38 @@ impl Cluster {
         let mut restart = false;
         match step {
             Step::MakeGeneration(server_ca) => {
-                w.host.port_trust.record.draft =
+                w.host.tls.port_trust.record.draft =
                     Some(CaDraft { authorities: issuing::generation(w.now_s).unwrap(), server_ca });
             }
             Step::WritePortTrust(change) => {
                 if let Some(identity) = &change.identity {
                     let [member, client] = issuing::identity(identity, w).unwrap();
-                    (w.host.port_trust.member, w.host.port_trust.client) =
+                    (w.host.tls.port_trust.member, w.host.tls.port_trust.client) =
                         (Certificate::leaf(&member.certificate), Some(client));
                 }
-                (restart, w.host.port_trust.revoked) = (change.restart, Some(change.record.revoked.clone()));
-                (w.host.port_trust.record, w.host.port_trust.files) = (change.record, change.files);
+                (restart, w.host.tls.port_trust.revoked) =
+                    (change.restart, Some(change.record.revoked.clone()));
+                (w.host.tls.port_trust.record, w.host.tls.port_trust.files) = (change.record, change.files);
             }
             Step::WriteCredentials(files) => install(&mut w.host, files),
             Step::WriteTrusted { authorities: ca, restart: is_due } => {
-                let files = Credentials { ca, ..w.host.credentials.clone().unwrap() };
+                let files = Credentials { ca, ..w.host.tls.credentials.clone().unwrap() };
                 install(&mut w.host, files);
                 restart = is_due;
             }
             Step::WriteConfig { settings, version, restart: is_due } => {
-                (restart, w.host.config) = (is_due, Some(ConfigFile::new(settings.render(&version))));
+                (restart, w.host.server.config) = (is_due, Some(ConfigFile::new(settings.render(&version))));
             }
             Step::ChangeUsers(changes) => *hook = Some(changes.concat().into()),
             Step::StartService | Step::RestartService => return self.start(at),
             other => assert!(written(&mut w.host, &other), "{other}"),
         }
-        w.host.restart_due = w.host.restart_due.or(restart.then(RestartDue::default));
+        w.host.server.restart_due = w.host.server.restart_due.or(restart.then(RestartDue::default));
     }
 
     pub fn start(&mut self, at: usize) {
         let unit = &mut self.units[at];
-        (unit.server, unit.world.host.restart_due) = (Some(Server::start(&unit.world.host)), None);
+        (unit.server, unit.world.host.server.restart_due) = (Some(Server::start(&unit.world.host)), None);
         self.restarts += 1;
         self.clients.iter_mut().for_each(|client| client.watches[at].clear());
     }

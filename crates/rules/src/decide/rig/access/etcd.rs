@@ -32,15 +32,15 @@ pub(super) fn names(pem: &str) -> BTreeSet<String> {
 impl Server {
     pub fn start(host: &Host) -> Server {
         let has_port_trust = host.config_text().is_some_and(|text| text.contains(MEMBER));
-        let ca = &host.credentials.as_ref().unwrap().ca;
-        let files = if has_port_trust { host.port_trust.files.each_ref() } else { [ca, ca] };
+        let ca = &host.tls.credentials.as_ref().unwrap().ca;
+        let files = if has_port_trust { host.tls.port_trust.files.each_ref() } else { [ca, ca] };
         Server { trusted: files.map(|pem| names(pem)), has_port_trust }
     }
 
     /// Whether the handshake succeeds at the peer port (0) or the client port (1). etcd reads the revocation list each
     /// time.
     pub fn admits(&self, host: &Host, port: usize, leaf: &Certificate) -> bool {
-        let is_revoked = host.port_trust.revoked.as_ref().is_none_or(|all| all.contains(&leaf.serial));
+        let is_revoked = host.tls.port_trust.revoked.as_ref().is_none_or(|all| all.contains(&leaf.serial));
         let is_trusted = [&leaf.issuer, &leaf.fingerprint].iter().any(|it| self.trusted[port].contains(*it));
         is_trusted && !(self.has_port_trust && is_revoked)
     }

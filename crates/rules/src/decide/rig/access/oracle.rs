@@ -114,9 +114,10 @@ impl Cluster {
     fn judge_members(&mut self) {
         for at in 0..self.units.len() {
             let (host, Some(server)) = (&self.units[at].world.host, &self.units[at].server) else { continue };
-            let member = host.port_trust.member.clone().filter(|_| server.has_port_trust);
-            let member =
-                member.or_else(|| Certificate::leaf(&host.credentials.as_ref()?.server_certificate)).unwrap();
+            let member = host.tls.port_trust.member.clone().filter(|_| server.has_port_trust);
+            let member = member
+                .or_else(|| Certificate::leaf(&host.tls.credentials.as_ref()?.server_certificate))
+                .unwrap();
             let charm =
                 Certificate::leaf(str::from_utf8(&host.client_credentials().unwrap().cert_pem).unwrap())
                     .unwrap();
@@ -168,7 +169,7 @@ impl Cluster {
     pub fn judge_service(&mut self, at: usize, is_quiet: bool) {
         let hosts = self.units.iter().filter(|unit| unit.server.is_some()).map(|unit| &unit.world.host);
         let servers: Vec<Certificate> = hosts
-            .filter_map(|host| Certificate::leaf(&host.credentials.as_ref()?.server_certificate))
+            .filter_map(|host| Certificate::leaf(&host.tls.credentials.as_ref()?.server_certificate))
             .collect();
         for one in 0..self.clients[at].pairs.len() {
             let (client, pair) = (&self.clients[at], &self.clients[at].pairs[one]);

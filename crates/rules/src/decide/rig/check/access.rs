@@ -17,7 +17,7 @@ pub(super) fn check_port_trust(w: &World, change: &PortTrustChange) -> Verdict {
         !change.record.revoked.contains(&w.unit_serial(w.unit.number())),
         "this unit would refuse itself",
     )?;
-    let is_unread = change.files != w.host.port_trust.files && !w.host.service.is_stopped();
+    let is_unread = change.files != w.host.tls.port_trust.files && !w.host.server.service.is_stopped();
     demand(change.restart || !is_unread, "the server would never read its files")
 }
 
@@ -25,7 +25,7 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
     demand(w.leads(), "only the leader keeps the users")?;
     let users = w.etcd.users.known();
     let others = w.peers.existing().flat_map(|(_, peer)| &peer.port_trust.trusted);
-    let trusted: Vec<&Anchor> = others.chain(&w.host.port_trust.record.trust).collect();
+    let trusted: Vec<&Anchor> = others.chain(&w.host.tls.port_trust.record.trust).collect();
     changes.iter().try_for_each(|change| match change {
         // etcd demands that the user `root` has its role.
         UserChange::Grant(name, _) if name == "root" => Ok(()),

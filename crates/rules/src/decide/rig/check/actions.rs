@@ -52,14 +52,14 @@ fn check_restore(w: &World, heard: &Heard, revision: i64) -> Verdict {
         w.peers.units.values().any(|peer| peer.record.member.is_some() && !peer.record.is_data_lost);
     let is_listed = |unit| w.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
     let may_serve = may_serve && w.peers.units.keys().all(is_listed);
-    demand(w.host.data == Data::Present || !may_serve, "another unit may have the data")?;
+    demand(w.host.disk.data == Data::Present || !may_serve, "another unit may have the data")?;
     check_revision(w, heard, revision)
 }
 
 fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTreeSet<UnitName>)) -> Verdict {
     demand(is_confirmed, "the operator has not agreed")?;
     check_idle(w)?;
-    demand(w.host.data == Data::Present && !is_replaced(w), "this unit has none of the cluster's data")?;
+    demand(w.host.disk.data == Data::Present && !is_replaced(w), "this unit has none of the cluster's data")?;
     demand(confirmed(w).is_err(), "a quorum answers")?;
     let others = w.peers.units.iter().filter(|(unit, _)| w.peers.may_exist(unit) && !without.contains(unit));
     let own = w.own_record();
@@ -69,14 +69,16 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
         same.filter(|(unit, peer)| peer.record.member.is_some() && heard.there.contains(unit)).count() + 1;
     let is_latest = w.peers.cluster.mark.is_none() || w.peers.cluster.mark == own.mark;
     let voters = w.last_known().iter().filter(|member| !member.learner).count();
-    let stored = w.host.roster.known().map_or(0, |roster| roster.voters.len());
+    let stored = w.host.member.roster.known().map_or(0, |roster| roster.voters.len());
     let voters = if voters > 0 { voters } else { stored.max(w.peers.all().count() + 1) };
     demand(up == 1 || up * 2 <= voters || !is_latest, "the units that are up can form a quorum")
 }
 
 fn check_idle(w: &World) -> Verdict {
     let host = &w.host;
-    let is_idle = host.restore.is_none() && host.recovery.is_none() && host.pending_upgrade.is_none();
+    let is_idle = host.member.restore.is_none()
+        && host.member.recovery.is_none()
+        && host.software.pending_upgrade.is_none();
     demand(is_idle, "another operation is half done")
 }
 
@@ -91,13 +93,13 @@ fn check_revision(w: &World, heard: &Heard, revision: i64) -> Verdict {
 /// A fence stays while the member that it was set for may serve.
 pub(super) fn check_lift(w: &World, number: u32) -> Verdict {
     confirmed(w)?;
-    demand(w.host.restore.is_none(), "this unit's restore is under way")?;
+    demand(w.host.member.restore.is_none(), "this unit's restore is under way")?;
     let is_gone = w.peers.expected.as_ref().is_some_and(|all| all.iter().all(|unit| unit.number() != number));
     demand(number == w.unit.number() || is_gone, "the restored member of that unit may serve")
 }
 
 /// The leader has published that a restore replaced the cluster of this unit's data.
 pub(super) fn is_replaced(w: &World) -> bool {
-    let own = w.own_status().map(|own| own.cluster).or(w.host.identity.map(|own| own.cluster));
-    w.host.restore.is_none() && w.peers.cluster.replaced.iter().any(|old| Some(*old) == own)
+    let own = w.own_status().map(|own| own.cluster).or(w.host.member.identity.map(|own| own.cluster));
+    w.host.member.restore.is_none() && w.peers.cluster.replaced.iter().any(|old| Some(*old) == own)
 }

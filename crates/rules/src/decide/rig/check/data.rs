@@ -19,11 +19,12 @@ use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, Set
 
 pub(super) fn check_start(w: &World) -> Verdict {
     demand(!w.event.is_leaving() || is_needed(w), "no remaining unit needs this member")?;
-    let is_recorded = w.host.owner.is_some() || is_on_storage(w);
+    let is_recorded = w.host.disk.owner.is_some() || is_on_storage(w);
     // Juju may hide the relation from a departing unit.
     let is_known = w.peers.relation.is_some() || (w.event.is_leaving() && is_recorded);
     demand(is_known, "it is unknown whose data this is")?;
-    let cannot_record = w.host.restore.is_some() || w.attempts.failed(StepKind::ClaimMachine).is_some();
+    let cannot_record =
+        w.host.member.restore.is_some() || w.attempts.failed(StepKind::ClaimMachine).is_some();
     demand(is_recorded || cannot_record, "it is not recorded whose data this is")?;
     check_whole(w)?;
     check_owner(w)?;
@@ -31,7 +32,7 @@ pub(super) fn check_start(w: &World) -> Verdict {
     let file = on_disk(w);
     demand(!file.force_new_cluster, "force-new-cluster would remove the other members")?;
     let is_first = w.host.config_text().is_some_and(|file| file.contains("initial-cluster-state: new"));
-    match w.host.data {
+    match w.host.disk.data {
         Data::Present => {
             let removed = confirmed(w).is_ok_and(|members| members.iter().all(|one| !is_own(w, one)));
             demand(!removed, "the cluster has removed this member")
@@ -70,16 +71,16 @@ fn check_joiner(w: &World) -> Verdict {
 
 /// No upgrade and no restore is in progress.
 fn check_whole(w: &World) -> Verdict {
-    demand(w.host.pending_upgrade.is_none(), "an upgrade is under way")?;
-    let swapping = w.host.restore.as_ref().is_some_and(|journal| journal.phase == Phase::Swapping);
+    demand(w.host.software.pending_upgrade.is_none(), "an upgrade is under way")?;
+    let swapping = w.host.member.restore.as_ref().is_some_and(|journal| journal.phase == Phase::Swapping);
     demand(!swapping, "a restore is half done: the old or the new data may be in place")?;
-    let is_recovering = w.host.recovery.as_ref().is_some_and(Recovery::is_half_done);
+    let is_recovering = w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done);
     demand(!is_recovering, "a recovery is half done: the log may contain more than the members agreed on")
 }
 
 /// Never beside a quorum of the others.
 pub(super) fn check_finished_recovery(w: &World, recovery: &Recovery) -> Verdict {
-    demand(w.host.recovery.as_ref() == Some(recovery), "no recovery is under way")?;
+    demand(w.host.member.recovery.as_ref() == Some(recovery), "no recovery is under way")?;
     demand(
         matches!(recovery.phase, recovery::Phase::Alone | recovery::Phase::Recovered),
         "the previous data is not kept yet, or is being put back",
@@ -95,7 +96,7 @@ pub(super) fn check_opened_recovery(w: &World, recovery: &Recovery) -> Verdict {
 
 /// Clients can reach the recovered member once it has its usual configuration.
 pub(super) fn check_undone_recovery(w: &World, recovery: &Recovery) -> Verdict {
-    let mark = w.host.recovery.as_ref().filter(|mark| mark.kept == recovery.kept);
+    let mark = w.host.member.recovery.as_ref().filter(|mark| mark.kept == recovery.kept);
     let mark = mark.ok_or("no recovery is under way")?;
     demand(mark.is_half_done() || on_disk(w).force_new_cluster, "the recovered member already serves")
 }
@@ -111,7 +112,7 @@ pub(super) fn check_restart(w: &World) -> Verdict {
 
 /// etcd stops for this, and must not need the snap any more.
 pub(super) fn check_snap_removal(w: &World) -> Verdict {
-    demand(w.host.releases.current.is_some(), "etcd still runs from the snap")?;
+    demand(w.host.software.releases.current.is_some(), "etcd still runs from the snap")?;
     confirmed(w)?;
     check_restart(w)
 }
@@ -131,7 +132,7 @@ pub(super) fn check_version(w: &World, to: Minor) -> Verdict {
     {
         return Ok(());
     }
-    let is_clear = match &w.host.old_records {
+    let is_clear = match &w.host.member.old_records {
         Reading::Known(OldRecords::None) => true,
         Reading::Known(OldRecords::Own) => to.minor == 6,
         Reading::Known(OldRecords::Request(_) | OldRecords::Keys(_) | OldRecords::Removed(_))
@@ -153,14 +154,14 @@ pub(super) fn check_config(w: &World, settings: &Settings) -> Verdict {
     demand(!settings.force_new_cluster, "only an action may set force-new-cluster")?;
     demand(settings.name == w.member_name(), "this is another member's name")?;
     let place = Place { data: settings.data_dir.clone(), log: settings.wal_dir.clone() };
-    demand(place == w.host.place, "the file points away from the data")?;
-    let has_voted = w.host.owner.as_ref().is_some_and(|owner| owner.cluster.is_some());
+    demand(place == w.host.disk.place, "the file points away from the data")?;
+    let has_voted = w.host.disk.owner.as_ref().is_some_and(|owner| owner.cluster.is_some());
     let is_lost = w.host.config_text().is_some_and(|file| !file.contains("data-dir"));
-    demand(!has_voted || !is_lost || w.host.runs_in.is_some(), "nothing says where the data is")?;
+    demand(!has_voted || !is_lost || w.host.disk.runs_in.is_some(), "nothing says where the data is")?;
     demand(!(1..1 << 20).contains(&settings.quota_backend_bytes), "no database fits into this quota")?;
     match settings.initial_cluster_state {
         ClusterState::New => {
-            demand(w.host.data != Data::Present, "a member with data must not start a new cluster")?;
+            demand(w.host.disk.data != Data::Present, "a member with data must not start a new cluster")?;
             check_bootstrap(w)
         }
         ClusterState::Existing => Ok(()),
@@ -172,10 +173,10 @@ pub(super) fn check_move(w: &World, (from, to): (&Place, &str), settings: &Setti
     check_whole(w)?;
     let votes = w.own_status().is_some_and(|own| !own.learner);
     demand(votes, "only a serving voter may move its data")?;
-    let is_there = *from == w.host.place && to == settings.data_dir && *from != Place::whole(to);
+    let is_there = *from == w.host.disk.place && to == settings.data_dir && *from != Place::whole(to);
     demand(is_there, "the data is not moved from where it is")?;
-    let inside = match (to == paths::STORAGE_DATA, &w.host.volume.mounted) {
-        (false, _) => &w.host.root_data,
+    let inside = match (to == paths::STORAGE_DATA, &w.host.disk.volume.mounted) {
+        (false, _) => &w.host.disk.root_data,
         (true, Some(Mounted { inside: Reading::Known(inside), .. })) => &inside.data,
         (true, _) => return Err("the storage cannot be read".into()),
     };
@@ -185,15 +186,15 @@ pub(super) fn check_move(w: &World, (from, to): (&Place, &str), settings: &Setti
 
 /// The data that etcd runs on stays, unless a quorum confirms that its member is no longer needed.
 pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdict {
-    demand(w.host.pending_upgrade.is_none(), "an upgrade is under way")?;
-    if place.data != w.host.place.data {
+    demand(w.host.software.pending_upgrade.is_none(), "an upgrade is under way")?;
+    if place.data != w.host.disk.place.data {
         let lives_elsewhere =
-            w.host.data == Data::Present || matches!(w.etcd.own_server, OwnServer::Answering(_));
+            w.host.disk.data == Data::Present || matches!(w.etcd.own_server, OwnServer::Answering(_));
         return demand(lives_elsewhere, "this may be the only copy");
     }
-    let is_down = matches!(w.host.service, Service::Stopped | Service::Missing);
+    let is_down = matches!(w.host.server.service, Service::Stopped | Service::Missing);
     demand(is_down, "etcd is running on it")?;
-    demand(w.host.restore.is_none(), "a restore is under way")?;
+    demand(w.host.member.restore.is_none(), "a restore is under way")?;
     let members = confirmed(w)?;
     match why {
         SetAside::MemberRemoved => {
@@ -219,11 +220,11 @@ pub(super) fn check_format(w: &World, id: &str, device: &Path) -> Verdict {
     let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
     demand(found.path == device, "this is another device")?;
     demand(!is_on_storage(w), "etcd's data is on storage")?;
-    demand(w.host.volume.mounted.is_none(), "a file system is mounted")?;
-    let mark = w.host.volume.formatting.as_deref().and_then(|mark| mark.split_once(' '));
+    demand(w.host.disk.volume.mounted.is_none(), "a file system is mounted")?;
+    let mark = w.host.disk.volume.formatting.as_deref().and_then(|mark| mark.split_once(' '));
     let begun = mark == Some((id, w.model.as_str()));
     let is_it = |mark: &String| mark.split_once(' ') == Some((id, w.model.as_str()));
-    let was_used = w.host.volume.used.iter().any(is_it) || w.host.volume.unit.is_some();
+    let was_used = w.host.disk.volume.used.iter().any(is_it) || w.host.disk.volume.unit.is_some();
     match found.content {
         Content::Blank => Ok(()),
         Content::Noise => demand(begun || !was_used, "its random bytes may be this unit's data"),
@@ -233,7 +234,7 @@ pub(super) fn check_format(w: &World, id: &str, device: &Path) -> Verdict {
 }
 
 pub(super) fn check_unmount(w: &World) -> Verdict {
-    let runs_there = is_on_storage(w) && w.host.service == Service::Running;
+    let runs_there = is_on_storage(w) && w.host.server.service == Service::Running;
     let is_asked_for = w.event.is_leaving() || matches!(w.event, Event::Detaching(_));
     demand(
         !runs_there || (is_asked_for && w.attempts.failed(StepKind::StopService).is_some()),
@@ -244,7 +245,7 @@ pub(super) fn check_unmount(w: &World) -> Verdict {
 /// A unit claims storage for itself, and another unit's data only if it certainly is the last copy.
 pub(super) fn check_claim(w: &World, owner: &Owner) -> Verdict {
     demand(owner.is(&w.unit, &w.model), "the claim names another unit")?;
-    let Some(Mounted { inside: Reading::Known(inside), .. }) = &w.host.volume.mounted else {
+    let Some(Mounted { inside: Reading::Known(inside), .. }) = &w.host.disk.volume.mounted else {
         return Err("the storage cannot be read".into());
     };
     let Some(before) = inside.owner.as_ref().filter(|_| inside.data != Data::Empty) else { return Ok(()) };
@@ -260,15 +261,17 @@ pub(super) fn check_claim(w: &World, owner: &Owner) -> Verdict {
 
 /// Only data that etcd cannot use is given up.
 pub(super) fn check_damaged(w: &World, member: MemberId, place: &Place) -> Verdict {
-    demand(*place == w.host.place, "this is not where etcd has its data")?;
-    let is_broken = match w.host.data {
+    demand(*place == w.host.disk.place, "this is not where etcd has its data")?;
+    let is_broken = match w.host.disk.data {
         Data::Partial(_) => true,
-        Data::Present => w.host.damage.is_some() && matches!(w.host.service, Service::Failing(_)),
+        Data::Present => {
+            w.host.server.damage.is_some() && matches!(w.host.server.service, Service::Failing(_))
+        }
         Data::Empty | Data::Unreadable(_) => false,
     };
     demand(is_broken, "the data is not damaged")?;
     let today = |healed: &Healed| healed.member != member && w.now_s.abs_diff(healed.at_s) < 86_400;
-    demand(!w.host.healed.as_ref().is_some_and(today), "a member was already replaced today")
+    demand(!w.host.member.healed.as_ref().is_some_and(today), "a member was already replaced today")
 }
 
 /// A file system that somebody mounted at the charm's mount point becomes the charm's.
@@ -276,7 +279,7 @@ pub(super) fn check_adopt(w: &World, device: &Path, uuid: &str) -> Verdict {
     let attached = w.storage.as_ref().ok_or("the storage is not attached")?;
     let Reading::Known(found) = &attached.device else { return Err("the device cannot be read".into()) };
     let is_it = matches!(&found.content, Content::FileSystem { uuid: found, .. } if found == uuid);
-    demand(found.path == device && is_it && w.host.volume.mounted.is_some(), "this is another device")
+    demand(found.path == device && is_it && w.host.disk.volume.mounted.is_some(), "this is another device")
 }
 
 /// The machine's record names this unit.
@@ -286,7 +289,7 @@ pub(super) fn check_machine(w: &World, owner: &Owner) -> Verdict {
 
 /// Only copies are moved, never the data that etcd runs on.
 pub(super) fn check_put_away(w: &World, paths: &[String]) -> Verdict {
-    let is_used = |path: &String| Path::new(&w.host.place.data).starts_with(path);
+    let is_used = |path: &String| Path::new(&w.host.disk.place.data).starts_with(path);
     demand(!paths.iter().any(is_used), "etcd is running on it")
 }
 

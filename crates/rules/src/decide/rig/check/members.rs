@@ -20,7 +20,7 @@ pub(super) fn check_join(w: &World) -> Verdict {
     demand(!w.event.is_leaving(), "a leaving unit must not join")?;
     demand(members.iter().all(|member| !member.learner), "another learner is joining")?;
     demand(members.iter().all(|member| !is_own(w, member)), "this unit is already a member")?;
-    demand(w.host.data != Data::Present, "this unit has a member's data")
+    demand(w.host.disk.data != Data::Present, "this unit has a member's data")
 }
 
 pub(super) fn check_promotion(w: &World, member: MemberId) -> Verdict {
@@ -48,7 +48,7 @@ pub(super) fn check_removal(w: &World, id: MemberId, reason: Removal) -> Verdict
         return Err("there is no such member".into());
     };
     demand(member.learner || works_without(w, members, id), "the remaining voters have no working quorum")?;
-    demand(w.host.restore.is_none() || had_earlier_unit(w), "a restore is under way")?;
+    demand(w.host.member.restore.is_none() || had_earlier_unit(w), "a restore is under way")?;
     match reason {
         Removal::UnitGone => check_unit_is_gone(w, member),
         Removal::Leaving => {
@@ -58,7 +58,7 @@ pub(super) fn check_removal(w: &World, id: MemberId, reason: Removal) -> Verdict
         }
         Removal::DataLost => {
             demand(is_own(w, member), "this is another unit's member")?;
-            demand(w.host.data != Data::Present, "the member's data is not lost")
+            demand(w.host.disk.data != Data::Present, "the member's data is not lost")
         }
         Removal::NeverHeardOf => {
             demand(member.learner && !member.is_started(), "the member has started")?;
@@ -82,7 +82,7 @@ pub(super) fn check_note(w: &World, id: MemberId) -> Verdict {
             let counts = members.iter().any(|member| member.id == id && !member.learner);
             demand(!counts, "the others may need this member later")
         }
-        Err(_) => demand(w.host.is_removed, "nothing shows that the member was removed"),
+        Err(_) => demand(w.host.server.is_removed, "nothing shows that the member was removed"),
     }
 }
 
@@ -126,12 +126,12 @@ fn check_unit_is_gone(w: &World, member: &Member) -> Verdict {
 /// Juju knows of something that this unit's data is too old for: another cluster, another member of this
 /// unit, or a voter that joined although the data has no other voter.
 pub(super) fn is_set_back(w: &World) -> bool {
-    let (Some(found), own) = (w.host.identity, w.own_record()) else { return false };
+    let (Some(found), own) = (w.host.member.identity, w.own_record()) else { return false };
     let is_replaced = own.member.is_some_and(|id| id != found.member)
         && (own.mark.is_some_and(|one| one.replaces.contains(&found.member))
             || (own.cluster != Some(found.cluster) && own.cluster == w.peers.cluster.cluster)
             || confirmed(w).is_ok_and(|all| all.iter().all(|one| one.id != found.member)));
-    let is_unheard_of = w.host.roster.known().is_some_and(|roster| {
+    let is_unheard_of = w.host.member.roster.known().is_some_and(|roster| {
         let others = w.peers.all().filter(|peer| peer.record.cluster == Some(found.cluster));
         let mut published = others.filter_map(|peer| peer.record.member).chain(own.member);
         roster.voters.iter().eq([&found.member]) && published.any(|id| !roster.known.contains(&id))
@@ -168,7 +168,7 @@ pub(super) fn check_stop(w: &World) -> Verdict {
         w.own_status().is_some_and(|own| w.peers.cluster.cluster.is_some_and(|it| it != own.cluster));
     if matches!(w.event, Event::Detaching(_)) {
         // A unit that never ran etcd found another unit's data there.
-        let is_foreign = w.host.config.is_none();
+        let is_foreign = w.host.server.config.is_none();
         return demand(is_foreign || is_replaced || !is_needed(w), "the other units need this member");
     }
     if nobody_accepts(w) {
@@ -183,7 +183,7 @@ pub(super) fn check_stop(w: &World) -> Verdict {
 
 /// A certificate of this unit has expired, or its CA is not valid now.
 fn nobody_accepts(w: &World) -> bool {
-    let Some(certificates) = &w.host.certificates else { return false };
+    let Some(certificates) = &w.host.tls.certificates else { return false };
     let now_s = i64::try_from(w.now_s).unwrap_or(i64::MAX);
     let authorities = certificates.issuers.certificates();
     let is_over = |one: &Certificate| one.not_after_s < now_s || one.not_before_s > now_s;
@@ -206,16 +206,17 @@ pub(super) fn check_end_of_hook(w: &World, status: &Reason) -> Verdict {
 pub(super) fn is_needed(w: &World) -> bool {
     let serves = matches!(w.etcd.own_server, OwnServer::Answering(_));
     // While etcd is being replaced, its data may be in another place.
-    let is_away = w.host.data == Data::Empty && w.host.pending_upgrade.is_some() && !had_earlier_unit(w);
-    let has_member = w.host.data == Data::Present || is_away || serves;
+    let is_away =
+        w.host.disk.data == Data::Empty && w.host.software.pending_upgrade.is_some() && !had_earlier_unit(w);
+    let has_member = w.host.disk.data == Data::Present || is_away || serves;
     let is_strange = check_owner(w).is_err();
     let is_alone = w.peers.expected.is_some() && stayers(w).is_empty();
     if !has_member || is_strange || (w.event.is_leaving() && is_alone) {
         return false;
     }
     let Ok(members) = confirmed(w) else {
-        let is_it = |noted| w.host.identity.is_none_or(|it| it.member == noted);
-        let was_dispensable = w.host.dispensable.is_some_and(is_it);
+        let is_it = |noted| w.host.member.identity.is_none_or(|it| it.member == noted);
+        let was_dispensable = w.host.member.dispensable.is_some_and(is_it);
         return serves || !(w.event.is_leaving() && was_dispensable);
     };
     let own = members.iter().find(|member| is_own(w, member) && !member.learner);
@@ -227,6 +228,7 @@ pub(super) fn is_needed(w: &World) -> bool {
 /// The machine belonged to an earlier unit, and so does its unfinished work.
 fn had_earlier_unit(w: &World) -> bool {
     w.host
+        .disk
         .owner
         .as_ref()
         .is_some_and(|owner| owner.relation != w.peers.relation || !owner.is(&w.unit, &w.model))

@@ -7,17 +7,20 @@ use crate::world::{Data, Inside, Owner, Reading, World};
 /// The data belongs to this unit, and its storage is mounted.
 pub(super) fn check_owner(w: &World) -> Verdict {
     if !is_on_storage(w) {
-        let strangers = w.host.owner.as_ref().is_some_and(|owner| !owner.is(&w.unit, &w.model));
-        return demand(!strangers || w.host.data == Data::Empty, "the machine holds another unit's data");
+        let strangers = w.host.disk.owner.as_ref().is_some_and(|owner| !owner.is(&w.unit, &w.model));
+        return demand(
+            !strangers || w.host.disk.data == Data::Empty,
+            "the machine holds another unit's data",
+        );
     }
-    let mounted = w.host.volume.mounted.as_ref().ok_or("the storage is not mounted")?;
+    let mounted = w.host.disk.volume.mounted.as_ref().ok_or("the storage is not mounted")?;
     let Reading::Known(Inside { owner, data }) = &mounted.inside else {
         return Err("the storage cannot be read".into());
     };
     // Before this record existed, etcd's configuration identified the data.
     let is_own = match owner {
         Some(owner) => is_named(w, owner),
-        None => w.host.config.is_some(),
+        None => w.host.server.config.is_some(),
     };
     demand(is_own || *data == Data::Empty, "the storage holds another unit's data")
 }
@@ -32,5 +35,5 @@ pub(super) fn is_named(w: &World, owner: &Owner) -> bool {
 }
 
 pub(super) fn is_on_storage(w: &World) -> bool {
-    w.host.place.data == paths::STORAGE_DATA
+    w.host.disk.place.data == paths::STORAGE_DATA
 }

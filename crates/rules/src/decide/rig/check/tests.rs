@@ -80,7 +80,7 @@ fn an_unnamed_learner_may_belong_to_a_unit_that_is_not_visible_yet() {
 #[test]
 fn a_unit_replaces_only_its_own_member() {
     let mut w = settled(0, &three());
-    w.host.data = Data::Empty;
+    w.host.disk.data = Data::Empty;
     w.etcd.own_server = OwnServer::Down;
     let lost = |number: u64| Step::RemoveMember { member: MemberId(100 + number), reason: Removal::DataLost };
     assert_eq!(refused(&w, lost(0)), "");
@@ -89,7 +89,7 @@ fn a_unit_replaces_only_its_own_member() {
     members[1].peer_urls = vec!["https://10.0.0.1:2380".into()];
     w.etcd.membership = Membership::Confirmed(members);
     assert!(refused(&w, lost(1)).contains("another unit's member"), "at the same address");
-    w.host.data = Data::Present;
+    w.host.disk.data = Data::Present;
     assert!(refused(&w, lost(0)).contains("data is not lost"));
 }
 
@@ -146,7 +146,7 @@ fn only_members_that_are_able_to_may_join_vote_or_lead() {
     w.etcd.membership = Membership::Confirmed(vec![member(0, false), unstarted(1)]);
     assert!(refused(&w, join()).contains("another learner"));
     w.etcd.membership = Membership::Confirmed(three());
-    w.host.data = Data::Present;
+    w.host.disk.data = Data::Present;
     assert!(refused(&w, join()).contains("has a member's data"));
 }
 
@@ -177,8 +177,8 @@ fn a_cluster_starts_once_and_on_the_announced_unit() {
         .config_text()
         .unwrap()
         .replace("initial-cluster-state: existing", "initial-cluster-state: new");
-    w.host.config = Some(ConfigFile::new(text));
-    w.host.data = Data::Empty;
+    w.host.server.config = Some(ConfigFile::new(text));
+    w.host.disk.data = Data::Empty;
     assert!(refused(&w, Step::StartService).contains("started before"));
 }
 
@@ -196,7 +196,7 @@ fn the_configuration_keeps_the_server_on_its_data_and_in_its_cluster() {
 /// A member with its data on storage, according to the owner file there.
 fn on_storage(owner: &str) -> World {
     let mut w = settled(0, &three());
-    w.host.place = Place::whole(paths::STORAGE_DATA);
+    w.host.disk.place = Place::whole(paths::STORAGE_DATA);
     let owner = Owner {
         unit: owner.into(),
         model: "m".into(),
@@ -205,7 +205,7 @@ fn on_storage(owner: &str) -> World {
         ..Owner::default()
     };
     let inside = Reading::Known(Inside { data: Data::Present, owner: Some(owner) });
-    w.host.volume.mounted = Some(Mounted { number: (8, 16), source: "/dev/sdb".into(), inside });
+    w.host.disk.volume.mounted = Some(Mounted { number: (8, 16), source: "/dev/sdb".into(), inside });
     w
 }
 
@@ -214,27 +214,32 @@ fn a_server_starts_only_on_complete_data_of_its_own() {
     assert_eq!(refused(&on_storage("etcd/0"), Step::StartService), "");
     assert!(refused(&on_storage("etcd/8"), Step::StartService).contains("another unit's data"));
     let mut w = on_storage("etcd/0");
-    w.host.volume.mounted = None;
+    w.host.disk.volume.mounted = None;
     assert!(refused(&w, Step::StartService).contains("not mounted"));
     let mut w = settled(0, &three());
     assert_eq!(refused(&w, Step::StartService), "");
-    w.host.data = Data::Partial("the log (member/wal)");
+    w.host.disk.data = Data::Partial("the log (member/wal)");
     assert!(refused(&w, Step::StartService).contains("has not added"));
-    w.host.data = Data::Present;
-    w.host.config =
-        w.host.config.map(|file| ConfigFile::new(file.text().to_owned() + "force-new-cluster: true\n"));
+    w.host.disk.data = Data::Present;
+    w.host.server.config = w
+        .host
+        .server
+        .config
+        .map(|file| ConfigFile::new(file.text().to_owned() + "force-new-cluster: true\n"));
     assert!(refused(&w, Step::StartService).contains("would remove"));
     let mut w = on_storage("etcd/0");
-    let Some(Mounted { inside: Reading::Known(inside), .. }) = &mut w.host.volume.mounted else { panic!() };
+    let Some(Mounted { inside: Reading::Known(inside), .. }) = &mut w.host.disk.volume.mounted else {
+        panic!()
+    };
     inside.owner.as_mut().unwrap().relation = "cluster:7".parse().ok();
     assert!(refused(&w, Step::StartService).contains("another unit's data"), "of an earlier application");
     w.peers.relation = None;
     assert!(refused(&w, Step::StartService).contains("unknown whose data"));
     let mut w = settled(0, &three());
-    w.host.owner = None;
+    w.host.disk.owner = None;
     assert!(refused(&w, Step::StartService).contains("not recorded whose data"));
     let mut w = settled(0, &three());
-    w.host.restore = Some(journal());
+    w.host.member.restore = Some(journal());
     assert!(refused(&w, Step::StartService).contains("a restore is half done"));
     assert!(refused(&w, Step::RestartService).contains("a restore is half done"));
     let mut w = settled(2, &three());
@@ -253,7 +258,7 @@ fn data_is_set_aside_only_with_a_confirmed_quorum() {
     let aside = |why| Step::MoveDataAside { why, place: Place::whole(DATA) };
     let mut w = settled(2, &three());
     assert!(refused(&w, aside(SetAside::MemberRemoved)).contains("etcd is running on it"));
-    w.host.service = Service::Stopped;
+    w.host.server.service = Service::Stopped;
     w.etcd.own_server = OwnServer::Down;
     assert!(refused(&w, aside(SetAside::MemberRemoved)).contains("still has this member"));
     assert!(refused(&w, aside(SetAside::ClusterRestored)).contains("the current cluster"));
@@ -261,7 +266,7 @@ fn data_is_set_aside_only_with_a_confirmed_quorum() {
     assert_eq!(refused(&w, aside(SetAside::MemberRemoved)), "");
     w.etcd.membership = Membership::NobodyToAsk;
     assert!(refused(&w, aside(SetAside::MemberRemoved)).contains("no quorum has confirmed"));
-    w.host.data = Data::Empty;
+    w.host.disk.data = Data::Empty;
     let other = Step::MoveDataAside { why: SetAside::OfAnother, place: Place::whole(paths::STORAGE_DATA) };
     assert!(refused(&w, other).contains("the only copy"));
     assert!(refused(&w, Step::PutAway(vec![DATA.into()])).contains("etcd is running on it"));
@@ -290,7 +295,7 @@ fn only_empty_devices_are_formatted_and_only_unused_storage_is_unmounted() {
         let mut w = ready(0);
         let device = Reading::Known(Device { path: "/dev/sdb".into(), number: (8, 16), content });
         w.storage = Some(Attached { id: "data/0".into(), device });
-        w.host.volume.used.insert("data/0 m".into());
+        w.host.disk.volume.used.insert("data/0 m".into());
         assert!(refused(&w, format.clone()).contains(why), "{why}");
     }
     assert!(refused(&on_storage("etcd/0"), Step::UnmountStorage).contains("etcd is running on it"));

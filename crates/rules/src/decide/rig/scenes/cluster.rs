@@ -315,7 +315,7 @@ pub(super) fn gather(w: &mut World, scene: &Scene) {
         Some(true) => Reading::Known(vec![Alarm { member: None, kind: AlarmKind::NoSpace }]),
         Some(false) => Reading::Unknown("no member can be reached".into()),
     };
-    (w.etcd.v2_store, w.host.old_records) = match scene.juju.v2_store {
+    (w.etcd.v2_store, w.host.member.old_records) = match scene.juju.v2_store {
         None => (V2Store::Off, Reading::Known(OldRecords::None)),
         Some(true) => (V2Store::Used, Reading::Known(OldRecords::Keys("/old".into()))),
         Some(false) => (V2Store::not_asked(), Reading::Unknown("torn".into())),

@@ -7,7 +7,10 @@ use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
 
 use super::scenes;
-use crate::world::{Addresses, Attempts, Authority, Etcd, Host, JujuFacts, Peers, Volume, World};
+use crate::world::{
+    Addresses, Attempts, Authority, Daemons, Disk, Etcd, Host, JujuFacts, OwnMember, Peers, Server, Software,
+    Tls, Volume, World,
+};
 
 /// The same in every world: they are only compared with what was recorded, or passed on.
 const CONSTANT: [&str; 3] = ["JujuFacts.model", "JujuFacts.model_name", "JujuFacts.zone"];
@@ -37,14 +40,27 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.authority => Authority {
             kind, relation, has_units, published, request, signed, refusals, created, clients, answer,
         }),
-        texts!(&w.host => Host {
-            snap, unready, source, package, releases, service, lifetime, drop_in, config, credentials, certificates,
-            request, draft, trusted, shell_profile, place, runs_in, kept, owner, identity, log_end, old_records,
-            damage, healed, is_removed, dispensable, usual_is_newer, inherited, checks, data, restore, recovery,
-            root_data, volume, restart_due, snapd, snapd_says, tracked_channel, pending_upgrade, store_check,
-            upgrade_refused, room, roster, backups, waiting_log_s, monitor, port_trust,
+        texts!(&w.host => Host { software, server, tls, disk, member, daemons, inherited, checks }),
+        texts!(&w.host.software => Software {
+            snap, unready, source, package, releases, snapd, snapd_says,
+            tracked_channel, pending_upgrade, store_check, upgrade_refused,
         }),
-        texts!(&w.host.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
+        texts!(&w.host.server => Server {
+            service, lifetime, drop_in, config, restart_due, damage, is_removed,
+        }),
+        texts!(&w.host.tls => Tls {
+            credentials, certificates, port_trust, request, draft, trusted, shell_profile,
+        }),
+        texts!(&w.host.disk => Disk {
+            place, runs_in, data, root_data, usual_is_newer, volume, kept, room, owner,
+        }),
+        texts!(&w.host.member => OwnMember {
+            identity, roster, log_end, old_records, healed, dispensable, restore, recovery,
+        }),
+        texts!(&w.host.daemons => Daemons {
+            backups, waiting_log_s, monitor,
+        }),
+        texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
             fragmented, users,

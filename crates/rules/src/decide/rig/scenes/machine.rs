@@ -142,7 +142,9 @@ impl Machine {
     /// What decides who is asked.
     pub(super) fn host(&self, w: &World) -> Host {
         let data = if self.disk == Disk::Empty { Data::Empty } else { Data::Present };
-        Host { data, recovery: self.recovery(w), ..w.host.clone() }
+        let mut host = w.host.clone();
+        (host.disk.data, host.member.recovery) = (data, self.recovery(w));
+        host
     }
 
     pub(super) fn is_on_storage(&self) -> bool {
@@ -155,66 +157,66 @@ impl Machine {
         self.hold_papers(w);
         self.place_data(w, scene);
         self.run(w);
-        w.host.restore = self.journal();
-        w.host.recovery = self.recovery(w);
-        w.host.pending_upgrade = (self.exchange == Exchange::Moving).then(|| {
+        w.host.member.restore = self.journal();
+        w.host.member.recovery = self.recovery(w);
+        w.host.software.pending_upgrade = (self.exchange == Exchange::Moving).then(|| {
             PendingUpgrade::new(
                 &Installation::Channel("3.5/stable".parse().unwrap()),
                 Installed { revision: "230".into(), version: "3.4.23".into() },
                 None,
             )
         });
-        w.host.restart_due = self.is_restart_due.then(RestartDue::default);
-        w.host.upgrade_refused =
+        w.host.server.restart_due = self.is_restart_due.then(RestartDue::default);
+        w.host.software.upgrade_refused =
             self.is_refused.then(|| RefusedUpgrade::parse("3.5/stable\nit did not serve\n"));
-        w.host.config = self.file(w).map(ConfigFile::new);
+        w.host.server.config = self.file(w).map(ConfigFile::new);
         if self.is_inherited {
             let left = |kind| Leftover { kind, path: "/etc/left".into(), rest: None };
             w.host.inherited.leftovers = [LeftoverKind::Kicker, LeftoverKind::Mount].map(left).into();
             w.host.inherited.starters = vec!["watchdog.service".into()];
         }
-        if let Some(owner) = &mut w.host.owner {
+        if let Some(owner) = &mut w.host.disk.owner {
             owner.cluster = Some(CLUSTER);
         }
         if self.is_foreign {
             let owner = Owner { unit: "etcd/8".into(), model: "another".into(), ..Owner::default() };
-            w.host.owner = Some(owner);
-            w.host.identity = Some(Identity { member: MemberId(108), cluster: ANOTHER });
+            w.host.disk.owner = Some(owner);
+            w.host.member.identity = Some(Identity { member: MemberId(108), cluster: ANOTHER });
         }
     }
 
     fn install(&self, w: &mut World) {
         let snap = |revision: &str| Some(Installed { revision: revision.into(), version: "3.4.23".into() });
-        w.host.snap = match self.installation {
+        w.host.software.snap = match self.installation {
             Setup::File | Setup::Package => Reading::Known(snap("x1")),
             Setup::Store | Setup::Replaced => Reading::Known(snap("230")),
             Setup::Release | Setup::None => Reading::Known(None),
             Setup::Unknown => Reading::Unknown("the snap is not mounted".into()),
         };
-        w.host.package = self.installation == Setup::Package;
+        w.host.software.package = self.installation == Setup::Package;
         if matches!(self.installation, Setup::Release | Setup::Replaced) {
             let release = Release::new("3.4.23", "abcdef0123456789abcdef0123456789abcdef01");
-            w.host.releases.ready = vec![release.clone()];
-            w.host.releases.current = Some(release);
+            w.host.software.releases.ready = vec![release.clone()];
+            w.host.software.releases.current = Some(release);
         }
         if self.installation == Setup::Store {
-            w.host.tracked_channel = TrackedChannel::Unknown("snapd does not answer".into());
+            w.host.software.tracked_channel = TrackedChannel::Unknown("snapd does not answer".into());
         }
     }
 
     fn hold_papers(&self, w: &mut World) {
-        let Some(certificates) = &mut w.host.certificates else { return };
+        let Some(certificates) = &mut w.host.tls.certificates else { return };
         match self.papers {
             Papers::Good => {}
-            Papers::None => w.host.credentials = None,
+            Papers::None => w.host.tls.credentials = None,
             Papers::Over => certificates.not_after_s = w.now_s - 1,
             Papers::OfAnotherAddress => {
                 certificates.addresses = ["10.9.9.9".parse().expect("an address")].into()
             }
-            Papers::Unreadable => w.host.certificates = None,
+            Papers::Unreadable => w.host.tls.certificates = None,
         }
         if self.papers == Papers::None {
-            w.host.certificates = None;
+            w.host.tls.certificates = None;
         }
     }
 
@@ -233,14 +235,14 @@ impl Machine {
         let services =
             [Service::Missing, Service::Stopped, Service::Running, Service::Failing("panic: words".into())];
         match w.etcd.own_server {
-            OwnServer::Answering(_) | OwnServer::Silent(_) => w.host.service = Service::Running,
-            OwnServer::Down => w.host.service = services[self.service].clone(),
+            OwnServer::Answering(_) | OwnServer::Silent(_) => w.host.server.service = Service::Running,
+            OwnServer::Down => w.host.server.service = services[self.service].clone(),
         }
         if matches!(w.etcd.own_server, OwnServer::Down)
-            && w.host.service == Service::Running
-            && w.host.data != Data::Empty
+            && w.host.server.service == Service::Running
+            && w.host.disk.data != Data::Empty
         {
-            w.host.service = Service::Stopped;
+            w.host.server.service = Service::Stopped;
         }
         // A server of this unit never runs on missing data, or on another unit's.
         let has_gone = self.installation == Setup::None
@@ -248,8 +250,8 @@ impl Machine {
                 self.volume,
                 Volume::Taken | Volume::Unmounted | Volume::MountedUnreadable | Volume::OfAnother(_)
             );
-        if has_gone && w.host.service == Service::Running {
-            w.host.service =
+        if has_gone && w.host.server.service == Service::Running {
+            w.host.server.service =
                 if self.installation == Setup::None { Service::Missing } else { Service::Stopped };
             w.etcd.own_server = OwnServer::Down;
         }
@@ -280,7 +282,7 @@ impl Machine {
         let (mut settings, version) =
             service::settings_in(&w, if self.is_on_storage() { paths::STORAGE_DATA } else { DATA })?;
         match self.file {
-            File::None if w.host.service != Service::Running => return None,
+            File::None if w.host.server.service != Service::Running => return None,
             File::None => {}
             File::Grown => {}
             File::Old => settings.heartbeat_interval_ms = 99,

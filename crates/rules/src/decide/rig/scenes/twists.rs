@@ -65,9 +65,9 @@ pub(super) const TOLD: [Twist; 34] = [
                 .insert("secret:a".into(), SecretContent(Reading::Unknown("permission denied".into())));
         }
     }),
-    twist("log has long been waiting for a store", |w| w.host.waiting_log_s = Some(0)),
-    twist("some of a backup service is there", |w| w.host.backups = Some(BackupService::default())),
-    twist("some of a monitor service is there", |w| w.host.monitor = Some(Default::default())),
+    twist("log has long been waiting for a store", |w| w.host.daemons.waiting_log_s = Some(0)),
+    twist("some of a backup service is there", |w| w.host.daemons.backups = Some(BackupService::default())),
+    twist("some of a monitor service is there", |w| w.host.daemons.monitor = Some(Default::default())),
     twist("the window for defragmentation is open, and this member needs one", |w| {
         w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
         if let Ok(options) = &mut w.juju.options {
@@ -75,7 +75,7 @@ pub(super) const TOLD: [Twist; 34] = [
         }
     }),
     twist("the revocation list is missing", |w| {
-        w.host.port_trust.record.trust = crate::relations::port_trust::Anchor::SERVER_CA.into()
+        w.host.tls.port_trust.record.trust = crate::relations::port_trust::Anchor::SERVER_CA.into()
     }),
     twist("the ledger has no authorities, a key is in the open, and etcd has no users", |w| {
         w.peers.access.epoch = 1;
@@ -85,7 +85,7 @@ pub(super) const TOLD: [Twist; 34] = [
     twist("Juju 4", |w| w.juju.version = "4.0.0".parse().expect("a version")),
     twist("the model has a proxy", |w| {
         w.proxies.http = Some("http://10.0.0.99:3128".into());
-        w.host.snapd.options.insert(HTTP.into(), "http://10.0.0.99:3128".into());
+        w.host.software.snapd.options.insert(HTTP.into(), "http://10.0.0.99:3128".into());
     }),
     twist("the bindings have addresses of their own", |w| {
         w.addresses.peer_bind = w.addresses.peer.clone();
@@ -175,24 +175,25 @@ pub(super) const TOLD: [Twist; 34] = [
 pub(super) const FOUND: [Twist; 41] = [
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
-    twist("nothing to install from", |w| w.host.source = None),
+    twist("nothing to install from", |w| w.host.software.source = None),
     twist("a snap is attached", |w| {
-        w.host.source = Some(Source::Files { etcd: PathBuf::from("/etcd.snap"), core: None });
+        w.host.software.source = Some(Source::Files { etcd: PathBuf::from("/etcd.snap"), core: None });
     }),
     twist("the server keeps exiting", |w| {
         let words = Some("panic".into());
-        w.host.lifetime = Lifetime { restarts: 9, up_s: 1, words, is_retried: true, ..Lifetime::default() };
+        w.host.server.lifetime =
+            Lifetime { restarts: 9, up_s: 1, words, is_retried: true, ..Lifetime::default() };
     }),
-    twist("the server should have answered long ago", |w| w.host.lifetime.up_s = 900),
-    twist("no restart rules", |w| w.host.drop_in = None),
-    twist("the machine does not trust the authority", |w| w.host.trusted = None),
-    twist("an earlier shell profile", |w| w.host.shell_profile = Some("export ETCDCTL_API=2\n".into())),
+    twist("the server should have answered long ago", |w| w.host.server.lifetime.up_s = 900),
+    twist("no restart rules", |w| w.host.server.drop_in = None),
+    twist("the machine does not trust the authority", |w| w.host.tls.trusted = None),
+    twist("an earlier shell profile", |w| w.host.tls.shell_profile = Some("export ETCDCTL_API=2\n".into())),
     twist("an authority was created here", |w| {
         let client = Pair { certificate: String::new(), key: String::new() };
-        w.host.draft = Some(Draft { certificate: String::new(), key: String::new(), client });
+        w.host.tls.draft = Some(Draft { certificate: String::new(), key: String::new(), client });
     }),
     twist("a certificate was requested", |w| {
-        w.host.request = Some(OwnRequest {
+        w.host.tls.request = Some(OwnRequest {
             key: String::new(),
             request: String::new(),
             certificate: None,
@@ -207,72 +208,76 @@ pub(super) const FOUND: [Twist; 41] = [
     }),
     twist("an operator has moved the data back by hand", |w| {
         keep_data_in(w, Place::whole("/srv/etcd"));
-        w.host.usual_is_newer = w.host.place.is_elsewhere();
+        w.host.disk.usual_is_newer = w.host.disk.place.is_elsewhere();
     }),
     twist("the disks are nearly full", |w| {
-        let room = &mut w.host.room;
+        let room = &mut w.host.disk.room;
         (room.free, room.usual_free) = (Reading::Known(200 << 20), Reading::Known(200 << 20));
-        room.is_apart = !w.host.place.is_in_snap();
+        room.is_apart = !w.host.disk.place.is_in_snap();
     }),
     twist("the file of a stopped server was emptied", |w| {
-        if w.host.config.is_some() && w.host.service == Service::Stopped {
-            w.host.config = Some(ConfigFile::new(""));
+        if w.host.server.config.is_some() && w.host.server.service == Service::Stopped {
+            w.host.server.config = Some(ConfigFile::new(""));
         }
     }),
     twist("copies of earlier data", |w| {
         let path = format!("{DATA}/member.removed-1");
-        (w.host.kept.copies, w.host.kept.percent) =
+        (w.host.disk.kept.copies, w.host.disk.kept.percent) =
             (vec![KeptCopy { path, bytes: 64 << 20, is_near: true }], 30);
     }),
     twist("nobody has recorded whose machine it is", |w| {
         if w.own_record().member.is_some() {
-            w.host.owner = None;
+            w.host.disk.owner = None;
         }
     }),
     twist("the log names its member", |w| {
         if knows_its_member(w) {
-            w.host.identity = Some(Identity { member: own_member(w), cluster: CLUSTER });
+            w.host.member.identity = Some(Identity { member: own_member(w), cluster: CLUSTER });
         }
     }),
     twist("the end of the log is known", |w| {
-        w.host.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
+        w.host.member.log_end = Reading::Known(LogEnd { term: 2, index: 10 });
     }),
     twist("the member was removed while its unit was leaving", |w| {
-        w.host.dispensable = Some(own_member(w));
+        w.host.member.dispensable = Some(own_member(w));
     }),
     twist("the server says that it was removed", |w| {
-        let is_down = matches!(w.host.service, Service::Stopped | Service::Failing(_));
-        if is_down && w.host.data == Data::Present {
-            (w.host.service, w.host.is_removed) = (Service::Failing("it was removed".into()), true);
+        let is_down = matches!(w.host.server.service, Service::Stopped | Service::Failing(_));
+        if is_down && w.host.disk.data == Data::Present {
+            (w.host.server.service, w.host.server.is_removed) =
+                (Service::Failing("it was removed".into()), true);
         }
     }),
-    twist("the data is damaged", |w| w.host.damage = Some("its database is corrupt")),
+    twist("the data is damaged", |w| w.host.server.damage = Some("its database is corrupt")),
     twist("a member was replaced today", |w| {
-        w.host.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
+        w.host.member.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
     }),
     twist("the data cannot be read", |w| {
-        let is_still = w.host.service != Service::Running && own_status(w).is_none();
-        if is_still && w.host.place == Place::whole(DATA) {
-            w.host.data = Data::Unreadable("input/output error".into());
-            w.host.root_data = w.host.data.clone();
+        let is_still = w.host.server.service != Service::Running && own_status(w).is_none();
+        if is_still && w.host.disk.place == Place::whole(DATA) {
+            w.host.disk.data = Data::Unreadable("input/output error".into());
+            w.host.disk.root_data = w.host.disk.data.clone();
         }
     }),
     twist("a file system was mounted before", |w| {
-        w.host.volume.adopted.insert("7e6d-1".into());
+        w.host.disk.volume.adopted.insert("7e6d-1".into());
     }),
     twist("a check that is no longer wanted", |w| {
         w.host.checks.files.insert(format!("{NRPE_PLUGINS}/check_etcd_alarms"), "old".into());
     }),
     twist("snapd does not hold the snap any more", |w| {
-        w.host.snapd_says.held = Reading::Known(false);
+        w.host.software.snapd_says.held = Reading::Known(false);
     }),
-    twist("the snap follows the channel", |w| w.host.tracked_channel = TrackedChannel::Wanted),
-    twist("snapd is busy", |w| w.host.tracked_channel = TrackedChannel::Busy("snapd is starting".into())),
+    twist("the snap follows the channel", |w| w.host.software.tracked_channel = TrackedChannel::Wanted),
+    twist("snapd is busy", |w| {
+        w.host.software.tracked_channel = TrackedChannel::Busy("snapd is starting".into())
+    }),
     twist("the channel has a patch", |w| {
         let offer = Offer { version: "3.4.30".into(), revision: "231".into() };
-        w.host.tracked_channel = TrackedChannel::Another { offer: Some(Reading::Known(offer)) };
+        w.host.software.tracked_channel = TrackedChannel::Another { offer: Some(Reading::Known(offer)) };
         let offer = Some(Installed { revision: "231".into(), version: "3.4.30".into() });
-        w.host.store_check = Some(StoreCheck { at_s: w.now_s, channel: Some("3.4/stable".into()), offer });
+        w.host.software.store_check =
+            Some(StoreCheck { at_s: w.now_s, channel: Some("3.4/stable".into()), offer });
     }),
     twist("etcd 3.5", |w| run(w, "3.5.30")),
     twist("etcd 3.6, prepared for 3.5", |w| {
@@ -287,8 +292,8 @@ pub(super) const FOUND: [Twist; 41] = [
     twist("its database has heard of no other member", |w| {
         if let Some(member) = w.own_record().member.filter(|_| own_status(w).is_none() && knows_its_member(w))
         {
-            w.host.identity = Some(Identity { member, cluster: CLUSTER });
-            w.host.roster = Reading::Known(Roster { voters: [member].into(), known: [member].into() });
+            w.host.member.identity = Some(Identity { member, cluster: CLUSTER });
+            w.host.member.roster = Reading::Known(Roster { voters: [member].into(), known: [member].into() });
         }
     }),
     twist("another unit serves without this one", |w| {
@@ -335,19 +340,20 @@ fn without_relation(w: &mut World) {
 }
 
 fn not_usable(w: &mut World, why: Unready) {
-    if w.host.releases.current.is_none() {
-        w.host.snap = Reading::Unknown("no revision can be used".into());
-        w.host.unready = Some(why);
+    if w.host.software.releases.current.is_none() {
+        w.host.software.snap = Reading::Unknown("no revision can be used".into());
+        w.host.software.unready = Some(why);
     }
 }
 
 /// Its configuration names this place.
 fn keep_data_in(w: &mut World, place: Place) {
-    let is_current = w.host.config.is_some() && w.host.config_text() == service::own_file(w).as_deref();
-    if is_current && w.host.place == Place::whole(DATA) {
-        w.host.runs_in = (w.host.service == Service::Running).then(|| place.clone());
-        w.host.place = place;
-        w.host.config = service::own_file(w).map(ConfigFile::new);
+    let is_current =
+        w.host.server.config.is_some() && w.host.config_text() == service::own_file(w).as_deref();
+    if is_current && w.host.disk.place == Place::whole(DATA) {
+        w.host.disk.runs_in = (w.host.server.service == Service::Running).then(|| place.clone());
+        w.host.disk.place = place;
+        w.host.server.config = service::own_file(w).map(ConfigFile::new);
     }
 }
 
@@ -356,13 +362,13 @@ fn knows_its_member(w: &mut World) -> bool {
     let is_ours = |cluster: Option<ClusterId>| cluster.is_none_or(|cluster| cluster == CLUSTER);
     let predates_recovery =
         w.peers.units.values().any(|peer| peer.record.mark.is_some()) || w.peers.cluster.mark.is_some();
-    let has_data = w.host.data != Data::Empty && w.host.identity.is_none();
+    let has_data = w.host.disk.data != Data::Empty && w.host.member.identity.is_none();
     let serving = own_status(w).map(|own| own.cluster);
     has_data && !predates_recovery && is_ours(w.own_record().cluster) && is_ours(serving)
 }
 
 fn run(w: &mut World, version: &str) {
-    if let Reading::Known(Some(snap)) = &mut w.host.snap {
+    if let Reading::Known(Some(snap)) = &mut w.host.software.snap {
         snap.version = version.into();
     }
     own_status(w).into_iter().for_each(|own| own.version = version.parse().expect("a version"));

@@ -42,11 +42,12 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
 
 impl Machine {
     pub(super) fn place_data(&self, w: &mut World, scene: &Scene) {
-        w.host.data = self.disk_under(&w.etcd.own_server).data();
+        w.host.disk.data = self.disk_under(&w.etcd.own_server).data();
         if !self.is_on_storage() {
-            w.host.root_data = w.host.data.clone();
+            w.host.disk.root_data = w.host.disk.data.clone();
         } else {
-            (w.host.place, w.host.root_data) = (Place::whole(paths::STORAGE_DATA), self.root.data());
+            (w.host.disk.place, w.host.disk.root_data) =
+                (Place::whole(paths::STORAGE_DATA), self.root.data());
         }
         let owner = |unit: String, voters: usize| Owner {
             unit,
@@ -78,8 +79,8 @@ impl Machine {
                 _ => Reading::Known(Device { path, number: (8, 16), content }),
             },
         });
-        w.host.volume.formatting = (self.volume == Volume::Begun).then(|| w.storage_mark("data/0"));
-        w.host.volume.used =
+        w.host.disk.volume.formatting = (self.volume == Volume::Begun).then(|| w.storage_mark("data/0"));
+        w.host.disk.volume.used =
             (self.volume == Volume::Noise(true)).then(|| w.storage_mark("data/0")).into_iter().collect();
         let known = |data: Data, owner: Option<Owner>| Reading::Known(Inside { data, owner });
         let inside = match self.volume {
@@ -91,13 +92,13 @@ impl Machine {
             _ => None,
         };
         let is_set_up = inside.is_some() || matches!(self.volume, Volume::Taken | Volume::Unmounted);
-        w.host.volume.mounted =
+        w.host.disk.volume.mounted =
             inside.map(|inside| Mounted { number: (8, 16), source: "/dev/sdb".into(), inside });
-        w.host.volume.unit = is_set_up.then(|| MountUnit::new(STORAGE).text(UNIT, UUID));
-        w.host.volume.rules = is_set_up.then(|| RULES.into());
+        w.host.disk.volume.unit = is_set_up.then(|| MountUnit::new(STORAGE).text(UNIT, UUID));
+        w.host.disk.volume.rules = is_set_up.then(|| RULES.into());
         match self.volume {
-            Volume::Taken | Volume::Unmounted => w.host.data = Data::Empty,
-            Volume::MountedUnreadable => w.host.data = Data::Partial("a readable storage"),
+            Volume::Taken | Volume::Unmounted => w.host.disk.data = Data::Empty,
+            Volume::MountedUnreadable => w.host.disk.data = Data::Partial("a readable storage"),
             _ => {}
         }
     }

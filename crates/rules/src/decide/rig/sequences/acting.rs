@@ -30,9 +30,9 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::WriteConfig { settings, version, restart } => {
             let unit = model.units.get_mut(&number).ok_or_else(gone)?;
             if *restart {
-                unit.host.restart_due = Some(RestartDue::default());
+                unit.host.server.restart_due = Some(RestartDue::default());
             }
-            unit.host.config = Some(ConfigFile::new(settings.render(version)));
+            unit.host.server.config = Some(ConfigFile::new(settings.render(version)));
             Ok(())
         }
         Step::StartService => start(model, number),
@@ -57,7 +57,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             move_snap(model, number, target)
         }
         Step::ResumeUpgrade(_) => {
-            model.units.get_mut(&number).ok_or_else(gone)?.host.pending_upgrade = None;
+            model.units.get_mut(&number).ok_or_else(gone)?.host.software.pending_upgrade = None;
             start(model, number)
         }
         Step::AddLearner { peer_url } => {
@@ -76,7 +76,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         Step::MoveLeadership { to } => model.servers.lead(number, *to).map_err(StepError::Failed),
         Step::NoteDispensable(member) => {
-            model.units.get_mut(&number).ok_or_else(gone)?.host.dispensable = Some(*member);
+            model.units.get_mut(&number).ok_or_else(gone)?.host.member.dispensable = Some(*member);
             Ok(())
         }
         Step::RemoveMember { reason: Removal::UnitGone, member }
@@ -88,7 +88,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::RemoveMember { member, reason } => {
             remove(model, number, *member, w)?;
             if *reason == Removal::Leaving {
-                model.units.get_mut(&number).ok_or_else(gone)?.host.dispensable = Some(*member);
+                model.units.get_mut(&number).ok_or_else(gone)?.host.member.dispensable = Some(*member);
             }
             Ok(())
         }
@@ -117,7 +117,7 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step, w: &World) -> Out
         }
         Step::FinishRecovery(recovery) => model.finish_recovery(number, recovery, w),
         Step::UndoRecovery(_) => model.undo_recovery(number),
-        Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.recovery = None,
+        Step::EndRecovery => model.units.get_mut(&number).ok_or_else(gone)?.host.member.recovery = None,
         step => write(&mut model.units.get_mut(&number).ok_or_else(gone)?.host, step),
     }
     Ok(())
@@ -125,7 +125,7 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step, w: &World) -> Out
 
 fn write(host: &mut Host, step: &Step) {
     match step {
-        Step::ClaimMachine(owner) => host.owner = Some(owner.clone()),
+        Step::ClaimMachine(owner) => host.disk.owner = Some(owner.clone()),
         _ => assert!(written(host, step), "this model does not cover the step: {step}"),
     }
 }
@@ -136,9 +136,9 @@ fn move_snap(model: &mut Model, number: Machine, target: &Installation) -> Outco
     model.servers.stop(number);
     let store = model.store.clone();
     let unit = model.units.get_mut(&number).ok_or_else(gone)?;
-    let old = std::mem::replace(&mut unit.host.snap, Reading::Known(Some(store)));
+    let old = std::mem::replace(&mut unit.host.software.snap, Reading::Known(Some(store)));
     if let Reading::Known(Some(old)) = old {
-        unit.host.pending_upgrade = Some(PendingUpgrade::new(target, old, None));
+        unit.host.software.pending_upgrade = Some(PendingUpgrade::new(target, old, None));
     }
     Ok(())
 }
@@ -168,7 +168,7 @@ pub(super) fn cluster(model: &Model, number: Machine, w: &World) -> Result<Machi
 /// Starts the server on its data or, if there is none, as its configuration says.
 fn start(model: &mut Model, number: Machine) -> Outcome {
     let unit = model.units.get_mut(&number).ok_or_else(gone)?;
-    unit.host.restart_due = None;
+    unit.host.server.restart_due = None;
     let (is_full, text) = (unit.is_full, unit.host.config_text().unwrap_or_default().to_owned());
     if model.bring_up(number) {
         return Ok(());

@@ -123,7 +123,11 @@ impl Model {
             is_full: false,
             is_slow: false,
             has_entered: false,
-            host: Host { snap: Reading::Known(Some(self.store.clone())), ..ready(number).host },
+            host: {
+                let mut host = ready(number).host;
+                host.software.snap = Reading::Known(Some(self.store.clone()));
+                host
+            },
             version: self.store.version.clone(),
             bag: Databag::new(),
             run: None,
@@ -209,7 +213,7 @@ impl Model {
     /// disk is full.
     pub fn bring_up(&mut self, number: Machine) -> bool {
         let Some(unit) = self.units.get_mut(&number) else { return false };
-        if let Reading::Known(Some(snap)) = &unit.host.snap {
+        if let Reading::Known(Some(snap)) = &unit.host.software.snap {
             unit.version.clone_from(&snap.version);
         }
         let config = unit.host.config_text().unwrap_or_default();

@@ -70,14 +70,15 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
         ..Addresses::default()
     };
     w.host = host(model, unit);
-    w.authority.answer = w.host.credentials.clone().map_or(AuthorityReply::Nothing, AuthorityReply::Usable);
+    w.authority.answer =
+        w.host.tls.credentials.clone().map_or(AuthorityReply::Nothing, AuthorityReply::Usable);
     w.etcd = etcd(model, unit, &w.juju, &w.host, w.etcd);
     if w.members().is_none()
         && let Some(disk) = model.servers.disk(number)
     {
-        w.host.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
+        w.host.member.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
     }
-    w.host.tracked_channel = tracked_channel(model, &w);
+    w.host.software.tracked_channel = tracked_channel(model, &w);
     w
 }
 
@@ -93,8 +94,12 @@ fn host(model: &Model, unit: &Unit) -> Host {
     let disk = server.and_then(|one| one.disk.as_ref());
     let identity = disk.map(|disk| Identity { member: disk.member, cluster: disk.line.cluster });
     let is_removed = server.is_some_and(|one| one.was_removed);
-    let roster = disk.map_or(unit.host.roster.clone(), |disk| Reading::Known(disk.roster()));
-    Host { roster, service, is_removed, root_data: data.clone(), data, identity, ..unit.host.clone() }
+    let roster = disk.map_or(unit.host.member.roster.clone(), |disk| Reading::Known(disk.roster()));
+    let mut host = unit.host.clone();
+    (host.member.roster, host.member.identity) = (roster, identity);
+    (host.server.service, host.server.is_removed) = (service, is_removed);
+    (host.disk.root_data, host.disk.data) = (data.clone(), data);
+    host
 }
 
 /// Only a voter follows the channel. During a rollout, the channel offers it the patch.
@@ -121,7 +126,8 @@ struct Asked {
 /// `quiet` has the values for everything that this model does not cover.
 fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) -> Etcd {
     let peers = &juju.peers;
-    let is_half_done = host.recovery.as_ref().is_some_and(crate::state::recovery::Recovery::is_half_done);
+    let is_half_done =
+        host.member.recovery.as_ref().is_some_and(crate::state::recovery::Recovery::is_half_done);
     let is_void = is_half_done || why_set_back(juju, host).is_some();
     let is_doubtful = is_void || may_predate_recovery(peers, host);
     let mut asked = Asked {
@@ -130,7 +136,7 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
         is_own_asked: !is_doubtful,
     };
     let mut found = look(model, unit, (juju, host), &asked);
-    let own = host.identity.map(|identity| identity.member);
+    let own = host.member.identity.map(|identity| identity.member);
     let is_listed = |members: &[Member]| members.iter().any(|member| Some(member.id) == own);
     if is_doubtful && !is_void && matches!(&found.1, Membership::Confirmed(all) if is_listed(all)) {
         asked.is_own_asked = true;

@@ -44,7 +44,7 @@ impl Model {
         let next = match deed {
             Deed::Mend(deed) => {
                 let host = &self.units.get(&number)?.host;
-                if host.restore.is_some() || host.recovery.is_some() {
+                if host.member.restore.is_some() || host.member.recovery.is_some() {
                     self.look_as_a_hook(number);
                 }
                 *deed
@@ -57,8 +57,8 @@ impl Model {
             }
             Deed::End { has_succeeded } => {
                 let unit = self.units.get_mut(&number)?;
-                let is_in_effect =
-                    has_succeeded && (unit.host.restore.is_some() || unit.host.recovery.is_some());
+                let is_in_effect = has_succeeded
+                    && (unit.host.member.restore.is_some() || unit.host.member.recovery.is_some());
                 let told = std::mem::take(&mut unit.untold);
                 if self.take(number, told) && is_in_effect {
                     self.word = self.servers.disk(number).map(|disk| disk.line);
@@ -86,7 +86,7 @@ impl Model {
         if let Some(unit) = self.units.get_mut(&number)
             && let Some(config) = change(unit.host.config_text().unwrap_or_default())
         {
-            unit.host.config = Some(ConfigFile::new(config));
+            unit.host.server.config = Some(ConfigFile::new(config));
         }
     }
 

@@ -25,7 +25,7 @@ impl Model {
                 Recover::Keep(agreed)
             }
             Recover::Keep(agreed) => {
-                let kept = self.units.get(&number)?.host.recovery.as_ref()?.kept.clone();
+                let kept = self.units.get(&number)?.host.member.recovery.as_ref()?.kept.clone();
                 self.servers.keep(number, &kept, true);
                 self.reach(number, Phase::Alone);
                 Recover::ServeAlone(agreed)
@@ -56,14 +56,16 @@ impl Model {
             self.units.get_mut(&number)?.untold.push(inquiry(&w)?);
             return None;
         };
-        let kept = PathBuf::from(format!("{}/member.before-recovery-{}", w.host.place.data, self.now_s));
-        self.units.get_mut(&number)?.host.recovery =
+        let kept = PathBuf::from(format!("{}/member.before-recovery-{}", w.host.disk.place.data, self.now_s));
+        self.units.get_mut(&number)?.host.member.recovery =
             Some(Recovery { premises: plan.premises.clone(), ..Recovery::of(&kept, plan.mark.clone()) });
         Some(Agreed { plan, heard, without: consent.without })
     }
 
     fn reach(&mut self, number: Machine, phase: Phase) {
-        if let Some(recovery) = self.units.get_mut(&number).and_then(|unit| unit.host.recovery.as_mut()) {
+        if let Some(recovery) =
+            self.units.get_mut(&number).and_then(|unit| unit.host.member.recovery.as_mut())
+        {
             recovery.phase = phase;
         }
     }
@@ -111,7 +113,7 @@ impl Model {
 
     pub fn undo_recovery(&mut self, number: Machine) {
         self.servers.disable(number);
-        let mark = self.units.get_mut(&number).and_then(|unit| unit.host.recovery.take());
+        let mark = self.units.get_mut(&number).and_then(|unit| unit.host.member.recovery.take());
         if let Some(recovery) = mark.filter(|mark| mark.phase != Phase::Copying) {
             self.servers.put_back(number, &recovery.kept);
         }
@@ -121,7 +123,7 @@ impl Model {
 
 /// A refused action says where this unit's log ends, and asks the others for theirs.
 fn inquiry(w: &World) -> Option<Publication> {
-    let told = [(LOG, w.host.log_end.known()?.to_string()), (INQUIRY, own_inquiry(w).to_string())];
+    let told = [(LOG, w.host.member.log_end.known()?.to_string()), (INQUIRY, own_inquiry(w).to_string())];
     let changes = told.map(|(key, value)| (key.to_owned(), Some(value))).into();
     Some(Publication { unit: vec![(w.peers.relation.clone()?, changes)], ..Publication::default() })
 }

@@ -23,7 +23,7 @@ impl Model {
             Restore::Swap(plan) => {
                 let w = self.look(number)?;
                 let kept =
-                    PathBuf::from(format!("{}/member.before-restore-{}", w.host.place.data, self.now_s));
+                    PathBuf::from(format!("{}/member.before-restore-{}", w.host.disk.place.data, self.now_s));
                 let token = format!("restored-{}", self.now_s);
                 let Swap { journal, fence } =
                     restore_plan::swap(&w, &heard(self, &w), &plan, kept, token).ok()?;
@@ -80,7 +80,7 @@ impl Model {
             Fence::Alarm => {
                 // The action asks the servers of its last look, which was before the journal. If it fails, the
                 // journal is removed.
-                let journal = self.units.get_mut(&number)?.host.restore.take();
+                let journal = self.units.get_mut(&number)?.host.member.restore.take();
                 let through = cluster(self, number, &self.look(number)?).ok()?;
                 self.servers.append(through, Entry::Fence(number, true)).ok()?;
                 self.set_journal(number, journal);
@@ -90,12 +90,12 @@ impl Model {
     }
 
     fn journal(&self, number: Machine) -> Option<Journal> {
-        self.units.get(&number)?.host.restore.clone()
+        self.units.get(&number)?.host.member.restore.clone()
     }
 
     pub fn set_journal(&mut self, number: Machine, journal: Option<Journal>) {
         if let Some(unit) = self.units.get_mut(&number) {
-            unit.host.restore = journal;
+            unit.host.member.restore = journal;
         }
     }
 

@@ -185,7 +185,7 @@ fn a_hook_finishes_no_recovery_beside_machines_that_have_come_back() {
     let mut model = deployed(3);
     [1, 2].into_iter().for_each(|unit| model.switch_off(unit));
     model.ask_to_recover(0);
-    while model.units[&0].host.recovery.as_ref().is_none_or(|mark| mark.phase != Phase::Alone) {
+    while model.units[&0].host.member.recovery.as_ref().is_none_or(|mark| mark.phase != Phase::Alone) {
         model.advance(0);
     }
     model.kill(0);
