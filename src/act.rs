@@ -35,8 +35,6 @@ pub use upgrade::{reinstall, save_snapshot};
 use anyhow::Result;
 
 use crate::data::restoring::swap;
-use crate::host;
-use crate::issuing;
 use crate::juju::Tools;
 use crate::paths::LOGS;
 use crate::state::recovery::Recovery;
@@ -45,6 +43,7 @@ use crate::state::upgrade::{Change, PendingUpgrade};
 use crate::state::{self, StateFile};
 use crate::step::{Removal, Step};
 use crate::world::{Owner, World};
+use crate::{host, issuing};
 
 /// Sets aside what an earlier unit on this machine left half done or recorded about its etcd: none of it
 /// concerns this unit.

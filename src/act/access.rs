@@ -12,13 +12,12 @@ use super::files::{mark_restart, write};
 use super::membership::cluster;
 use crate::etcd::UserChange;
 use crate::host::files;
-use crate::issuing;
 use crate::paths::COMMON;
 use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::port_trust::Trust;
 use crate::state::{self, StateFile};
-use crate::tls;
 use crate::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
+use crate::{issuing, tls};
 
 /// Creates a generation of the member CA and the client CA, and keeps it as a draft in this unit's record.
 pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {

@@ -5,15 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 
-use crate::authority_key;
-use crate::clock;
-use crate::host;
-use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::authority::{Client, ClientRequest, OwnRequest};
 use crate::state::StateFile;
 use crate::tls::{KeyKind, Request};
 use crate::world::World;
+use crate::{authority_key, clock, host, issuing};
 
 async fn request(common_name: &str, sans: &[String], key: KeyKind) -> Result<Request> {
     let made = match key {

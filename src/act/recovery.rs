@@ -12,19 +12,18 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::files::write_settings;
 use super::first_answer::first_answer;
-use crate::clock;
 use crate::data::restoring::swap::{start, stop};
 use crate::data::{recovering, snapshot};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::record::exists;
 use crate::host::{self, directory, disk, files};
 use crate::juju::Tools;
-use crate::observe;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::servers::own_endpoints;
 use crate::state::recovery::{Phase, Premises, Recovery};
 use crate::world::room::SPARE_BYTES;
 use crate::world::{Host, World};
+use crate::{clock, observe};
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
 const SCRATCH_DIR: &str = "/run/etcd-charm.private";

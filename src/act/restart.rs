@@ -7,8 +7,6 @@ use super::first_answer::{KeepsExiting, first_answer};
 use super::membership::{another, move_leadership, own};
 use super::{StepError, restart_lock};
 use crate::etcd::{self, Taken};
-use crate::host;
-use crate::observe;
 use crate::state::StateFile;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::quota_restart::why_not_without_lock;
@@ -16,6 +14,7 @@ use crate::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
 };
 use crate::world::{Etcd, Health, World};
+use crate::{host, observe};
 
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.

@@ -10,7 +10,6 @@ use anyhow::{Context as _, Result, anyhow};
 
 use super::{StepError, membership, replace_etcd, restart, rollback, snap};
 use crate::backups::progress::Progress;
-use crate::clock;
 use crate::data::snapshot;
 use crate::etcd::{Channel, Minor, OldRecords, Version};
 use crate::host::{Installed, Snap, directory, disk, files};
@@ -19,12 +18,12 @@ use crate::observe::{self, AttachedSnap};
 use crate::paths::DATA;
 use crate::relations::rollout::AttachedRollout;
 use crate::retry::insist;
-use crate::state;
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::room::{self, SPARE_BYTES};
 use crate::world::versions::{is_first_on, why_not_adopted};
 use crate::world::{OwnServer, Reading, World};
+use crate::{clock, state};
 
 /// How many snapshots are kept.
 const KEPT: usize = 3;

@@ -17,10 +17,9 @@ use crate::host::{self, disk, files};
 use crate::juju::Context;
 use crate::observe::{self, Local};
 use crate::paths::{COMMON, DATA};
-use crate::times;
 use crate::tls::{Certificate, key_matches};
 use crate::world::{Credentials, Host, Membership, PortTrust};
-use crate::{clock, etcd, state};
+use crate::{clock, etcd, state, times};
 
 /// Lines of the service's log.
 const LINES: usize = 2000;

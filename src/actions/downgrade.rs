@@ -13,8 +13,7 @@ use crate::act;
 use crate::decide::versions::downgrade;
 use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
 use crate::juju::Tools;
-use crate::retry::insist;
-use crate::retry::poll;
+use crate::retry::{insist, poll};
 use crate::world::World;
 
 /// etcd checks every few seconds whether all members have agreed.

@@ -8,15 +8,14 @@ use futures_util::future::join_all;
 use super::call::Call;
 use super::report::{Report, Results};
 use super::{alarms, cluster};
-use crate::clock;
 use crate::etcd::{self, Member, MemberId};
-use crate::host;
 use crate::juju::Status;
 use crate::observe::{self, Local};
 use crate::reconcile::{fast_path, remembered};
 use crate::relations::port_trust::Anchor;
 use crate::world::backups::BackupReport;
 use crate::world::{Etcd, Health, Membership, OwnServer};
+use crate::{clock, host};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);

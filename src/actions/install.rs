@@ -5,17 +5,15 @@ use anyhow::{Context as _, Result, bail};
 use super::call::Seen;
 use super::cluster::current_world;
 use super::report::{Report, Results};
-use crate::act;
 use crate::decide::members::etcd_users;
-use crate::decide::versions::downgrade;
-use crate::decide::versions::v2_cleanup;
+use crate::decide::versions::{downgrade, v2_cleanup};
 use crate::etcd::Version;
 use crate::host::Installed;
 use crate::juju::Tools;
-use crate::observe;
 use crate::reason::VersionReason;
 use crate::reconcile::fast_path;
 use crate::world::{Data, Reading, Service, World};
+use crate::{act, observe};
 
 pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<Report> {
     if let Some(release) = &world.host.software.releases.current {

@@ -12,11 +12,10 @@ use crate::backups::progress::Progress;
 use crate::backups::reader::Reader;
 use crate::backups::selection::Selection;
 use crate::backups::{changes, history};
-use crate::clock;
 use crate::juju::Tools;
 use crate::options::{moment, typed};
-use crate::times;
 use crate::world::World;
+use crate::{clock, times};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {

@@ -19,22 +19,18 @@ use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, target};
-use crate::act;
 use crate::backups::progress::Progress;
-use crate::clock;
 use crate::data::restoring::{swap, v2, v3};
 use crate::data::snapshot;
 use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};
-use crate::host;
 use crate::juju::Tools;
-use crate::observe;
-use crate::retry::insist;
-use crate::retry::time_to_copy;
+use crate::retry::{insist, time_to_copy};
 use crate::servers::ClusterLock;
 use crate::state::restore::{Journal, Phase};
 use crate::world::{Data, World};
+use crate::{act, clock, host, observe};
 
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);

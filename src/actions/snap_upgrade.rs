@@ -16,8 +16,6 @@ use serde::{Deserialize, Serialize};
 use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
 use super::report::{HOME, Report, Results, target};
-use crate::act;
-use crate::clock;
 use crate::decide::data::ownership;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
@@ -27,8 +25,8 @@ use crate::observe::{self, Facts};
 use crate::paths::{COMMON, DATA, PARTIAL_COPY};
 use crate::process::Run;
 use crate::step::Step;
-use crate::times;
 use crate::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
+use crate::{act, clock, times};
 
 /// Copying a lot of data takes time.
 const COPY: Duration = Duration::from_secs(60 * 60);

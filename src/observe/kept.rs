@@ -8,9 +8,8 @@ use std::path::{Path, PathBuf};
 
 use crate::data::restoring::swap::SCRATCH_DIR;
 use crate::host::{directory, files};
-use crate::paths;
-use crate::state;
 use crate::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
+use crate::{paths, state};
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
 /// even if an earlier charm has named it like one.

@@ -4,10 +4,9 @@
 use anyhow::{Context as _, Result};
 
 use super::place;
-use crate::clock;
-use crate::etcd;
 use crate::host::{self, Active, Installed, Load, ServiceState};
 use crate::world::{Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
+use crate::{clock, etcd};
 
 /// A panicking program prints all of its threads.
 const LINES: usize = 400;

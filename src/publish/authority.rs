@@ -3,15 +3,13 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::authority_key;
 use crate::decide::certificates::client_certificates::{forgets_authority, to_share};
 use crate::decide::certificates::internal_authority::{Issue, to_issue};
-use crate::issuing;
 use crate::juju::Tools;
 use crate::relations::authority::{AuthorityRecord, KEY, SHARED_NAME};
 use crate::relations::changes;
-use crate::sealing;
 use crate::world::World;
+use crate::{authority_key, issuing, sealing};
 
 /// Everything either takes effect when the hook succeeds or is repeated. Returns what the databag will
 /// contain, since the leader gets no hook for its own writes.

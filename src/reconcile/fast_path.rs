@@ -10,16 +10,15 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::remembered;
-use crate::clock;
 use crate::decide::reports::monitoring;
 use crate::decide::{self, steady};
 use crate::etcd::Users;
 use crate::host::files;
 use crate::juju::{Context, Tools};
-use crate::observe;
 use crate::reason::{Reason, Warning};
 use crate::servers::Servers;
 use crate::world::World;
+use crate::{clock, observe};
 
 /// Lost at every boot, as it should be: the first check afterwards is a full one.
 const REMEMBERED: &str = "/run/etcd-charm.status";

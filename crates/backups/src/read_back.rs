@@ -5,10 +5,9 @@ use std::io;
 use anyhow::Result;
 
 use super::catalog::Source;
-use super::listing;
 use super::names::{DAMAGED, Full, Point, Segment, TimelineId};
-use super::segment;
 use super::store::{Missing, Store};
+use super::{listing, segment};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Object {

@@ -21,8 +21,7 @@ use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::PendingUpgrade;
-use crate::world::backups;
-use crate::world::{Credentials, Leftover, Owner, Place, PortTrustChange, SetAside, Source};
+use crate::world::{Credentials, Leftover, Owner, Place, PortTrustChange, SetAside, Source, backups};
 
 /// A change to make.
 #[derive(Debug, Clone, PartialEq, Eq, strum::EnumDiscriminants, derive_more::Display)]

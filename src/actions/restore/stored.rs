@@ -26,9 +26,8 @@ use crate::backups::selection::Selection;
 use crate::data::restoring::archive::DATABASE;
 use crate::juju::Tools;
 use crate::options::moment;
-use crate::times;
 use crate::world::World;
-use crate::{clock, etcd, host};
+use crate::{clock, etcd, host, times};
 
 const LATEST: &str = "latest";
 

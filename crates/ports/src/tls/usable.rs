@@ -9,10 +9,9 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, RootCertStore};
 
-use super::DAY_S;
 use super::bundle::Bundle;
 use super::certificate::{Certificate, PemError, key_matches, provider, seconds};
-use super::unusual;
+use super::{DAY_S, unusual};
 
 const NOT_SIGNED: &str = "it was not signed by the CA that came with it";
 

@@ -8,9 +8,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::databag::ended;
-use crate::json;
 use crate::juju::Databag;
-use crate::tls;
+use crate::{json, tls};
 
 const REQUESTS: &str = "certificate_signing_requests";
 const ANSWERS: &str = "certificates";

@@ -4,8 +4,7 @@
 //! its log. No member is upgraded before all have done so, since one that lags behind is sent another one's
 //! log.
 
-use super::version_skew;
-use super::{downgrade, goal};
+use super::{downgrade, goal, version_skew};
 use crate::decide::Next;
 use crate::etcd::{Minor, OldRecords, WITHOUT_V2};
 use crate::options::Options;

@@ -13,8 +13,7 @@ use crate::host::Installed;
 use crate::juju::{Databag, UnitName};
 use crate::reason::Reason;
 use crate::relations::Changes;
-use crate::world::{Attempts, Peers};
-use crate::world::{Host, Leadership, Reading};
+use crate::world::{Attempts, Host, Leadership, Peers, Reading};
 
 /// How far the removal of a unit has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
