@@ -163,7 +163,7 @@ impl Reader<'_> {
             debug: self.boolean("debug", false),
             quota_backend_bytes: self.quota(),
             auto_compaction: self.auto_compaction(),
-            extra_sans: self.extra_sans(),
+            extra_sans: self.parsed("extra_sans", sans::read),
             certificate_authority: self.word(
                 "certificate_authority",
                 &[("relation", CertificateAuthority::Relation), ("internal", CertificateAuthority::Internal)],
@@ -192,6 +192,15 @@ impl Reader<'_> {
             self.refuse(option, problem);
             otherwise
         })
+    }
+
+    /// What `parse` makes of the option's text, or the type's default if it is invalid.
+    fn parsed<T: Default, E: ToString>(
+        &mut self,
+        option: &'static str,
+        parse: fn(&str) -> Result<T, E>,
+    ) -> T {
+        self.checked(option, parse(&self.text(option)), T::default())
     }
 
     fn text(&self, option: &str) -> String {
@@ -228,10 +237,7 @@ impl Reader<'_> {
 
     /// Juju sends integers as JSON numbers, and large ones as floats without a fraction.
     fn integer(&mut self, option: &'static str, default: i64) -> i64 {
-        let value = match self.values.get(option) {
-            None | Some(Value::Null) => return default,
-            Some(value) => value,
-        };
+        let Some(value) = self.values.get(option).filter(|value| !value.is_null()) else { return default };
         let whole = value.as_i64().or_else(|| value.as_f64().filter(|f| f.fract() == 0.0).map(|f| f as i64));
         self.checked(option, whole.ok_or_else(|| format!("{value} is not a whole number")), default)
     }
@@ -260,10 +266,10 @@ impl Reader<'_> {
     fn timing(&mut self) -> (u64, u64) {
         let heartbeat = self.integer("heartbeat_interval", 100);
         let election = self.integer("election_timeout", 1000);
+        let least = heartbeat.saturating_mul(5);
         if heartbeat < 1 {
             self.refuse("heartbeat_interval", format!("{heartbeat} ms; accepted: 1 or more"));
-        } else if election < heartbeat.saturating_mul(5) {
-            let least = heartbeat.saturating_mul(5);
+        } else if election < least {
             let problem = format!(
                 "{election} ms is less than five heartbeats of {heartbeat} ms; accepted: {least} to 50000"
             );
@@ -319,8 +325,7 @@ impl Reader<'_> {
         let errors = self.errors.len();
         let by_role = self.word("client_access", &[("full", false), ("by_role", true)]);
         let is_full = !by_role && self.errors.len() == errors;
-        let prefixes =
-            self.checked("client_prefixes", access::prefixes(&self.text("client_prefixes")), [].into());
+        let prefixes = self.parsed("client_prefixes", access::prefixes);
         if by_role && is_own == Some(false) {
             let problem =
                 "with client_authority=relation anybody who gets a certificate can be any user; reset that";
@@ -336,10 +341,22 @@ impl Reader<'_> {
     }
 
     fn backups(&mut self) -> Backups {
-        let (keep, mut errors) = (self.integer("backup_keep", 28), Vec::new());
-        let backups = backups::read(|option| self.text(option), keep, &mut errors);
-        self.errors.extend(errors);
-        backups
+        let keep = self.integer("backup_keep", 28);
+        let count = usize::try_from(keep).ok().filter(|count| (1..=5000).contains(count));
+        let wants_plain = ["none", "off"].contains(&self.text("backup_recipients").to_lowercase().as_str());
+        Backups {
+            directory: self.parsed("backup_directory", backups::directory),
+            schedule: self.parsed("backup_schedule", backups::schedule),
+            keep: self.checked("backup_keep", count.ok_or(format!("{keep}; accepted: 1 to 5000")), 0),
+            log_window_s: self.parsed("backup_log_window", backups::window),
+            recipients: if wants_plain {
+                Vec::new()
+            } else {
+                self.parsed("backup_recipients", backups::recipients)
+            },
+            wants_plain,
+            identity: self.parsed("backup_identity", KeyPlace::parse),
+        }
     }
 
     fn snapshot_count(&mut self) -> Option<u64> {
@@ -380,10 +397,6 @@ impl Reader<'_> {
         };
         let accepted = "accepted: 0, or a time with its unit such as 90s, 10m or 2h, up to 30d";
         self.checked("ca_change_delay", seconds.ok_or_else(|| format!("{text:?}; {accepted}")), 0)
-    }
-
-    fn extra_sans(&mut self) -> Vec<String> {
-        self.checked("extra_sans", sans::read(&self.text("extra_sans")), Vec::new())
     }
 
     /// Also as OpenSSL (`TLSv1.2`, `tls1_2`) and Kubernetes (`VersionTLS12`) write it.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::calendar::{self, Calendar};
-use super::error::OptionError;
 use super::typed;
 use crate::times::DAY_S;
 
@@ -68,38 +67,8 @@ fn is_private_key(text: &str) -> bool {
     text.to_uppercase().contains(PRIVATE_KEY)
 }
 
-/// Reads the options about backups. `text` returns an option's value by its name, and `keep` is `backup_keep`. Each
-/// invalid option is added to `errors`.
-pub(super) fn read(text: impl Fn(&str) -> String, keep: i64, errors: &mut Vec<OptionError>) -> Backups {
-    let wants_plain = ["none", "off"].contains(&text("backup_recipients").to_lowercase().as_str());
-    let mut all = Checked { text: &text, errors };
-    let count = usize::try_from(keep).ok().filter(|count| (1..=5000).contains(count));
-    Backups {
-        directory: all.read("backup_directory", directory),
-        schedule: all.read("backup_schedule", schedule),
-        keep: all.read("backup_keep", |_| count.ok_or(format!("{keep}; accepted: 1 to 5000"))),
-        log_window_s: all.read("backup_log_window", window),
-        recipients: if wants_plain { Vec::new() } else { all.read("backup_recipients", recipients) },
-        wants_plain,
-        identity: all.read("backup_identity", |text| Ok(KeyPlace::parse(text)?)),
-    }
-}
-
-/// Reads options and collects their errors; an invalid option reads as its type's default.
-struct Checked<'a> {
-    text: &'a dyn Fn(&str) -> String,
-    errors: &'a mut Vec<OptionError>,
-}
-
-impl Checked<'_> {
-    fn read<T: Default>(&mut self, option: &'static str, read: impl Fn(&str) -> Result<T, String>) -> T {
-        let value = read(&(self.text)(option));
-        value.map_err(|problem| self.errors.push(OptionError { option, problem })).unwrap_or_default()
-    }
-}
-
 /// Parses `backup_directory`. The path goes into a systemd unit file, so characters with a meaning there are refused.
-fn directory(text: &str) -> Result<Option<String>, String> {
+pub(super) fn directory(text: &str) -> Result<Option<String>, String> {
     let path = text.strip_prefix("file://").unwrap_or(text);
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     let is_odd = path.contains(|c: char| c.is_control() || "\"'\\%#".contains(c)) || parts.contains(&"..");
@@ -117,7 +86,7 @@ fn directory(text: &str) -> Result<Option<String>, String> {
     }
 }
 
-fn schedule(text: &str) -> Result<String, String> {
+pub(super) fn schedule(text: &str) -> Result<String, String> {
     let text = if text.is_empty() { "0/6:00" } else { text };
     let accepted =
         "accepted: a cron line, or times in systemd's calendar notation such as hourly or 0/6:00, in UTC";
@@ -126,7 +95,7 @@ fn schedule(text: &str) -> Result<String, String> {
 }
 
 /// Parses `backup_log_window` into seconds; 0 means no log.
-fn window(text: &str) -> Result<u64, String> {
+pub(super) fn window(text: &str) -> Result<u64, String> {
     let seconds = match text.to_lowercase().as_str() {
         "" => Some(7 * DAY_S),
         "0" | "off" | "no" | "none" | "false" => Some(0),
@@ -146,7 +115,7 @@ pub fn recipient(text: &str) -> Option<Box<dyn age::Recipient>> {
 
 /// Parses `backup_recipients` into sorted keys. The text may also be the output of `age-keygen`, or a file of
 /// recipients with comments.
-fn recipients(text: &str) -> Result<Vec<String>, String> {
+pub(super) fn recipients(text: &str) -> Result<Vec<String>, String> {
     if is_private_key(text) {
         return Err(EXPOSED.to_owned());
     }

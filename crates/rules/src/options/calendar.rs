@@ -81,15 +81,11 @@ impl Calendar {
             return None;
         }
         let mut words = text.split_whitespace().peekable();
-        let weekdays = match words.peek() {
-            Some(word) if word.starts_with(|letter: char| letter.is_ascii_alphabetic()) => {
-                weekdays(words.next()?)?
-            }
-            _ => Field::any(0, 6),
-        };
+        let named_days = words.next_if(|word| word.starts_with(|letter: char| letter.is_ascii_alphabetic()));
+        let weekdays = named_days.map_or(Some(Field::any(0, 6)), weekdays)?;
         let date = words.next_if(|word| word.contains('-'));
-        let (years, months, days) = date.map_or_else(|| date_of("*-*-*"), date_of)?;
-        let (hours, minutes) = words.next().map_or_else(|| time_of("00:00"), time_of)?;
+        let (years, months, days) = date_of(date.unwrap_or("*-*-*"))?;
+        let (hours, minutes) = time_of(words.next().unwrap_or("00:00"))?;
         let calendar = Calendar { weekdays, years, months, days, hours, minutes, takes_either_day: false };
         words.next().is_none().then_some(calendar)
     }

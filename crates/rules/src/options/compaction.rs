@@ -25,8 +25,7 @@ pub(super) fn read(mode: &str, retention: &str) -> Result<Option<AutoCompaction>
     let is_zero = count == Some(0) || typed::duration(retention).is_some_and(|time| time.is_zero());
     let refused = |option, problem: String| Err(OptionError { option, problem });
     let (mode, read) = match mode.to_lowercase().as_str() {
-        "" if retention.is_empty() || is_zero => return Ok(None),
-        "off" | "none" if retention.is_empty() || is_zero => return Ok(None),
+        "" | "off" | "none" if retention.is_empty() || is_zero => return Ok(None),
         "" if count.is_some_and(|count| count >= MANY) => {
             let unclear = format!("{retention} may be hours or revisions; accepted: periodic, revision");
             return refused(MODE, format!("needed, since {RETENTION} {unclear}"));

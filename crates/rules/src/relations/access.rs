@@ -152,14 +152,13 @@ impl Answer {
 impl Grant {
     /// A grant that has no certificate yet.
     pub fn new(holder: Holder, name: &str, owner: &str) -> Grant {
-        let (name, owner, serials) = (name.to_owned(), owner.to_owned(), BTreeSet::new());
         Grant {
             holder,
-            name,
-            owner,
+            name: name.to_owned(),
+            owner: owner.to_owned(),
             certificate: None,
             key: None,
-            serials,
+            serials: BTreeSet::new(),
             prefix: None,
             is_allowed: false,
             answer: None,

@@ -50,13 +50,12 @@ pub fn refusal(said: &[Databag], id: RequestId) -> Option<String> {
         #[serde(default)]
         reason: Option<String>,
     }
-    let answers = said.iter().filter_map(|bag| bag.get(&format!("{RESPONSE}{id}")));
-    let mut refusals = answers.filter_map(|text| match serde_json::from_str::<Answer>(text) {
+    let mut answers = said.iter().filter_map(|bag| bag.get(&format!("{RESPONSE}{id}")));
+    answers.find_map(|text| match serde_json::from_str::<Answer>(text) {
         Ok(answer) if answer.success => None,
         Ok(answer) => Some(answer.reason.unwrap_or_else(|| "no reason given".to_owned())),
         Err(error) => Some(format!("the answer cannot be read: {}", json::why(&error))),
-    });
-    refusals.next()
+    })
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! What this charm has set in snapd.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use anyhow::Result;
 
@@ -28,11 +27,13 @@ pub fn is_option(key: &str) -> bool {
 }
 
 /// snapd's answer when it was told to hold etcd's snap.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Hold {
     /// It does not refresh the snap on its own.
+    #[display("held")]
     Held,
     /// It cannot hold snaps; with its version, which earlier revisions of the charm did not record.
+    #[display("unsupported{}", _0.as_ref().map_or(String::new(), |version| format!(" by {version}")))]
     Unsupported(Option<String>),
 }
 
@@ -41,16 +42,6 @@ impl Hold {
         match text {
             "held" => Hold::Held,
             _ => Hold::Unsupported(text.strip_prefix("unsupported by ").map(str::to_owned)),
-        }
-    }
-}
-
-impl fmt::Display for Hold {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Hold::Held => f.write_str("held"),
-            Hold::Unsupported(Some(version)) => write!(f, "unsupported by {version}"),
-            Hold::Unsupported(None) => f.write_str("unsupported"),
         }
     }
 }
@@ -84,8 +75,7 @@ impl SnapdRecord {
     }
 
     fn parse(text: &str) -> SnapdRecord {
-        let pairs = text.lines().filter_map(|line| line.split_once('='));
-        pairs.collect()
+        text.lines().filter_map(|line| line.split_once('=')).collect()
     }
 
     fn text(&self) -> String {

@@ -50,6 +50,6 @@ impl World {
 
     /// A unit that is still starting may not see every relation.
     pub fn sees_every_relation(&self) -> bool {
-        self.own_status().is_some_and(|own| !own.learner)
+        self.own_voter().is_some()
     }
 }

@@ -19,11 +19,8 @@ impl World {
 
     /// The cluster of the data on this unit, according to its server or, if that does not answer, to its log.
     pub fn own_cluster(&self) -> Option<ClusterId> {
-        self.own_status().map(|status| status.cluster).or(self
-            .host
-            .member
-            .identity
-            .map(|identity| identity.cluster))
+        let of_log = self.host.member.identity.map(|identity| identity.cluster);
+        self.own_status().map(|status| status.cluster).or(of_log)
     }
 
     /// The cluster has this member at this unit's address.

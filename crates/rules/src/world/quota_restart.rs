@@ -18,13 +18,9 @@ pub fn quota(w: &World) -> Option<i64> {
 /// quota when its server serves again, so at most one unit may restart at any time.
 pub fn why_not_without_lock(w: &World) -> Option<String> {
     let larger = w.options.as_ref().ok().map(|options| quota::wanted(w, options.quota_backend_bytes));
-    let is_raised = |own: Option<i64>| match (own, larger) {
-        (Some(own), Some(larger)) => quota_bytes(larger) > quota_bytes(own),
-        // Earlier revisions of the charm did not publish it.
-        (None, Some(_)) => true,
-        (_, None) => false,
-    };
-    if w.host.server.restart_due.is_none() || !is_raised(w.own_record().quota) {
+    // Earlier revisions of the charm did not publish their quota.
+    let is_raised = |larger| w.own_record().quota.is_none_or(|own| quota_bytes(larger) > quota_bytes(own));
+    if w.host.server.restart_due.is_none() || !larger.is_some_and(is_raised) {
         let why = "the database is full: run the action maintain, or raise quota_backend_bytes";
         return Some(why.to_owned());
     }
