@@ -96,14 +96,8 @@ fn update_units(w: &World, access: &mut AccessList) {
 /// The units that have a grant, but that Juju no longer lists.
 fn gone(w: &World, access: &AccessList) -> Vec<String> {
     let is_gone = |name: &&String| name.parse().is_ok_and(|unit| !w.peers.may_exist(&unit));
-    access
-        .grants
-        .iter()
-        .filter(|(_, grant)| grant.holder == Holder::Unit)
-        .map(|(key, _)| key)
-        .filter(is_gone)
-        .cloned()
-        .collect()
+    let units = access.grants.iter().filter(|(_, grant)| grant.holder == Holder::Unit);
+    units.map(|(key, _)| key).filter(is_gone).cloned().collect()
 }
 
 /// Whether the leader has a unit's grant to end soon.

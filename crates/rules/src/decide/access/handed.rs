@@ -167,11 +167,10 @@ pub(super) fn replaced(w: &World) -> BTreeSet<String> {
 /// Whether members have to wait with their switch to the generation `goal`: a proxy may not know its member CA yet, and
 /// would then refuse them.
 pub(super) fn proxy_delays_switch(w: &World, access: &AccessList, goal: &Anchor) -> bool {
-    let endpoints =
+    let mut endpoints =
         w.related.iter().map(|one| one.endpoint).chain(w.unread.iter().filter_map(|one| one.endpoint()));
     let is_earlier = |anchor: &Anchor| anchor != goal && *anchor != Anchor::ServerCaForClients;
-    endpoints.into_iter().any(|endpoint| endpoint == Endpoint::Proxy)
-        && still_in_use(w, access).0.iter().any(is_earlier)
+    endpoints.any(|endpoint| endpoint == Endpoint::Proxy) && still_in_use(w, access).0.iter().any(is_earlier)
 }
 
 /// When the first of the running delays ends in which clients may load new pairs (Unix time, in seconds). The leader

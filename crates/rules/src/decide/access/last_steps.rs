@@ -3,18 +3,17 @@
 use super::requests;
 use crate::decide::reports::publication::client_urls;
 use crate::relations::access::{AccessList, Answer, Holder, successor};
-use crate::relations::{Endpoint, etcd_client};
+use crate::relations::etcd_client;
 use crate::step::LastStep;
 use crate::world::{Related, World};
 
 /// The signatures, the answers on `etcd-client` and the removals of secrets that `access` calls for. `access` is the
 /// access list as the leader is about to write it.
 pub fn all(w: &World, access: &AccessList) -> Vec<LastStep> {
-    let askers = w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient);
     let ended = w.peers.access.grants.iter().filter(|(key, _)| !access.grants.contains_key(*key));
     let secrets = ended.filter_map(|(_, grant)| grant.answer.clone()).flat_map(|answer| answer.secrets);
     let mut all = signatures(access);
-    all.extend(askers.filter_map(|one| answers(w, access, one)).flatten());
+    all.extend(requests::askers(w).filter_map(|one| answers(w, access, one)).flatten());
     all.extend(secrets.map(LastStep::RemoveSecret));
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce_last(w, access, &all);

@@ -46,7 +46,7 @@ fn key(one: &Related, wish: &Wish) -> String {
 }
 
 /// The relations on `etcd-client`.
-fn askers(w: &World) -> impl Iterator<Item = &Related> {
+pub(super) fn askers(w: &World) -> impl Iterator<Item = &Related> {
     w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient)
 }
 
@@ -272,11 +272,8 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
             || (grant.confined.is_some() && grant.certificate.as_ref().is_some_and(is_trusted))
     };
     let all = wishes(one).ok()?.into_iter().map(|wish| (key(one, &wish), wish));
-    Some(
-        all.filter(|(key, _)| access_list.grants.get(key).is_some_and(gets_in))
-            .map(|(key, wish)| (wish, key))
-            .collect(),
-    )
+    let answerable = all.filter(|(key, _)| access_list.grants.get(key).is_some_and(gets_in));
+    Some(answerable.map(|(key, wish)| (wish, key)).collect())
 }
 
 /// On the leader: the first application with a request that is not granted, and why.

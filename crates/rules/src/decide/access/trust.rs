@@ -38,13 +38,8 @@ pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
 
 /// Whether every member admits this certificate from a member CA or a client CA.
 pub(crate) fn is_admitted(w: &World, leaf: &Certificate) -> bool {
-    w.host
-        .tls
-        .port_trust
-        .record
-        .trust
-        .iter()
-        .any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
+    let written = &w.host.tls.port_trust.record.trust;
+    written.iter().any(|anchor| anchor.has_issued(leaf) && is_everywhere(w, anchor))
 }
 
 /// Whether `trust` includes a single certificate, as consumers on `etcd-client` send them.

@@ -208,12 +208,8 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
         let is_less = now.as_ref().is_some_and(|now| {
             had.is_none_or(|had| had.iter().any(|old| !now.iter().any(|new| old.starts_with(new))))
         });
-        let is_known = w
-            .peers
-            .access
-            .grants
-            .get(key)
-            .is_some_and(|before| before.certificate.is_some() && before.name == grant.name);
+        let before = w.peers.access.grants.get(key);
+        let is_known = before.is_some_and(|before| before.certificate.is_some() && before.name == grant.name);
         narrows |= is_less && is_known && grant.holder != Holder::Prometheus;
         grant.confined = now.map(|now| (cluster, now));
     }
@@ -229,26 +225,21 @@ pub(super) fn note(w: &World, access_list: &AccessList) -> Option<AccessTrouble>
     if !users.is_on {
         return Some(AccessTrouble::UsersOff);
     }
+    let grants = || access_list.grants.values();
     let is_unknown = |name: &&String| {
-        !access_list
-            .grants
-            .values()
-            .any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
+        !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
     };
     let is_related = |name: &&String| *name == ALL || w.related.iter().any(|one| one.application == **name);
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
         return Some(AccessTrouble::UnknownName { name: name.clone() });
     }
-    let mut named = access_list.grants.values().filter(|it| it.holder != Holder::Unit);
+    let mut named = grants().filter(|it| it.holder != Holder::Unit);
     if let Some(Grant { name, .. }) =
         named.find(|it| users.users.get(&it.name).is_some_and(BTreeSet::is_empty))
     {
         return Some(AccessTrouble::NoRole { name: name.clone() });
     }
-    let mut confined = access_list
-        .grants
-        .values()
-        .filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
+    let mut confined = grants().filter(|grant| prefixes(access, grant).is_some_and(|all| !all.is_empty()));
     let name = &confined.find(|grant| is_operators(users, &grant.name))?.name;
     Some(AccessTrouble::NotConfined { name: name.clone() })
 }

@@ -25,8 +25,7 @@ use crate::world::{AuthorityReply, Related, World};
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
 /// long as that condition holds for it.
 pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
-    let shared = w.host.tls.credentials.as_ref()?;
-    let for_all = Pair { certificate: shared.client_certificate.clone(), key: shared.client_key.clone() };
+    let for_all = w.host.tls.credentials.as_ref()?.shared();
     if w.inherited_relations().contains(&one.relation.tag()) {
         return Some(for_all);
     }
@@ -39,7 +38,7 @@ pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
         return Some(pair.clone());
     }
     // Its own pair comes soon: the leader signs without waiting for anyone.
-    if w.authority.is_internal() && record.is_issuer_of(&shared.client_certificate) {
+    if w.authority.is_internal() && record.is_issuer_of(&for_all.certificate) {
         return before;
     }
     Some(for_all)

@@ -138,12 +138,8 @@ fn has_token(w: &World) -> bool {
 }
 
 fn whose(w: &World) -> String {
-    let of = w
-        .host
-        .member
-        .identity
-        .map(|identity| format!(" of cluster {}", identity.cluster))
-        .unwrap_or_default();
+    let identity = w.host.member.identity;
+    let of = identity.map(|identity| format!(" of cluster {}", identity.cluster)).unwrap_or_default();
     match w.host.disk.owner.as_ref().filter(|owner| !owner.unit.is_empty()) {
         Some(owner) => called(w, owner, &of),
         None => format!("a member{of} of another application"),

@@ -115,7 +115,7 @@ fn is_ours(w: &World, content: &Content) -> bool {
 /// A settled member moves its data to the storage, if no other restart is due.
 pub(crate) fn move_to_storage(w: &World) -> Option<Next> {
     let (_, inside) = usable(w)?;
-    let failed = w.attempts.failed(StepKind::MoveData).or(w.attempts.failed(StepKind::ClaimStorage));
+    let failed = w.attempts.first_failure(&[StepKind::MoveData, StepKind::ClaimStorage]);
     if w.host.disk.place.is_on_storage() || inside.data != Data::Empty || failed.is_some() {
         return None;
     }
@@ -183,11 +183,8 @@ fn usable(w: &World) -> Option<(&Attached, &Inside)> {
         // The data is being replaced in place.
         return None;
     }
-    let (Some(attached), Ok(None), Some(mounted)) = (&w.storage, device(w), &w.host.disk.volume.mounted)
-    else {
-        return None;
-    };
-    Some((attached, mounted.inside.known()?))
+    let Ok(None) = device(w) else { return None };
+    Some((w.storage.as_ref()?, w.host.disk.volume.mounted.as_ref()?.inside.known()?))
 }
 
 fn device(w: &World) -> Use {
@@ -200,9 +197,8 @@ fn device(w: &World) -> Use {
         Reading::Known(device) => device,
         Reading::Unknown(why) => return unusable("used", why),
     };
-    let failed = w.attempts.failed(StepKind::FormatStorage).or(w.attempts.failed(StepKind::MountStorage));
-    if let Some(error) = failed {
-        return unusable("used", error);
+    if let Some(error) = w.attempts.first_failure(&[StepKind::FormatStorage, StepKind::MountStorage]) {
+        return unusable("used", &error);
     }
     match &w.host.disk.volume.mounted {
         Some(other) if other.number != device.number => {

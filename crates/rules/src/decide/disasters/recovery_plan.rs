@@ -137,9 +137,7 @@ fn why_not_here(world: &World) -> Option<String> {
 }
 
 fn has_never_voted(world: &World) -> bool {
-    let own = world.own_record();
-    let is_silent = world.own_status().is_none() && own.member.is_none() && own.address.is_none();
-    is_silent || world.own_status().is_some_and(|status| status.learner)
+    world.own_status().map_or(!world.own_record().was_member(), |status| status.learner)
 }
 
 /// Why the cluster may still work, or work again by itself.

@@ -103,11 +103,10 @@ impl Survey {
 fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
     let number = |mark: &Option<RecoveryMark>| mark.as_ref().map_or(0, |one| one.number);
     let exists = world.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
-    let claims = peer.record.member.is_some() || peer.record.address.is_some();
     let is_replaced =
         peer.record.cluster.is_some_and(|theirs| world.peers.cluster.replaced.contains(&theirs));
     let is_of_ours = !is_replaced && number(&peer.record.mark) >= number(&world.own_record().mark);
-    exists && (peer.unread.is_some() || (claims && is_of_ours))
+    exists && (peer.unread.is_some() || (peer.record.was_member() && is_of_ours))
 }
 
 /// Units that exist and have a member, as far as this unit's server remembers, but are not in the peer
@@ -116,7 +115,7 @@ fn unseen(world: &World) -> impl Iterator<Item = UnitName> {
     let expected = world.peers.expected.iter().flatten();
     let is_visible = |unit: &UnitName| world.peers.visible().any(|(other, _)| other == unit);
     let unseen = expected.filter(move |unit| **unit != world.unit && !is_visible(unit));
-    let known = world.etcd.membership.last_known();
+    let known = world.last_known();
     let is_member = move |unit: &&UnitName| known.iter().any(|one| one.name == unit.member_name());
     unseen.filter(is_member).cloned()
 }

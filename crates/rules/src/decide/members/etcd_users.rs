@@ -21,8 +21,7 @@ pub fn why_refused(w: &World) -> Option<Reason> {
         return None;
     }
     // If the name cannot be read, the operator has to fill it in.
-    let user = w.host.user();
-    let user = user.unwrap_or_else(|| "COMMON_NAME".to_owned());
+    let user = w.host.user().unwrap_or_else(|| "COMMON_NAME".to_owned());
     let locked_out = Reason::from(HealthReason::LockedOut { user });
     Some(locked_out.after(wording::sick_members(w)))
 }

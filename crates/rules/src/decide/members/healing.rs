@@ -71,8 +71,7 @@ pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<String> {
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let healed = w.host.member.healed.filter(|healed| healed.is_recent(w.now_s))?;
     w.own_status().filter(|own| own.member != healed.member)?;
-    let at = utc(&healed);
-    Some(Warning::Healed { at })
+    Some(Warning::Healed { at: utc(&healed) })
 }
 
 /// When the note expires.

@@ -74,10 +74,10 @@ fn await_answer(w: &World, says: &str) -> Next {
     if let Some(reason) = certificates::expired(w).or_else(|| addresses::awaited_certificate(w)) {
         return Next::Done(reason);
     }
-    Next::Wait(match wording::mute_without_quorum(w, says) {
-        Some(reason) => Waiting::Quorum(reason),
-        None => return starting::wait(w, says),
-    })
+    match wording::mute_without_quorum(w, says) {
+        Some(reason) => Next::Wait(Waiting::Quorum(reason)),
+        None => starting::wait(w, says),
+    }
 }
 
 /// The data is incomplete because it is still being created: nothing is ever started on incomplete data, so a
@@ -125,10 +125,10 @@ fn awaits_successor(w: &World) -> bool {
 fn newcomer(w: &World) -> Next {
     if w.host.server.service == Service::Running {
         let says = match &w.etcd.own_server {
-            OwnServer::Silent(says) => says.clone(),
-            OwnServer::Answering(_) | OwnServer::Down => "it has no data yet".to_owned(),
+            OwnServer::Silent(says) => says,
+            OwnServer::Answering(_) | OwnServer::Down => "it has no data yet",
         };
-        return starting::wait(w, &says);
+        return starting::wait(w, says);
     }
     if let Some(reason) = starting::failed_start(w) {
         return Next::Done(reason);
@@ -159,9 +159,7 @@ fn join(w: &World) -> Next {
     }
     let members = match &w.etcd.membership {
         Membership::Confirmed(members) => members,
-        Membership::NobodyToAsk => {
-            return Next::done(MembershipReason::NobodyToJoin);
-        }
+        Membership::NobodyToAsk => return Next::done(MembershipReason::NobodyToJoin),
         Membership::Unconfirmed { cause, .. } => {
             let reason = MembershipReason::Joining { cause: cause.clone() };
             return if awaits_successor(w) {

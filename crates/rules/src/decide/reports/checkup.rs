@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::decide::backups;
+use crate::decide::versions::goal;
+use crate::decide::{backups, wording};
 use crate::etcd::{self, quota_bytes};
 use crate::relations::Endpoint;
 use crate::relations::port_trust::Anchor;
@@ -59,14 +60,14 @@ fn unknown(w: &World) -> Advice {
 fn version(w: &World) -> Advice {
     let Some(oldest) = w.etcd.versions.values().min() else { return unknown(w) };
     let concern = etcd::concern(oldest, w.now_s)?;
-    let has_release = w.options.as_ref().is_ok_and(|options| options.release.is_some());
+    let has_release = goal::wants_release(w);
     let options = if has_release { "bin-source=URL source-sum=SHA256" } else { "channel=TRACK/stable" };
     Some(format!("{concern}: juju config {} {options}", w.unit.application()))
 }
 
 fn voters(w: &World) -> Advice {
     let (Some(members), application) = (w.members(), w.unit.application()) else { return unknown(w) };
-    match members.iter().filter(|member| !member.learner).count() {
+    match wording::voters(members).count() {
         count @ ..3 => Some(format!(
             "with {count}, the loss of one stops the cluster: juju add-unit {application} -n {}",
             3 - count
@@ -94,7 +95,7 @@ fn zones(w: &World) -> Advice {
         };
         by_zone.entry(zone).or_default().push(unit.to_string());
     }
-    let voters = members.iter().filter(|member| !member.learner).count();
+    let voters = wording::voters(members).count();
     let (zone, units) = by_zone.iter().find(|(_, units)| voters - units.len() <= voters / 2)?;
     Some(format!(
         "the loss of the zone {zone} ({}) would take the quorum: juju add-unit {application} --to zone=ANOTHER, until three zones have as many voters",

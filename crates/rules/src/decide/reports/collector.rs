@@ -4,6 +4,7 @@
 use super::monitor;
 use super::monitoring::origin;
 use crate::decide::server::service;
+use crate::decide::wording;
 use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
 use crate::world::World;
@@ -20,7 +21,7 @@ pub(super) fn wanted(w: &World) -> Option<Changes> {
 /// How many voters the alert rules expect. Members that are down count, or the loss of a member would silence the alert
 /// about it. If no server answers, the units' records say who votes.
 fn voters(w: &World) -> usize {
-    let listed = w.last_known().iter().filter(|member| !member.learner).count();
+    let listed = wording::voters(w.last_known()).count();
     if listed > 0 {
         return listed;
     }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::Next;
 use crate::decide::versions::snapd;
+use crate::decide::{Next, wording};
 use crate::etcd::{MemberId, url};
 use crate::paths;
 use crate::step::{Step, StepKind};
@@ -34,7 +34,7 @@ pub(crate) fn trust(w: &World) -> Option<Next> {
 /// This member is new to the other units, and some of them have not joined yet. Their joining triggers more
 /// hooks.
 fn others_wait_for(w: &World, own: MemberId) -> bool {
-    let voters = w.members().unwrap_or_default().iter().filter(|member| !member.learner).count();
+    let voters = wording::voters(w.members().unwrap_or_default()).count();
     let expected = w.peers.expected.as_ref().map_or(0, BTreeSet::len);
     w.own_record().member != Some(own) && expected > voters
 }

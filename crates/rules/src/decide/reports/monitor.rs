@@ -88,9 +88,8 @@ fn listener(w: &World, port: u16) -> Option<SocketAddr> {
 }
 
 pub(super) fn note(w: &World) -> Option<Warning> {
-    w.attempts
-        .first_failure(&[StepKind::StartMonitor, StepKind::RemoveMonitor])
-        .map(|why| Warning::Monitor { why })
+    let why = w.attempts.first_failure(&[StepKind::StartMonitor, StepKind::RemoveMonitor])?;
+    Some(Warning::Monitor { why })
 }
 
 #[cfg(test)]

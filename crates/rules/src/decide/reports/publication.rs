@@ -320,9 +320,9 @@ fn application(w: &World, token: &str, mut wanted: Changes) -> Option<(RelationI
 fn cluster_record(w: &World, token: &str) -> Option<ClusterRecord> {
     let agreed = &w.peers.cluster;
     if let Some(cluster) = started_cluster(w) {
-        let restored = w.host.member.restore.as_ref().map(|journal| journal.token.clone());
-        let inherited =
-            w.host.member.restore.as_ref().map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
+        let journal = w.host.member.restore.as_ref();
+        let restored = journal.map(|journal| journal.token.clone());
+        let inherited = journal.map(|journal| &journal.recipients).filter(|keys| !keys.is_empty());
         return Some(ClusterRecord {
             recipients: inherited.unwrap_or(&agreed.recipients).clone(),
             cluster: Some(cluster),

@@ -41,7 +41,7 @@ pub(crate) fn channel_goal(w: &World) -> Reading<Option<Minor>> {
         (Track::Minor(minor), _) => Some(minor),
         (Track::Latest, TrackedChannel::Wanted) => None,
         (Track::Latest, TrackedChannel::Another { offer: Some(Reading::Known(offer)) }) => {
-            minor_of(&offer.version)
+            offer.version.parse::<Version>().ok().map(|version| version.minor_version())
         }
         (Track::Latest, TrackedChannel::Busy(why) | TrackedChannel::Unknown(why))
         | (Track::Latest, TrackedChannel::Another { offer: Some(Reading::Unknown(why)) }) => {
@@ -102,10 +102,6 @@ pub(crate) fn refused_release(w: &World) -> Option<&str> {
     let wanted = ready_release(w, w.options.as_ref().ok()?.release.as_ref()?)?;
     let serves = other_release(w).is_none() && w.own_status().is_some();
     refused(w, &Installation::Release(wanted.clone()).name()).filter(|_| !serves)
-}
-
-fn minor_of(version: &str) -> Option<Minor> {
-    Some(version.parse::<Version>().ok()?.minor_version())
 }
 
 /// Why the snap that a release has replaced is still installed.

@@ -66,15 +66,14 @@ fn restart_rules(w: &World) -> Option<Next> {
 
 /// Why nothing was installed in this run, if it was tried.
 fn failure(w: &World) -> Option<Next> {
-    let tried = [StepKind::InstallSnap, StepKind::PrepareRelease];
-    let error = tried.into_iter().find_map(|step| w.attempts.failed(step))?;
+    let error = w.attempts.first_failure(&[StepKind::InstallSnap, StepKind::PrepareRelease])?;
     // Downloads fail if a proxy is required and none is configured.
     let has_proxy = w.proxies.http.is_some()
         || w.proxies.https.is_some()
         || w.options.as_ref().is_ok_and(|options| options.snap_proxy.is_some());
     let is_unreachable = error.contains(&SnapError::StoreUnreachable(String::new()).to_string());
     let hint = if is_unreachable && !has_proxy { "if the store needs a proxy, set snap_proxy; " } else { "" };
-    Some(Next::done(StartReason::NotInstalled { error: error.to_owned(), hint }))
+    Some(Next::done(StartReason::NotInstalled { error, hint }))
 }
 
 fn install(w: &World) -> Next {

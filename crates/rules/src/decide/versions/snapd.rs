@@ -50,7 +50,8 @@ pub(crate) fn snapd_blocker(w: &World) -> Option<Reason> {
 }
 
 fn wanted(w: &World, options: &Options) -> SnapdRecord {
-    let hold = w.host.software.snapd.hold.clone();
+    let before = &w.host.software.snapd;
+    let hold = before.hold.clone();
     // A release does not come from snapd. A snap that a release is about to replace keeps its options until
     // then.
     let needs_no_snap = options.release.is_some() && matches!(w.host.software.snap, Reading::Known(None));
@@ -64,13 +65,7 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
     };
     let direct = direct.filter(|_| http.is_some() || https.is_some());
     let store = &options.snap_store_proxy;
-    let store_id = w
-        .host
-        .software
-        .snapd
-        .store_id
-        .clone()
-        .filter(|_| store.as_ref() == w.host.software.snapd.options.get(STORE));
+    let store_id = before.store_id.clone().filter(|_| store.as_ref() == before.options.get(STORE));
     let all = [
         (TIMER, timer(w, &options.snapd_refresh)),
         (HTTP, http),
@@ -85,14 +80,8 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
 /// This unit's part of the window. While Juju does not list the other units, it stays the same.
 fn timer(w: &World, refresh: &SnapdRefresh) -> Option<String> {
     let Some(units) = &w.peers.expected else {
-        return w
-            .host
-            .software
-            .snapd
-            .options
-            .get(TIMER)
-            .filter(|_| *refresh != SnapdRefresh::Default)
-            .cloned();
+        let before = w.host.software.snapd.options.get(TIMER);
+        return before.filter(|_| *refresh != SnapdRefresh::Default).cloned();
     };
     let place = units.iter().filter(|unit| unit.number() < w.unit.number()).count();
     match refresh {

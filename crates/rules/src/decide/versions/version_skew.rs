@@ -15,11 +15,8 @@ use crate::world::{Data, Reading, Source, V2Store, World};
 /// order of their numbers. Those without a member, and departing ones, have nothing to switch; one whose
 /// databag cannot be read may have.
 pub(crate) fn first_behind(w: &World, is_behind: impl Fn(Option<&Version>) -> bool) -> Option<&UnitName> {
-    let mut before = w
-        .peers
-        .units
-        .iter()
-        .filter(|(unit, _)| unit.number() < w.unit.number() && !w.peers.leaving.contains(*unit));
+    let staying = w.peers.units.iter().filter(|(unit, _)| !w.peers.leaving.contains(*unit));
+    let mut before = staying.filter(|(unit, _)| unit.number() < w.unit.number());
     let behind = before.find(|(_, peer)| {
         let switches = member_of(w, peer).is_some() && is_behind(peer.record.version.as_ref());
         peer.unread.is_some() || switches
@@ -58,10 +55,9 @@ pub(crate) fn why_never(w: &World, minor: Minor) -> Option<Obstacle> {
         return Some(why);
     }
     let own = (w.unit.to_string(), Some(installed));
-    let is_older = |(_, version): &Other| version.as_ref().is_some_and(|version| *version < KEEPS_MEMBERS);
-    let (who, version) = std::iter::once(own).chain(others(w)).find(is_older)?;
-    let version = version.map(|version| version.to_string()).unwrap_or_default();
-    Some(Obstacle::MayLoseMembers { who, version, minor, safe: KEEPS_MEMBERS })
+    let older = |(who, version): Other| Some((who, version.filter(|version| *version < KEEPS_MEMBERS)?));
+    let (who, version) = std::iter::once(own).chain(others(w)).find_map(older)?;
+    Some(Obstacle::MayLoseMembers { who, version: version.to_string(), minor, safe: KEEPS_MEMBERS })
 }
 
 /// What the old store has left and the charm cannot clear by itself.

@@ -21,10 +21,6 @@ pub(super) fn serves(w: &World) -> bool {
 /// The server is stopped while the data is copied, under the cluster's restart lock.
 pub(super) fn move_to(w: &World, to: &'static str) -> Option<Next> {
     let (settings, version) = service::settings_in(w, to).filter(|_| serves(w))?;
-    Some(Next::Do(Step::MoveData {
-        from: w.host.disk.place.clone(),
-        to,
-        settings: Box::new(settings),
-        version,
-    }))
+    let from = w.host.disk.place.clone();
+    Some(Next::Do(Step::MoveData { from, to, settings: Box::new(settings), version }))
 }

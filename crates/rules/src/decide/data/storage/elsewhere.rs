@@ -31,13 +31,10 @@ pub(crate) fn why_place_is_unknown(w: &World) -> Option<Next> {
 
 /// etcd is not started in a place without the newest data.
 pub(crate) fn why_not_start(w: &World) -> Option<Next> {
-    if !w.host.disk.place.is_elsewhere()
-        || w.host.server.service == Service::Running
-        || w.own_status().is_some()
-    {
+    let place = &w.host.disk.place;
+    if !place.is_elsewhere() || w.host.server.service == Service::Running || w.own_status().is_some() {
         return None;
     }
-    let place = &w.host.disk.place;
     let keys = if place.log.is_some() { "data-dir and wal-dir" } else { "data-dir" };
     let why = match (&w.host.disk.data, &w.host.disk.root_data) {
         (Data::Empty, Data::Empty) if starts_afresh(w) => return None,
