@@ -232,11 +232,8 @@ async fn watch(
 async fn drain(from: Option<impl AsyncRead + Unpin>, into: &mut Vec<u8>, keep: usize) {
     let Some(mut from) = from else { return };
     let mut chunk = vec![0; 16 * 1024];
-    loop {
-        match from.read(&mut chunk).await {
-            Ok(0) | Err(_) => return,
-            Ok(count) => into.extend_from_slice(&chunk[..count]),
-        }
+    while let Ok(count @ 1..) = from.read(&mut chunk).await {
+        into.extend_from_slice(&chunk[..count]);
         if into.len() / 2 > keep {
             into.drain(..into.len() - keep);
         }

@@ -58,11 +58,8 @@ impl Client {
         let get = TxnOp::get(prefix, Some(GetOptions::new().with_prefix()));
         let answer = self.batch("a read of keys", vec![get]).await?.op_responses();
         let Some(TxnOpResponse::Get(found)) = answer.first() else { return Ok(Vec::new()) };
-        Ok(found
-            .kvs()
-            .iter()
-            .map(|it| (String::from_utf8_lossy(it.key()).into_owned(), it.mod_revision()))
-            .collect())
+        let pairs = found.kvs().iter();
+        Ok(pairs.map(|it| (String::from_utf8_lossy(it.key()).into_owned(), it.mod_revision())).collect())
     }
 
     /// Deletes the receipts below a prefix.
@@ -79,10 +76,8 @@ impl Client {
     ) -> Result<Vec<Option<Stored>>> {
         // etcd refuses the empty key, which only its own tool writes.
         let get = |key: &[u8]| {
-            TxnOp::get(
-                if key.is_empty() { b"\0" } else { key },
-                Some(GetOptions::new().with_revision(revision)),
-            )
+            let options = GetOptions::new().with_revision(revision);
+            TxnOp::get(if key.is_empty() { b"\0" } else { key }, Some(options))
         };
         let stored = |answer| {
             let TxnOpResponse::Get(mut found) = answer else { return None };
@@ -91,13 +86,8 @@ impl Client {
             let (key, value) = pair.into_key_value();
             Some(Stored { key, value, lease, created, revision })
         };
-        Ok(self
-            .batch("a read of keys", keys.map(get).collect())
-            .await?
-            .op_responses()
-            .into_iter()
-            .map(stored)
-            .collect())
+        let answer = self.batch("a read of keys", keys.map(get).collect()).await?;
+        Ok(answer.op_responses().into_iter().map(stored).collect())
     }
 
     /// Makes each change whose key is as it was seen. Returns how many.
@@ -122,11 +112,8 @@ impl Client {
 
     async fn batch(&self, call: &'static str, operations: Vec<TxnOp>) -> Result<TxnResponse> {
         let send = async |client: etcd_client::Client| {
-            client
-                .kv_client()
-                .max_decoding_message_size(usize::MAX)
-                .txn(Txn::new().and_then(operations))
-                .await
+            let txn = Txn::new().and_then(operations);
+            client.kv_client().max_decoding_message_size(usize::MAX).txn(txn).await
         };
         self.call(call, send).await
     }

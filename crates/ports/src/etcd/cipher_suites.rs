@@ -79,11 +79,8 @@ pub fn check_cipher_suites(wanted: &[String]) -> Result<Vec<String>, CipherSuite
             suites.push(name.to_owned());
         }
     }
-    if REQUIRED.iter().any(|required| suites.iter().any(|suite| suite == required)) {
-        Ok(suites)
-    } else {
-        Err(CipherSuiteError::NotForHttp2)
-    }
+    let serves_http2 = suites.iter().any(|suite| REQUIRED.contains(&suite.as_str()));
+    if serves_http2 { Ok(suites) } else { Err(CipherSuiteError::NotForHttp2) }
 }
 
 /// The suite to add to a list with which TLS 1.2 clients cannot use a server that has this kind of key. gRPC

@@ -71,8 +71,7 @@ pub fn has_v3_store(database: &Path) -> io::Result<bool> {
 /// Each key of the bucket is an `AlarmMember` of etcd's `rpc.proto`.
 fn alarms(pages: &Pages) -> io::Result<Vec<Alarm>> {
     let mut alarms = Vec::new();
-    let Some(top) = pages.bucket(b"alarm")? else { return Ok(alarms) };
-    pages.walk(&top, &mut |item| {
+    pages.walk_bucket(b"alarm", &mut |item| {
         let Numbers { first: member, second: kind } =
             decode(item.key).map_err(|_| damaged("an alarm cannot be read"))?;
         let kind = match kind {

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{ErrorKind, Result};
+use std::io::Result;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+
+use super::files::absent_is_none;
 
 /// A service's main program may be a script that waits for the real one.
 const GENERATIONS: usize = 4;
@@ -27,12 +29,8 @@ fn open_in(pid: u32) -> Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(format!("/proc/{pid}/fd"))? {
         let link = entry?.path();
-        match fs::read_link(&link) {
-            Ok(path) if is_the_same(&link, &path) => found.insert(path),
-            Ok(_) => continue,
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            Err(error) => return Err(error),
-        };
+        let path = absent_is_none(fs::read_link(&link))?;
+        found.extend(path.filter(|path| is_the_same(&link, path)));
     }
     Ok(found)
 }

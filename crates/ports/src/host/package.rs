@@ -34,8 +34,7 @@ pub struct PackageOptions(Vec<(String, String)>);
 impl PackageOptions {
     /// Reads `/etc/default/etcd`; empty if it does not exist.
     pub fn read() -> Result<PackageOptions> {
-        let text = files::read(OPTIONS)?.unwrap_or_default();
-        Ok(PackageOptions::parse(&String::from_utf8_lossy(&text)))
+        Ok(PackageOptions::parse(&files::text(OPTIONS)?.unwrap_or_default()))
     }
 
     fn parse(text: &str) -> PackageOptions {
@@ -117,7 +116,7 @@ pub async fn remove() -> std::result::Result<(), ProcessError> {
 
 async fn on_installed(dpkg: Run) -> std::result::Result<(), ProcessError> {
     let is_there = |name: &&str| Path::new(LISTS).join(format!("{name}.list")).exists();
-    let run = dpkg.args(NAMES.iter().filter(|name| is_there(name)));
+    let run = dpkg.args(NAMES.into_iter().filter(is_there));
     let run = run.env("DEBIAN_FRONTEND", "noninteractive").env("LC_ALL", "C.UTF-8").timeout(PURGE);
     run.output().await.map(drop)
 }

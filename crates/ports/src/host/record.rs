@@ -24,8 +24,7 @@ pub fn exists(path: impl AsRef<Path>) -> Result<bool> {
 /// The record, or `None` if there is none.
 pub fn read<T: DeserializeOwned>(path: &str) -> Result<Option<T>> {
     let bytes = files::read(path).with_context(|| format!("cannot read {path}"))?;
-    let parse = |bytes: Vec<u8>| serde_json::from_slice(&bytes);
-    let parsed = bytes.map(parse).transpose();
+    let parsed = bytes.as_deref().map(serde_json::from_slice).transpose();
     parsed.map_err(|error| anyhow!("cannot parse {path}: {}", json::why(&error)))
 }
 

@@ -126,26 +126,21 @@ impl Snap {
         };
         let home = self.mounts.join(&self.name);
         let link = home.join("current");
-        let revision = match std::fs::read_link(&link) {
-            Ok(target) => {
-                target.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                // Each revision is mounted in its own directory.
-                let is_revision = |name: &String| home.join(name).join("meta/snap.yaml").exists();
-                let names = files::list(&home).map_err(|error| unreadable(&home, &error))?;
-                let has_any = names.iter().any(is_revision);
-                return if has_any { Err(SnapError::NotInUse(self.name.clone())) } else { Ok(None) };
-            }
-            Err(error) => return Err(unreadable(&link, &error)),
+        let target = files::absent_is_none(std::fs::read_link(&link));
+        let Some(target) = target.map_err(|error| unreadable(&link, &error))? else {
+            // Each revision is mounted in its own directory.
+            let is_revision = |name: &String| home.join(name).join("meta/snap.yaml").exists();
+            let names = files::list(&home).map_err(|error| unreadable(&home, &error))?;
+            let has_any = names.iter().any(is_revision);
+            return if has_any { Err(SnapError::NotInUse(self.name.clone())) } else { Ok(None) };
         };
+        let revision = target.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let path = link.join("meta/snap.yaml");
-        let text = files::read(&path).map_err(|error| unreadable(&path, &error))?;
+        let text = files::text(&path).map_err(|error| unreadable(&path, &error))?;
         let Some(text) = text else {
             return Err(SnapError::NotMounted { name: self.name.clone(), revision });
         };
-        let meta: Meta = crate::yaml::from_str(&String::from_utf8_lossy(&text))
-            .map_err(|error| unreadable(&path, &error))?;
+        let meta: Meta = crate::yaml::from_str(&text).map_err(|error| unreadable(&path, &error))?;
         let version = match meta.version {
             serde_json::Value::String(text) => text,
             // A YAML reader takes unquoted versions such as 3.4 for numbers.
@@ -183,8 +178,7 @@ impl Snap {
     /// Puts its revision back into use after a failed change has left none in use. snapd may still consider
     /// the snap enabled, and then refuses to enable it.
     pub async fn enable_again(&self) -> Result<(), SnapError> {
-        let disabled = self.change(["disable", &self.name]).await;
-        match disabled {
+        match self.change(["disable", &self.name]).await {
             Err(SnapError::Other(message)) if message.ends_with("already disabled") => {}
             disabled => disabled?,
         }
@@ -213,8 +207,7 @@ impl Snap {
 
     /// Whether snapd is changing it right now, whoever asked for it, even if they are gone.
     pub async fn is_changing(&self) -> Result<bool, SnapError> {
-        let table = self.output(self.command(["changes", &self.name])).await;
-        match table {
+        match self.output(self.command(["changes", &self.name])).await {
             // snapd forgets a change a day after its end, and fails if there is nothing to list.
             Err(SnapError::Other(message)) if message.contains("no changes found") => Ok(false),
             table => Ok(is_changing(&table?)),

@@ -196,8 +196,8 @@ impl Service {
 
     /// Gives it the same drop-in as `other` has, or none if that has none.
     pub fn copy_dropin(&self, name: &str, other: &Service) -> std::io::Result<()> {
-        match files::read(other.dropin_path(name))? {
-            Some(text) => self.write_dropin(name, &String::from_utf8_lossy(&text)).map(drop),
+        match files::text(other.dropin_path(name))? {
+            Some(text) => self.write_dropin(name, &text).map(drop),
             None => self.remove_dropin(name),
         }
     }

@@ -38,8 +38,7 @@ pub(super) fn strings(value: Value) -> Result<BTreeMap<String, String>, String> 
 }
 
 pub(super) fn list(value: Value) -> Result<Vec<String>, String> {
-    typed::<Option<Vec<String>>>(if is_empty(&value) { Value::Null } else { value })
-        .map(Option::unwrap_or_default)
+    if is_empty(&value) { Ok(Vec::new()) } else { typed(value) }
 }
 
 /// A list of names, in the order of their numbers.

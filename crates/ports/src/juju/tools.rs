@@ -262,7 +262,7 @@ impl Tools {
         read: impl FnOnce(Value) -> Result<T, String>,
     ) -> Result<T, ToolError> {
         let args: Vec<&str> = args.into_iter().collect();
-        let value = self.answer(tool, &args).await?;
+        let value = self.answer_as(tool, &args, &args).await?;
         read(value).map_err(|detail| unreadable(tool, detail))
     }
 

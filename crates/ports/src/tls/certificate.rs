@@ -139,11 +139,8 @@ impl Certificate {
 
     /// Its names and addresses as text, whichever of the two each is written as.
     pub fn names(&self) -> BTreeSet<String> {
-        self.addresses
-            .iter()
-            .map(ToString::to_string)
-            .chain(self.dns_names.iter().map(|name| normal(name)))
-            .collect()
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        addresses.chain(self.dns_names.iter().map(|name| normal(name))).collect()
     }
 
     /// Whether a TLS library would accept it for this name or address.

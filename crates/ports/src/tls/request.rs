@@ -103,9 +103,7 @@ pub fn asked(csr_pem: &str) -> Option<Asked> {
     Some(Asked {
         key: if is_rsa { KeyKind::Rsa } else { KeyKind::Ecdsa },
         common_name,
-        sans: alternative
-            .map(|names| names.general_names.iter().filter_map(text).collect())
-            .unwrap_or_default(),
+        sans: alternative.into_iter().flat_map(|names| &names.general_names).filter_map(text).collect(),
         public_key: info.subject_pki.raw.to_vec(),
     })
 }

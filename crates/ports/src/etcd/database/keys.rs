@@ -64,12 +64,11 @@ fn revision_of(record: &Item<'_>) -> io::Result<i64> {
 /// false.
 pub fn each_batch(database: &Path, mut take: impl FnMut(Vec<Stored>) -> bool) -> io::Result<()> {
     let (pages, mut batch, mut bytes) = (Pages::open(database)?, Vec::new(), 0);
-    let Some(top) = pages.bucket(RECORDS)? else { return Ok(()) };
     let mut pass = |batch: Vec<Stored>| match batch.is_empty() || take(batch) {
         true => Ok(()),
         false => Err(io::Error::from(io::ErrorKind::Interrupted)),
     };
-    pages.walk(&top, &mut |record| {
+    pages.walk_bucket(RECORDS, &mut |record| {
         let KeyValue { key, value, lease, created, revision, .. } = content(&record)?;
         let key = key.unwrap_or_default();
         // A request names each key twice.

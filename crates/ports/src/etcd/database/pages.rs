@@ -143,6 +143,11 @@ impl Pages {
         self.walk_below(top, (&[], None), 0, visit)
     }
 
+    /// The same for a bucket, if there is one with this name.
+    pub fn walk_bucket(&self, name: &[u8], visit: Visitor<'_>) -> io::Result<()> {
+        self.bucket(name)?.map_or(Ok(()), |top| self.walk(&top, visit))
+    }
+
     fn walk_below(
         &self,
         node: &Node,

@@ -13,7 +13,7 @@ use std::path::Path;
 use prost::Message as _;
 
 use super::keys::{BUCKETS_MAX, content};
-use super::pages::{Pages, Visitor, damaged};
+use super::pages::{Pages, damaged};
 use super::revisions::{self, COMPACTIONS, RECORDS};
 use super::writer::Writer;
 use crate::digest::sha256;
@@ -72,10 +72,6 @@ impl Keys {
     }
 }
 
-fn walk(pages: &Pages, bucket: &[u8], visit: Visitor<'_>) -> io::Result<()> {
-    pages.bucket(bucket)?.map_or(Ok(()), |top| pages.walk(&top, visit))
-}
-
 /// The first pass.
 #[derive(Debug)]
 pub struct Survey<F> {
@@ -91,7 +87,7 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
     pub fn of(base: &Path, compacted: i64, is_wanted: F) -> io::Result<Survey<F>> {
         let (base, mut keys) = (Pages::open(base)?, Keys::default());
         let compacted = compacted.max(revisions::compacted(&base)?);
-        walk(&base, RECORDS, &mut |item| {
+        base.walk_bucket(RECORDS, &mut |item| {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
             if at.number <= compacted && is_wanted(record.key.as_deref().unwrap_or_default()) {
                 keys.take(&at, &record);
@@ -121,7 +117,7 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
         let mut kept: Vec<i64> = keys.0.values().map(|live| live.last.0).collect();
         kept.sort_unstable();
         let (mut writer, mut leases) = (Writer::create(path)?, BTreeMap::new());
-        walk(&base, RECORDS, &mut |item| {
+        base.walk_bucket(RECORDS, &mut |item| {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
             if at.number > compacted {
                 keys.take(&at, &record);
@@ -183,7 +179,7 @@ impl Rebuilt {
         let Rebuilt { base, compacted, mut writer, mut leases, .. } = self;
         writer.end_bucket(RECORDS)?;
         leases.remove(&0);
-        walk(&base, LEASES, &mut |item| {
+        base.walk_bucket(LEASES, &mut |item| {
             let Lease { id, ttl_s } = decode(item.value).map_err(|_| damaged("a lease cannot be read"))?;
             leases.get_mut(&id.cast_unsigned()).into_iter().filter(|it| **it == 0).for_each(|it| *it = ttl_s);
             Ok(())
@@ -195,7 +191,7 @@ impl Rebuilt {
         writer.end_bucket(LEASES)?;
 
         let mut meta = BTreeMap::new();
-        walk(&base, META, &mut |item| {
+        base.walk_bucket(META, &mut |item| {
             meta.insert(item.key.to_vec(), item.value.to_vec());
             Ok(())
         })?;
@@ -215,7 +211,7 @@ impl Rebuilt {
             if [RECORDS, LEASES, META].contains(&bucket.key) {
                 return Ok(());
             }
-            walk(&base, bucket.key, &mut |item| writer.put(item.key, item.value))?;
+            base.walk_bucket(bucket.key, &mut |item| writer.put(item.key, item.value))?;
             writer.end_bucket(bucket.key)
         })?;
         writer.finish()

@@ -39,12 +39,10 @@ pub fn roster(database: &Path) -> io::Result<Roster> {
         }
         Ok(())
     })?;
-    if let Some(removed) = pages.bucket(b"members_removed")? {
-        pages.walk(&removed, &mut |item| {
-            roster.known.insert(id(item.key)?);
-            Ok(())
-        })?;
-    }
+    pages.walk_bucket(b"members_removed", &mut |item| {
+        roster.known.insert(id(item.key)?);
+        Ok(())
+    })?;
     Ok(roster)
 }
 

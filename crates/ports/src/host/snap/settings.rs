@@ -47,8 +47,7 @@ impl Snap {
     }
 
     async fn options(&self) -> Result<BTreeMap<String, String>, SnapError> {
-        let text = self.output(self.command(["get", "-d", "system"])).await;
-        let text = match text {
+        let text = match self.output(self.command(["get", "-d", "system"])).await {
             // `snap "core" has no configuration`
             Err(SnapError::Other(message)) if message.contains("has no") => return Ok(BTreeMap::new()),
             text => text?,

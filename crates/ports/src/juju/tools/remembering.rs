@@ -57,10 +57,6 @@ impl Tools {
         Some(what(&mut memory))
     }
 
-    pub(super) async fn answer(&self, tool: &str, args: &[&str]) -> Result<Value, ToolError> {
-        self.answer_as(tool, args, args).await
-    }
-
     /// `asked`: how this hook has to ask for what is remembered under `args`.
     pub(super) async fn answer_as(
         &self,

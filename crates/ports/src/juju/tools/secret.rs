@@ -81,11 +81,8 @@ impl Tools {
         };
         let failed = |error| ToolError { tool: tool.to_owned(), kind: ToolErrorKind::PrivateFile(error) };
         let file = write().map_err(failed)?;
-        Ok(finish(tool, self.run(tool).args(args).arg("--file").arg(file.path()))
-            .await?
-            .text()
-            .trim()
-            .to_owned())
+        let output = finish(tool, self.run(tool).args(args).arg("--file").arg(file.path())).await?;
+        Ok(output.text().trim().to_owned())
     }
 }
 
