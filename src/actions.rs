@@ -88,10 +88,8 @@ impl Action {
     fn follows(&self) -> Follows {
         use Action::*;
         match self {
-            AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_) => {
-                Follows::Hook
-            }
-            RevokeClient(_) => Follows::Hook,
+            AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
+            | RevokeClient(_) => Follows::Hook,
             PackageClientCredentials(_) | Restore(_) => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)

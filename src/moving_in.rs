@@ -119,9 +119,7 @@ fn take_snapshots(from: &Path, to: &Path) {
     }
     match files::publish(from, to) {
         Ok(()) => tracing::info!(from = %from.display(), to = %to.display(), "moved earlier snapshots"),
-        Err(error) => {
-            tracing::warn!(from = %from.display(), error = %error, "could not move earlier snapshots");
-        }
+        Err(error) => tracing::warn!(from = %from.display(), %error, "could not move earlier snapshots"),
     }
 }
 

@@ -186,10 +186,8 @@ impl<'a> Run<'a> {
                 }
                 Next::Do(step) => {
                     if let Some(error) = self.attempts.failed(step.kind()) {
-                        return Ok((
-                            world,
-                            StepReason::GivenUp { step: step.to_string(), why: error.to_owned() }.into(),
-                        ));
+                        let reason = StepReason::GivenUp { step: step.to_string(), why: error.to_owned() };
+                        return Ok((world, reason.into()));
                     }
                     if self.steps.is_without_effect(&step) {
                         self.await_effect(&step, &world).await;

@@ -45,13 +45,8 @@ pub(super) async fn for_clients(
     forget: &BTreeSet<String>,
     world: &World,
 ) -> Result<()> {
-    let own = world
-        .host
-        .tls
-        .request
-        .as_ref()
-        .context("cannot request client certificates before this unit's own")?;
-    let mut own = own.clone();
+    let own = world.host.tls.request.clone();
+    let mut own = own.context("cannot request client certificates before this unit's own")?;
     own.consumers.retain(|tag, _| !forget.contains(tag));
     for (whose, name) in make {
         let made = request(name, &[], KeyKind::Rsa).await?;

@@ -39,13 +39,8 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
         switched.with_context(|| format!("cannot switch to the release in {}", releases.path(new).display()))
     };
     // The machine may allow more or less by now, and a refusal would be taken for the new release's fault.
-    if let Some(unit) = world
-        .host
-        .software
-        .releases
-        .unit
-        .as_ref()
-        .filter(|_| !world.attempts.refused(StepKind::SwitchRelease))
+    if let Some(unit) = &world.host.software.releases.unit
+        && !world.attempts.refused(StepKind::SwitchRelease)
     {
         fit_sandbox(unit).await;
     }

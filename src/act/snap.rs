@@ -163,9 +163,7 @@ pub(super) async fn start_service(world: &World) -> Result<(), StepError> {
                 return Err(StepError::Retry(error.to_string()));
             }
             // If snapd does not answer at all, it is not copying anything.
-            Err(error) => {
-                tracing::warn!(error = %error, "snapd does not say whether it is changing the etcd snap");
-            }
+            Err(error) => tracing::warn!(%error, "snapd does not say whether it is changing the etcd snap"),
         }
     }
     Ok(start().await?)

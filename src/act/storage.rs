@@ -102,10 +102,8 @@ pub(super) async fn move_data(
         let status = Status::maintenance(format!("Moving etcd's data to {to}"));
         tools.status_set(&status).await.context("cannot set the status")?;
         host::etcd_service().stop().await.context("cannot stop etcd's service")?;
-        let moved = match copy(from.clone(), to).await {
-            Ok(()) => files::write_config(settings, version, false, world),
-            Err(error) => Err(error),
-        };
+        let copied = copy(from.clone(), to).await;
+        let moved = copied.and_then(|()| files::write_config(settings, version, false, world));
         // Before the start, which takes a while: no later hook would know of the old place.
         if moved.is_ok() {
             leave(from, to);
@@ -134,9 +132,7 @@ fn leave(from: &Place, to: &str) {
     for path in data.into_iter().chain(from.log.clone()) {
         match host_files::move_aside(&path, "moved") {
             Ok(kept) => tracing::info!(kept = %kept.display(), "kept the previous copy of the data"),
-            Err(error) => {
-                tracing::warn!(path, error = %error, "could not rename the previous copy of the data")
-            }
+            Err(error) => tracing::warn!(path, %error, "could not rename the previous copy of the data"),
         }
     }
 }

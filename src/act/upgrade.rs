@@ -188,7 +188,7 @@ pub(super) async fn leave_for(to: Minor, save_first: bool, world: &World) -> Res
 
 /// snapd copies everything in its data directory before the new revision starts; if that fills the disk, etcd
 /// stops. `save_first`: there will be a snapshot by then.
-pub(super) fn check_room(world: &World, save_first: bool) -> Result<(), StepError> {
+fn check_room(world: &World, save_first: bool) -> Result<(), StepError> {
     if world.host.software.releases.current.is_some() {
         return Ok(());
     }
@@ -199,8 +199,7 @@ pub(super) fn check_room(world: &World, save_first: bool) -> Result<(), StepErro
     let bytes = bytes.saturating_add(growth).saturating_add(snapshot_bytes(world, save_first));
     let remedy =
         "snapd copies it during a refresh, so free some space (the action remove-old-data lists old copies)";
-    disk::check(DATA, bytes.saturating_add(SPARE_BYTES), remedy)
-        .map_err(|why| StepError::Failed(format!("{why:#}")))
+    Ok(disk::check(DATA, bytes.saturating_add(SPARE_BYTES), remedy)?)
 }
 
 fn snapshot_bytes(world: &World, save_first: bool) -> u64 {

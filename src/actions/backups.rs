@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::report::{Report, Results, expanded};
+use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
 use crate::backups::full::Taker;
 use crate::backups::listing::{self, Depth};
@@ -34,6 +34,10 @@ pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory
 /// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
 const RECORDING: Duration = Duration::from_secs(40);
 
+pub(super) fn settings(host: &Host) -> Option<&Settings> {
+    host.daemons.backups.as_ref()?.settings.as_ref()
+}
+
 /// The store that this unit's backups go to.
 pub(super) struct Opened<'a> {
     pub settings: &'a Settings,
@@ -42,8 +46,7 @@ pub(super) struct Opened<'a> {
 
 impl Opened<'_> {
     pub fn of(host: &Host) -> Result<Opened<'_>> {
-        let settings = host.daemons.backups.as_ref().and_then(|service| service.settings.as_ref());
-        let settings = settings
+        let settings = settings(host)
             .with_context(|| format!("this unit has no store for backups; {NO_STORE}, and see its status"))?;
         Ok(Opened { settings, store: Store::open(settings)? })
     }
@@ -132,10 +135,8 @@ pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<Stri
     record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
     let (since, mut has_said) = (Instant::now(), false);
     loop {
-        if remembered::read(Path::new(backups::WORK))
-            .position
-            .is_some_and(|(_, tip)| tip.revision >= revision)
-        {
+        let position = remembered::read(Path::new(backups::WORK)).position;
+        if position.is_some_and(|(_, tip)| tip.revision >= revision) {
             return None;
         }
         if since.elapsed() >= RECORDING {
@@ -167,10 +168,9 @@ pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> R
         Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &scratch_dir, &progress) };
     let full = telling(Box::pin(taker.take()), &progress, tools).await?;
     let mut accepted = if parameters.accept_loss { opened.accept_loss().await? } else { Vec::new() };
-    accepted.extend(
-        (parameters.accept_loss && (is_missing || source.is_lost))
-            .then(|| "all earlier backups are lost".to_owned()),
-    );
+    if parameters.accept_loss && (is_missing || source.is_lost) {
+        accepted.push("all earlier backups are lost".to_owned());
+    }
     tell_service();
     let all = [
         ("id", full.id.to_string()),
@@ -179,13 +179,8 @@ pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> R
         ("size-bytes", full.bytes.unwrap_or(0).to_string()),
         ("encrypted", full.is_encrypted.to_string()),
     ];
-    let accepted = parameters
-        .accept_loss
-        .then(|| ("accepted", accepted.join("; ")))
-        .filter(|(_, words)| !words.is_empty());
-    Ok(Report::of(
-        all.into_iter().chain(accepted).map(|(key, value)| (format!("backup.{key}"), value)).collect(),
-    ))
+    let accepted = Some(("accepted", accepted.join("; "))).filter(|(_, words)| !words.is_empty());
+    Ok(Report::of(grouped("backup", all.into_iter().chain(accepted))))
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -208,20 +203,13 @@ pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> R
     let drilling = Box::pin(drill::run(&rebuild, opened.taker(&client, &scratch_dir, &progress)));
     let drilled = telling(drilling, &progress, tools).await.context("the drill could not run")?;
     tell_service();
-    let results = Results::from([
-        ("drill.outcome".to_owned(), drilled.drill.outcome().to_owned()),
-        ("drill.backup-id".to_owned(), drilled.drill.backup.to_string()),
-        ("drill.revision".to_owned(), drilled.revision.to_string()),
-        (
-            "drill.replayed-revisions".to_owned(),
-            (drilled.revision - drilled.drill.backup.revision).to_string(),
-        ),
-    ]);
-    let outcome = drilled.failure.map_or(Ok(()), Err);
-    Ok(Report::ended(
-        results,
-        outcome.context(
-            "the drill has failed, so do not rely on this backup and its log; a new full backup follows",
-        ),
-    ))
+    let all = [
+        ("outcome", drilled.drill.outcome().to_owned()),
+        ("backup-id", drilled.drill.backup.to_string()),
+        ("revision", drilled.revision.to_string()),
+        ("replayed-revisions", (drilled.revision - drilled.drill.backup.revision).to_string()),
+    ];
+    let failed = "the drill has failed, so do not rely on this backup and its log; a new full backup follows";
+    let outcome = drilled.failure.map_or(Ok(()), Err).context(failed);
+    Ok(Report::ended(grouped("drill", all), outcome))
 }

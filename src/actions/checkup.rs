@@ -14,11 +14,9 @@ const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400]
 const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(world: &World) -> Report {
-    let (data, store) = (
-        world.host.disk.place.data.clone(),
-        world.host.daemons.backups.as_ref().and_then(|it| it.settings.clone()),
-    );
-    let is_shared = move || match store.map(|settings| settings.location) {
+    let data = world.host.disk.place.data.clone();
+    let store = super::backups::settings(&world.host).map(|settings| settings.location.clone());
+    let is_shared = move || match store {
         Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
         Some(Location::Bucket(_)) | None => Ok(false),
     };

@@ -145,11 +145,8 @@ impl Exclusive {
         if self.lock.is_none() {
             return Ok(());
         }
-        let holder = cluster
-            .client
-            .lock_holder(ClusterLock::Maintenance.name())
-            .await
-            .context("cannot check the maintenance lock")?;
+        let holder = cluster.client.lock_holder(ClusterLock::Maintenance.name()).await;
+        let holder = holder.context("cannot check the maintenance lock")?;
         if holder != Some(self.unit.to_string()) {
             bail!("lost the maintenance lock; run the action again");
         }

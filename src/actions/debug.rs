@@ -51,11 +51,8 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
     let (etcd, certificates, config) = match look {
         Ok(look) => {
             let config = look.host.config_text().unwrap_or("there is none\n").to_owned();
-            (
-                members(look).await,
-                certificates(look.host.tls.credentials.as_ref()) + &port_trust(&look.host),
-                config,
-            )
+            let certificates = certificates(look.host.tls.credentials.as_ref()) + &port_trust(&look.host);
+            (members(look).await, certificates, config)
         }
         Err(error) => {
             let why = format!("cannot inspect this machine: {error:#}\n");

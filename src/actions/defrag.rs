@@ -124,7 +124,7 @@ async fn lock_database(cluster: &Cluster, member: &Member, status: &MemberStatus
     }
 }
 
-async fn all_well(cluster: &Cluster) -> Result<Vec<Surveyed>> {
+pub(super) async fn all_well(cluster: &Cluster) -> Result<Vec<Surveyed>> {
     let surveyed = cluster.survey().await?;
     if let Some(why) = why_not_busy(&surveyed) {
         bail!("cannot defragment now: {why}; {LOOK_FIRST}");

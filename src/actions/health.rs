@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use futures_util::future::join_all;
 
 use super::call::Call;
-use super::report::{Report, Results};
+use super::report::{Report, Results, grouped};
 use super::{alarms, cluster};
 use crate::etcd::{self, Member, MemberId};
 use crate::juju::Status;
@@ -115,8 +115,8 @@ async fn report(look: &Local) -> Result<Report> {
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
-    results.extend(backups(look).into_iter().map(|(key, value)| (format!("backups.{key}"), value)));
-    results.extend(access(look).map(|(key, value)| (format!("access.{key}"), value)));
+    results.extend(grouped("backups", backups(look)));
+    results.extend(grouped("access", access(look)));
     let alarms = alarms::told(&look.etcd.alarms);
     let is_sick = |member: &Member| look.etcd.health.get(&member.id) != Some(&Health::Healthy);
     let has_sick = members.iter().any(is_sick);
@@ -179,13 +179,7 @@ fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
 
 /// What was newer than the installed snap at the last daily check.
 fn offer(look: &Local) -> Option<String> {
-    let snap = look
-        .host
-        .software
-        .snap
-        .known()?
-        .as_ref()
-        .filter(|_| look.host.software.releases.current.is_none())?;
+    let snap = look.host.installed_snap().filter(|_| look.host.software.releases.current.is_none())?;
     look.host.software.store_check.as_ref()?.advice(snap)
 }
 

@@ -6,10 +6,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use super::alarms::{disarm_all, in_words, of_kind};
-use super::cluster::{Cluster, Exclusive, why_not_busy};
+use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
 use super::{compact, defrag};
-use crate::act::LOOK_FIRST;
 use crate::etcd::{AlarmKind, Client, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
@@ -33,21 +32,14 @@ pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) 
         );
     }
     // Checked before anything changes: do not start what cannot be finished.
-    if let Some(why) = why_not_busy(&cluster.survey().await?) {
-        bail!("cannot defragment now: {why}; {LOOK_FIRST}");
-    }
+    defrag::all_well(cluster).await?;
     let exclusive = cluster.exclusively(unit).await?;
-    let outcome = under_lock(cluster, &exclusive, unit, tools).await;
+    let outcome = under_lock(cluster, &exclusive, tools).await;
     exclusive.release().await;
     outcome
 }
 
-async fn under_lock(
-    cluster: &Cluster,
-    exclusive: &Exclusive,
-    unit: &UnitName,
-    tools: &Tools,
-) -> Result<Report> {
+async fn under_lock(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools) -> Result<Report> {
     tools.progress("compacting").await;
     let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
     for (member, _) in cluster.survey().await? {
@@ -59,7 +51,7 @@ async fn under_lock(
     if failure.is_some() {
         return Ok(Report { results, failure });
     }
-    let disarmed = disarm(cluster, unit, &mut results).await;
+    let disarmed = disarm(cluster, &exclusive.unit, &mut results).await;
     Ok(Report::ended(results, disarmed))
 }
 

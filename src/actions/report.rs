@@ -10,6 +10,11 @@ use crate::host::files;
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;
 
+/// These results, each with the key `group.key`.
+pub(super) fn grouped(group: &str, all: impl IntoIterator<Item = (&'static str, String)>) -> Results {
+    all.into_iter().map(|(key, value)| (format!("{group}.{key}"), value)).collect()
+}
+
 #[derive(Debug)]
 pub struct Report {
     /// Shown whether it succeeded or failed.

@@ -18,7 +18,7 @@ use self::attached::{Attached, KUBERNETES, Origin};
 use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
-use super::report::{HOME, Report, Results, target};
+use super::report::{HOME, Report, Results, grouped, target};
 use crate::backups::progress::Progress;
 use crate::data::restoring::{swap, v2, v3};
 use crate::data::snapshot;
@@ -61,12 +61,8 @@ impl Default for Parameters {
 pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -> Result<Report> {
     let tools = call.tools;
     if parameters.check {
-        return check::run(
-            &world,
-            Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?,
-            tools,
-        )
-        .await;
+        let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
+        return check::run(&world, origin, tools).await;
     }
     let world = finish_interrupted(call, world).await?;
     if let Some(why) = restore_plan::why_not_here(&world) {
@@ -105,8 +101,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     };
     let exchanged = exchanged.await;
     let mut results = attached.results(&plan, built.admitted.as_deref());
-    let mut warnings: Vec<String> =
-        attached.warnings().into_iter().chain(attached.later_etcd(&world)).collect();
+    let mut warnings = attached.warnings(&world);
     results.extend(afterwards(&world, &attached, saved.as_deref()));
     // Otherwise the unit's status would count it as old data.
     drop(attached);
@@ -132,13 +127,7 @@ fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Resul
     let rejoin =
         (!others.is_empty()).then(|| format!("wait until {} have joined again; ", others.join(", ")));
     let next = format!("{}with Kubernetes, {KUBERNETES}", rejoin.unwrap_or_default());
-    let has_log = world
-        .host
-        .daemons
-        .backups
-        .as_ref()
-        .and_then(|it| it.settings.as_ref())
-        .is_some_and(|it| it.log_window_s > 0);
+    let has_log = super::backups::settings(&world.host).is_some_and(|it| it.log_window_s > 0);
     let old_data =
         "attach the file snap/db of the old data as the snapshot, and run restore skip-hash-check=true";
     let undo = match (world.own_status().filter(|_| has_log), saved) {
@@ -151,7 +140,7 @@ fn afterwards(world: &World, attached: &Attached, saved: Option<&Path>) -> Resul
     };
     let lost = [("gave-up", attached.given_up()), ("undo", undo)];
     let all = lost.into_iter().filter(|_| world.host.disk.data == Data::Present).chain([("next", next)]);
-    all.map(|(key, value)| (format!("restore.{key}"), value)).collect()
+    grouped("restore", all)
 }
 
 /// Finishes or undoes an earlier restore or recovery. If that has put other data into service, Juju only

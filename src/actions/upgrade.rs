@@ -35,7 +35,7 @@ pub(crate) struct Parameters {
 
 pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) -> Result<Report> {
     let (only_look, tools) = (parameters.check, call.tools);
-    let snap = world.host.software.snap.known().and_then(Option::as_ref);
+    let snap = world.host.installed_snap();
     let attached = snap.filter(|snap| snap.is_from_file() && world.host.software.releases.current.is_none());
     let Request { text, version, mut results } = match attached {
         Some(installed) => to_attached(world, installed, tools).await?,

@@ -27,10 +27,13 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
     let mut older = older_answer(&all, facts.request.as_ref(), now_s);
     let clients = std::mem::take(&mut older.clients);
     let created = older.clone();
+    let checked = |answer| answered(answer, facts.request.as_ref(), now_s);
     let answer = match (kind, &related.signed) {
-        (CertificateAuthority::Internal, _) => Ok(internal_answer(facts, host, now_s)),
-        (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => Err(why.clone()),
-        (CertificateAuthority::Relation, signed) => Ok(related_answer(signed, older, facts, host, now_s)),
+        (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
+        (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => AuthorityReply::Refused(why.clone()),
+        (CertificateAuthority::Relation, signed) => {
+            checked(related_answer(signed, older, facts, host, now_s))
+        }
     };
     Authority {
         kind,
@@ -39,10 +42,7 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
         has_units: related.answers.len() > 1,
         created,
         published: related.published.clone(),
-        answer: match answer {
-            Ok(answer) => answered(answer, facts.request.as_ref(), now_s),
-            Err(why) => AuthorityReply::Refused(why),
-        },
+        answer,
         signed: related.signed.clone(),
         refusals: related.refusals.clone(),
         clients,

@@ -9,7 +9,7 @@ use crate::world::{Etcd, Host, OwnServer, Reading, TrackedChannel, is_followed};
 
 pub(super) async fn tracked(facts: &Facts, host: &Host, etcd: &Etcd) -> TrackedChannel {
     let votes = matches!(&etcd.own_server, OwnServer::Answering(status) if !status.learner);
-    let from_store = matches!(&host.software.snap, Reading::Known(Some(snap)) if !snap.is_from_file())
+    let from_store = host.installed_snap().is_some_and(|snap| !snap.is_from_file())
         && host.software.releases.current.is_none();
     let (true, true, Ok(options)) = (votes, from_store, &facts.juju.options) else {
         return TrackedChannel::NotAsked;
@@ -27,7 +27,7 @@ pub(super) async fn tracked(facts: &Facts, host: &Host, etcd: &Etcd) -> TrackedC
     let has =
         |snap: &Installed| matches!(&offer, Some(Reading::Known(offer)) if offer.revision == snap.revision);
     // The store has gone back to the installed revision.
-    let is_over = !is_another && matches!(&host.software.snap, Reading::Known(Some(snap)) if has(snap));
+    let is_over = !is_another && host.installed_snap().is_some_and(has);
     if is_over { TrackedChannel::Wanted } else { TrackedChannel::Another { offer } }
 }
 

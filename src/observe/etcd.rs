@@ -43,13 +43,8 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     };
     let (own_server, own) = knock(host, servers, &credentials).await;
     let (membership, asked, permission) = membership(&own_server, own, servers, &credentials, doubt).await;
-    let members = match &membership {
-        Membership::Confirmed(members) => members.as_slice(),
-        Membership::Unconfirmed { last_known, .. } => last_known.as_slice(),
-        Membership::NobodyToAsk => &[],
-    };
     let cluster = counting(servers, &own_server);
-    let answers = answers(members, cluster, &own_server, &credentials);
+    let answers = answers(membership.last_known(), cluster, &own_server, &credentials);
     let ((health, statuses), alarms) = tokio::join!(answers, alarms(asked));
     Etcd {
         own_server,
@@ -223,20 +218,19 @@ async fn answers(
     credentials: &etcd::Credentials,
 ) -> (BTreeMap<MemberId, Health>, BTreeMap<MemberId, MemberStatus>) {
     let answer = |status: &MemberStatus| (judge(status), Some(status.clone()));
+    let unhealthy = |why: &str| (Health::Unhealthy(why.to_owned()), None);
     let own = own_server.status().map(|status| (status.member, answer(status)));
     let others = members.iter().filter(|member| own.as_ref().is_none_or(|(id, _)| *id != member.id));
     let asked = others.map(|member| async move {
         let health = match member.client_urls.first() {
-            None => (Health::Unhealthy("has not started".to_owned()), None),
+            None => unhealthy("has not started"),
             Some(url) => match ask_status(url, credentials).await {
                 Ok((status, _)) => match stranger(&status, member, cluster) {
-                    Some(who) => (Health::Unhealthy(format!("unreachable, {who} answers there")), None),
+                    Some(who) => unhealthy(&format!("unreachable, {who} answers there")),
                     None => answer(&status),
                 },
-                Err(etcd::Error::Denied) => {
-                    (Health::Unhealthy("does not report its status".to_owned()), None)
-                }
-                Err(_) => (Health::Unhealthy("unreachable".to_owned()), None),
+                Err(etcd::Error::Denied) => unhealthy("does not report its status"),
+                Err(_) => unhealthy("unreachable"),
             },
         };
         (member.id, health)

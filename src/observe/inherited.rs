@@ -78,9 +78,8 @@ fn find(root: &Path, service: &str) -> Inherited {
 }
 
 fn text(path: &Path) -> Option<String> {
-    let bytes = files::read(path);
-    let bytes = bytes
-        .inspect_err(|error| tracing::debug!(path = %path.display(), error = %error, "cannot read a file"));
+    let bytes = files::read(path)
+        .inspect_err(|error| tracing::debug!(path = %path.display(), %error, "cannot read a file"));
     String::from_utf8(bytes.ok()??).ok()
 }
 

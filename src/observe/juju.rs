@@ -281,11 +281,9 @@ fn authority(related: &mut Vec<Related>, unread: &[Unread], unit: &UnitName) -> 
             ..AuthorityBags::default()
         });
     };
+    let application = if one.application.is_empty() { UNNAMED.to_owned() } else { one.application };
     AuthorityBags {
-        relation: Some((
-            one.relation,
-            if one.application.is_empty() { UNNAMED.to_owned() } else { one.application },
-        )),
+        relation: Some((one.relation, application)),
         published: one.published,
         answers: LegacyReply::read_all(unit, &one.said),
         refusals: one.said_by_application.known().map(Refusals::read).unwrap_or_default(),

@@ -77,17 +77,14 @@ fn is_given_up(state: &ServiceState) -> bool {
 
 /// A server that has just ended, or has not opened its data yet, has no place.
 fn runs_in(pid: u32) -> Option<Place> {
-    let open = host::open_files(pid);
-    let open = open.inspect_err(
-        |error| tracing::debug!(pid, error = %error, "cannot list the files that the server has open"),
-    );
+    let open = host::open_files(pid)
+        .inspect_err(|error| tracing::debug!(pid, %error, "cannot list the files that the server has open"));
     place::of_open_files(&open.ok()?)
 }
 
 /// A large database takes time to read; that of a server that has not started yet is small.
 pub(super) fn reading_s(place: &Place) -> u64 {
-    let database = place.database();
-    let bytes = std::fs::metadata(database).map_or(0, |meta| meta.len());
+    let bytes = std::fs::metadata(place.database()).map_or(0, |meta| meta.len());
     etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX)).as_secs()
 }
 

@@ -69,10 +69,7 @@ async fn attached(application: &str, tools: &Tools) -> Option<Installed> {
 /// A store that does not answer is asked again the next day.
 async fn offer(channel: Option<&str>) -> Option<Installed> {
     let channel: Channel = channel?.parse().ok()?;
-    match tokio::time::timeout(PATIENCE, observe::offer(&channel)).await {
-        Ok(Some(Reading::Known(offer))) => {
-            Some(Installed { revision: offer.revision, version: offer.version })
-        }
-        _ => None,
-    }
+    let answer = tokio::time::timeout(PATIENCE, observe::offer(&channel)).await;
+    let Ok(Some(Reading::Known(offer))) = answer else { return None };
+    Some(Installed { revision: offer.revision, version: offer.version })
 }

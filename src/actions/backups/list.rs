@@ -39,13 +39,11 @@ pub(in crate::actions) async fn run(host: &Host) -> Result<Report> {
         lines.truncate(LINES_MAX);
         lines.push("… and more".to_owned());
     }
+    let output = if lines.is_empty() { "there are no backups".to_owned() } else { lines.join("\n") };
     Ok(Report::of(Results::from([
         ("store".to_owned(), settings.location.to_string()),
         ("source".to_owned(), settings.source.clone()),
-        (
-            "output".to_owned(),
-            if lines.is_empty() { "there are no backups".to_owned() } else { lines.join("\n") },
-        ),
+        ("output".to_owned(), output),
     ])))
 }
 

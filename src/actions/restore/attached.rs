@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Error, Result, bail, ensure};
 
 use super::super::alarms::in_words;
-use super::super::report::Results;
+use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
 use crate::data::restoring::archive::{self, Content, Database};
 use crate::data::restoring::{swap, versions};
@@ -103,7 +103,7 @@ impl Attached {
     }
 
     /// Which later etcd it comes from, if it does.
-    pub fn later_etcd(&self, world: &World) -> Option<String> {
+    fn later_etcd(&self, world: &World) -> Option<String> {
         let (own, installed) = (self.contents.version?, world.installed_minor()?);
         (own > installed)
             .then(|| format!("the data comes from etcd {own}, which is later than the installed {installed}"))
@@ -142,7 +142,7 @@ impl Attached {
     }
 
     /// What the operator should know before relying on its data.
-    pub fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self, world: &World) -> Vec<String> {
         let v2 = "only the v2 keys, and the v3 keys that the backup contains, are restored";
         let users = "the snapshot has users and roles on: the charm's own follow this application's client_access and client_prefixes, so with client_access=full nobody stays confined; an operator's stay as they are";
         let keys = "the backup was encrypted, so this application's own are encrypted to the same key: set backup_recipients to other keys, or to none";
@@ -152,7 +152,7 @@ impl Attached {
             (!self.recipients().is_empty(), keys),
         ];
         let own = all.into_iter().filter_map(|(holds, warning)| holds.then_some(warning));
-        own.chain(self.content.warning()).map(str::to_owned).collect()
+        own.chain(self.content.warning()).map(str::to_owned).chain(self.later_etcd(world)).collect()
     }
 
     /// The results once it is restored; `admitted`: the user that was given the role `root` for the charm.
@@ -167,7 +167,7 @@ impl Attached {
             ("admitted", admitted.map(str::to_owned)),
         ];
         let all = all.into_iter().filter_map(|(key, value)| Some((key, value?))).chain(self.facts());
-        all.map(|(key, value)| (format!("restore.{key}"), value)).collect()
+        grouped("restore", all)
     }
 }
 

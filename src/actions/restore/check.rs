@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::super::alarms::in_words;
-use super::super::report::{Report, Results};
+use super::super::report::{Report, grouped};
 use super::attached::{Attached, KUBERNETES, Origin};
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
@@ -42,15 +42,13 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
             ("alarms", in_words(&contents.alarms)),
         ]);
     }
-    let mut results: Results =
-        said.into_iter().map(|(key, value)| (format!("snapshot.{key}"), value)).collect();
+    let mut results = grouped("snapshot", said);
     if let Ok(plan) = &plan {
         results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
         results.extend(
             (world.host.disk.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())),
         );
-        let warnings: Vec<String> =
-            attached.warnings().into_iter().chain(attached.later_etcd(world)).collect();
+        let warnings = attached.warnings(world);
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
     }
     Ok(Report::ended(results, plan.map(drop)))
