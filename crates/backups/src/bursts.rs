@@ -188,10 +188,9 @@ impl Bursts {
         let mut news = BTreeMap::new();
         let is_meant = |key: &[u8]| self.selection.has(key) && !key.starts_with(OWN_KEYS.as_bytes());
         for change in revision.changes.iter().filter(|change| is_meant(&change.key)) {
-            let place = if self.selection == Selection::All {
-                Selection::around(&change.key)
-            } else {
-                self.selection.clone()
+            let place = match &self.selection {
+                Selection::All => Selection::around(&change.key),
+                selection => selection.clone(),
             };
             if news.len() < OPEN_MAX || news.contains_key(&place) {
                 news.entry(place.clone()).or_insert_with(|| Burst::new(place, at)).count(change);

@@ -118,26 +118,19 @@ fn held_at(
     let whole = |segment: Segment| vec![Stretch { first: segment.first, last: segment.last }];
     let log: Vec<Stretch> =
         history.segments().flat_map(|it| read.get(&it).cloned().unwrap_or_else(|| whole(it))).collect();
-    let founded = history.parts[0]
-        .0
-        .origin
-        .filter(|origin| origin.link != Link::Continues)
-        .map(|origin| origin.point());
+    let origin = history.parts[0].0.origin;
+    let founded = origin.filter(|origin| origin.link != Link::Continues).map(|origin| origin.point());
     let fulls = history.fulls.iter().map(|full| full.id);
     let points: Vec<Point> = log.iter().map(|stretch| stretch.last).chain(fulls).chain(founded).collect();
+    let time = times::text(at_ms);
     let timely = points.iter().filter(|point| point.at_ms <= at_ms);
     let Some(&known) = timely.max_by_key(|point| (point.revision, std::cmp::Reverse(point.at_ms))) else {
         let may_have_begun = log.iter().any(|stretch| (1..=at_ms).contains(&stretch.first.at_ms));
-        let why = || {
-            format!(
-                "the timeline {} may have begun by {}: give revision= instead; {SEE}",
-                history.id(),
-                times::text(at_ms)
-            )
-        };
+        let id = history.id();
+        let why = || format!("the timeline {id} may have begun by {time}: give revision= instead; {SEE}");
         return may_have_begun.then(|| Err(Refusal::Unknown(why())));
     };
-    let (time, revision) = (times::text(at_ms), known.revision);
+    let revision = known.revision;
 
     let has =
         |stretch: &Stretch, revision| (stretch.first.revision..=stretch.last.revision).contains(&revision);

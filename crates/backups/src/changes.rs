@@ -48,11 +48,9 @@ pub fn find(
     let end = spans.last().map(|span| span.to).zip(present.filter(|_| place == 0));
     if let Some((Point { revision, at_ms }, present)) = end.filter(|(end, present)| end.revision < *present) {
         let at = times::text(at_ms);
-        lacks(
-            at_ms,
-            u64::MAX,
-            format!("The log ends with revision {revision} at {at}, and the cluster is at {present}."),
-        );
+        let words =
+            format!("The log ends with revision {revision} at {at}, and the cluster is at {present}.");
+        lacks(at_ms, u64::MAX, words);
     }
     gaps.drain(..gaps.len().saturating_sub(HOLES_MAX));
     if segments.is_empty() && is_unknown {

@@ -25,10 +25,8 @@ pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> V
     let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
     for history in histories.iter().filter(has_log) {
         let (id, first) = (history.id(), history.parts[0].0.id);
-        families
-            .entry((id.era, id.cluster, first))
-            .or_default()
-            .extend(history.spans().into_iter().map(|it| (it, id)));
+        let family = families.entry((id.era, id.cluster, first)).or_default();
+        family.extend(history.spans().into_iter().map(|it| (it, id)));
     }
     let (mut flaws, mut ends) = (Vec::new(), BTreeMap::new());
     for ((era, cluster, _), mut spans) in families {
@@ -48,23 +46,19 @@ pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> V
     }
     for drills in histories.iter().map(History::drills) {
         let last_ones = drills.chunk_by(|one, next| one.backup == next.backup).filter_map(<[_]>::last);
-        flaws.extend(last_ones.filter(|drill| !drill.has_passed && drill.at_ms > start_ms).map(|drill| {
-            Flaw {
-                after: drill.backup.revision,
-                until: drill.backup.revision,
-                words: format!("the drill of the backup {} has failed", drill.backup),
-            }
-        }));
+        for drill in last_ones.filter(|drill| !drill.has_passed && drill.at_ms > start_ms) {
+            let words = format!("the drill of the backup {} has failed", drill.backup);
+            flaws.push(Flaw { after: drill.backup.revision, until: drill.backup.revision, words });
+        }
     }
     let (fulls, place) = (histories.iter().flat_map(History::whole_fulls), |it: &Full| (it.timeline, it.id));
     let earliest = fulls
         .min()
         .filter(|it| first.is_some_and(|first| place(&first) < place(it)) && it.id.at_ms > start_ms);
-    flaws.extend(earliest.map(|full| full.id.revision).map(|until| Flaw {
-        after: until - 1,
-        until,
-        words: format!("the store has lost what came before revision {until}"),
-    }));
+    if let Some(until) = earliest.map(|full| full.id.revision) {
+        let words = format!("the store has lost what came before revision {until}");
+        flaws.push(Flaw { after: until - 1, until, words });
+    }
     flaws.sort_by_key(|flaw| flaw.after);
     flaws.dedup();
     flaws

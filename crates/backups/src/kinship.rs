@@ -71,14 +71,10 @@ pub(crate) fn home_without_log(source: &Source, memory: &Memory, settings: &Sett
             && it.highest() <= full.revision
     };
     newest.filter(fits).and_then(|newest| newest.origin).unwrap_or_else(|| {
-        let number = source.timelines.iter().map(|timeline| timeline.id.number).fold(memory.number, u32::max);
+        let highest = source.timelines.iter().map(|it| it.id.number).fold(memory.number, u32::max);
+        let number = highest.saturating_add(1);
         Origin {
-            timeline: TimelineId {
-                era,
-                number: number.saturating_add(1),
-                cluster: settings.cluster,
-                writer: 0,
-            },
+            timeline: TimelineId { era, number, cluster: settings.cluster, writer: 0 },
             tip: Tip { revision: full.revision, fingerprint: 0 },
             at_ms: full.at_ms,
             parent: newest.map(|newest| newest.id),

@@ -48,12 +48,8 @@ impl Lag {
         // A lower revision than before: the cluster was set back.
         self.sightings.retain(|sighting| sighting.revision <= revision);
         let same = self.sightings.pop_if(|last| last.revision == revision);
-        self.sightings.push(Sighting {
-            revision,
-            since_s: same.map_or(until_s, |it| it.since_s),
-            until_s,
-            until_ms,
-        });
+        let since_s = same.map_or(until_s, |it| it.since_s);
+        self.sightings.push(Sighting { revision, since_s, until_s, until_ms });
         if self.sightings.len() > SIGHTINGS_MAX {
             let recent = self.sightings.split_off(SIGHTINGS_MAX / 2);
             let merged = |pair: &[Sighting]| Sighting { since_s: pair[0].since_s, ..pair[pair.len() - 1] };

@@ -20,12 +20,10 @@ pub fn backup(full: &Full, has_encrypted: bool) -> String {
 pub fn spans(history: &History<'_>) -> Vec<String> {
     let hole = |after: Point, to: i64, until_ms: u64| {
         let (since, until) = (times::text(after.at_ms), times::text(until_ms.max(after.at_ms)));
+        let first = after.revision + 1;
         match after.revision < to {
-            true => format!("    hole       revisions {} to {to}, {since} to {until}", after.revision + 1),
-            false => format!(
-                "    hole       only in the log, at revision {}, {since} to {until}",
-                after.revision + 1
-            ),
+            true => format!("    hole       revisions {first} to {to}, {since} to {until}"),
+            false => format!("    hole       only in the log, at revision {first}, {since} to {until}"),
         }
     };
     let (mut lines, mut end) = (Vec::new(), None);
@@ -38,11 +36,9 @@ pub fn spans(history: &History<'_>) -> Vec<String> {
         ));
     }
     let last = history.timeline.segments.iter().map(|segment| segment.last).max();
-    lines.extend(
-        end.zip(last)
-            .filter(|(end, last)| end.revision < last.revision)
-            .map(|(end, last)| hole(end, last.revision, last.at_ms)),
-    );
+    if let Some((end, last)) = end.zip(last).filter(|(end, last)| end.revision < last.revision) {
+        lines.push(hole(end, last.revision, last.at_ms));
+    }
     lines
 }
 

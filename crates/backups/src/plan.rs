@@ -74,14 +74,12 @@ pub(crate) fn of_revision(
     revision: i64,
     base: Option<Point>,
 ) -> Result<Plan, String> {
-    histories.iter().find_map(|history| to_revision(history, revision, base).ok()).map(Ok).unwrap_or_else(
-        || {
-            let before =
-                |it: &&History<'_>| it.fulls.iter().map(|full| full.id.revision).rfind(|it| *it <= revision);
-            let closest = histories.iter().rev().max_by_key(before).ok_or_else(|| too_early(revision))?;
-            to_revision(closest, revision, base)
-        },
-    )
+    if let Some(plan) = histories.iter().find_map(|history| to_revision(history, revision, base).ok()) {
+        return Ok(plan);
+    }
+    let before = |it: &&History<'_>| it.fulls.iter().map(|full| full.id.revision).rfind(|it| *it <= revision);
+    let closest = histories.iter().rev().max_by_key(before).ok_or_else(|| too_early(revision))?;
+    to_revision(closest, revision, base)
 }
 
 /// The newest history with a full backup.

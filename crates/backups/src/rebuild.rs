@@ -81,26 +81,24 @@ impl Rebuild<'_> {
         let mut reached = plan.full.id;
         let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
         let first = parts(plan, |first, _| survey.needs(first));
-        self.reader()
-            .read(&plan.source, &first, "reading the log", |revisions| {
-                for revision in &revisions {
-                    note(revision);
-                    survey.add(revision);
-                }
-                Ok(())
-            })
-            .await?;
+        let take = |revisions: Vec<Revision>| {
+            for revision in &revisions {
+                note(revision);
+                survey.add(revision);
+            }
+            Ok(())
+        };
+        self.reader().read(&plan.source, &first, "reading the log", take).await?;
 
         self.progress.say("writing the keys of the full backup");
         room::check(self.scratch_dir, bytes)?;
         let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
         let second = parts(plan, |first, last| rebuilt.needs(first, last));
-        self.reader()
-            .read(&plan.source, &second, "writing the keys of the log", |revisions| {
-                room::check(self.scratch_dir, STEP)?;
-                revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
-            })
-            .await?;
+        let take = |revisions: Vec<Revision>| {
+            room::check(self.scratch_dir, STEP)?;
+            revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+        };
+        self.reader().read(&plan.source, &second, "writing the keys of the log", take).await?;
         spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
 
         plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.reader().path(segment)))?;
@@ -161,10 +159,8 @@ impl Rebuild<'_> {
 }
 
 fn is_disk_full(error: &Error) -> bool {
-    error
-        .chain()
-        .filter_map(|cause| cause.downcast_ref::<io::Error>())
-        .any(|it| it.kind() == io::ErrorKind::StorageFull)
+    let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
+    error.chain().any(|cause| cause.downcast_ref().is_some_and(is_full))
 }
 
 /// A reader that also writes what it reads into a file.

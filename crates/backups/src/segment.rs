@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, Read as _};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
 
 use super::names::{Point, Segment, TimelineId};
@@ -77,8 +77,7 @@ pub fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<
         ensure!(changes <= CHANGES_MAX, "it has more than {CHANGES_MAX} changes");
         let revision = Revision::decode_length_delimited(&mut rest).ok();
         let revision = revision.filter(|revision| revision.number == number && !revision.changes.is_empty());
-        ensure!(revision.is_some(), "it lacks revision {number}");
-        revisions.extend(revision);
+        revisions.push(revision.with_context(|| format!("it lacks revision {number}"))?);
     }
     ensure!(rest.is_empty(), "it has more than its name says");
     Ok(revisions)

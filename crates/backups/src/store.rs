@@ -309,7 +309,7 @@ impl Store {
             Ok(Err(error)) => anyhow::Error::new(error).root_cause().to_string(),
             Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
         };
-        let words = self.way.as_ref().map_or_else(|| cause.clone(), |way| way.explain(&cause));
+        let words = self.way.as_ref().map(|way| way.explain(&cause)).unwrap_or(cause);
         Err(anyhow::Error::msg(words.chars().filter(|c| !c.is_control()).take(300).collect::<String>()))
     }
 }

@@ -68,20 +68,15 @@ impl View {
                 flaws::since(&histories, memory.first_landmark(), now_ms.saturating_sub(window_s * 1000))
             }
         };
+        let is_plain = |full: &&Full| !full.is_encrypted && !settings.recipients.is_empty();
+        let taken_ms = source.fulls().map(|full| full.id.at_ms).filter(|it| *it <= now_ms).max();
         let mut view = View {
             members: source.members.clone(),
             is_lost: source.is_lost,
             accepted: source.accepted.len(),
-            flaws: flaws
-                .into_iter()
-                .map(|flaw| (flaw.clone(), source.accepted.contains(&flaw.after)))
-                .collect(),
-            plain: source
-                .fulls()
-                .filter(|full| !full.is_encrypted && !settings.recipients.is_empty())
-                .count(),
-            taken_s: source.fulls().map(|full| full.id.at_ms).filter(|it| *it <= now_ms).max().unwrap_or(0)
-                / 1000,
+            flaws: flaws.iter().map(|flaw| (flaw.clone(), source.accepted.contains(&flaw.after))).collect(),
+            plain: source.fulls().filter(is_plain).count(),
+            taken_s: taken_ms.unwrap_or(0) / 1000,
             ..View::default()
         };
         let Some(newest) = histories.first() else { return view };

@@ -218,10 +218,8 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
         let entry = entry?;
         let name = entry.path()?.display().to_string();
         let total = entry.size();
-        found.insert(
-            name,
-            digest::of_all(&SHA256, entry, |done| progress.bytes("checking the snapshot", done, total))?,
-        );
+        let tell = |done| progress.bytes("checking the snapshot", done, total);
+        found.insert(name, digest::of_all(&SHA256, entry, tell)?);
     }
     // The end of the gzip stream, with its checksum, comes after what tar reads.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;

@@ -126,11 +126,8 @@ impl Duty {
             && mine.is_published
             && (own.era < Some(era) || is_outranked && self.has_turn())
         {
-            self.found_timeline(
-                self.memory.position.map_or(mine.origin.tip, |(_, tip)| tip),
-                Some(own),
-                writer,
-            );
+            let tip = self.memory.position.map_or(mine.origin.tip, |(_, tip)| tip);
+            self.found_timeline(tip, Some(own), writer);
             self.publish();
         } else if self.has_turn() {
             self.publish();

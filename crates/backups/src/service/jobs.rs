@@ -15,7 +15,7 @@ use crate::names::MEMBER;
 use crate::progress::Progress;
 use crate::read_back::{self, Object};
 use crate::rebuild::Rebuild;
-use crate::retention::{self, Expired};
+use crate::retention;
 
 /// The pause after a job's first failure. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
@@ -96,11 +96,8 @@ async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
         shared.duty().took_full();
     } else {
         let (programs, version) = (&*(shared.places.programs)(), &client.status().await?.version);
-        let drilled = drill::run(
-            &Rebuild { store, keys: &shared.keys()?, programs, version, scratch_dir, progress },
-            taker,
-        )
-        .await?;
+        let rebuild = Rebuild { store, keys: &shared.keys()?, programs, version, scratch_dir, progress };
+        let drilled = drill::run(&rebuild, taker).await?;
         match drilled.failure {
             Some(error) => tracing::error!("the drill has failed: {error:#}"),
             None => tracing::info!("the drill has passed at revision {}", drilled.revision),
@@ -115,7 +112,7 @@ async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
     let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
     let Some(policy) = shared.duty().policy(&source) else { return Ok(()) };
     let mut has_deleted = false;
-    for object in retention::expired(&source, policy).flat_map(|expired| Expired::objects(&expired)) {
+    for object in retention::expired(&source, policy).flat_map(|expired| expired.objects()) {
         store.delete(&source.path(&object)).await?;
         has_deleted = true;
     }

@@ -16,7 +16,10 @@ use crate::etcd::{Client, ClusterId};
 /// database. Also returns the cluster that it belongs to: up to 3.4 etcd's tool creates a new identity, from
 /// 3.5 on it keeps the backup's.
 pub async fn rebuild(member: &Member<'_>, backup: &Path, data: &Path) -> Result<(ClusterId, Built)> {
-    copy(member, backup, data).await?;
+    let has_v3 = crate::host::record::exists(backup.join("member/snap/db"))?;
+    let copy = etcdctl_backup(&member.programs.join("etcdctl"), backup, data);
+    let copy = copy.args(has_v3.then_some("--with-v3")).timeout(member.patience);
+    copy.output().await.context("etcd's own tool rejected the backup of v2 keys; nothing was changed")?;
     let settle = async |client: &Client| {
         let status = client.status().await?;
         client.update_peer_urls(status.member, &[member.peer_url.to_owned()]).await?;
@@ -28,13 +31,4 @@ pub async fn rebuild(member: &Member<'_>, backup: &Path, data: &Path) -> Result<
     let settled = settled.context("cannot use the backup of v2 keys; nothing was changed")?;
     private::raise_revision(data, member.revision)?;
     Ok(settled)
-}
-
-async fn copy(member: &Member<'_>, backup: &Path, data: &Path) -> Result<()> {
-    let database = backup.join("member/snap/db");
-    let has_v3 = crate::host::record::exists(&database)?;
-    let run = etcdctl_backup(&member.programs.join("etcdctl"), backup, data);
-    let run = run.args(has_v3.then_some("--with-v3")).timeout(member.patience);
-    let done = run.output().await.map(drop);
-    done.context("etcd's own tool rejected the backup of v2 keys; nothing was changed")
 }

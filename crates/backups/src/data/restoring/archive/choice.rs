@@ -26,9 +26,8 @@ pub(super) enum Backup<'a> {
 impl Backup<'_> {
     fn place(&self) -> &Place {
         match self {
-            Backup::Database(Candidate { place, .. }, _) | Backup::V2Store(Directory { place, .. }, _) => {
-                place
-            }
+            Backup::Database(candidate, _) => &candidate.place,
+            Backup::V2Store(directory, _) => &directory.place,
         }
     }
 }
