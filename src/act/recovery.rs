@@ -12,11 +12,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::files::write_settings;
 use super::first_answer::first_answer;
+use crate::data::restoring::swap;
 use crate::data::restoring::swap::{start, stop};
 use crate::data::{recovering, snapshot};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::record::exists;
-use crate::host::{self, directory, disk, files};
+use crate::host::{self, directory, disk};
 use crate::juju::Tools;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::servers::own_endpoints;
@@ -210,21 +211,14 @@ fn check_copy(recovery: &Recovery) -> Result<()> {
 /// Moves the previous data back into place. Returns where the failed attempt is kept, if there was one. Can
 /// be repeated after any crash.
 fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
-    let (is_kept, is_there) = (exists(kept)?, exists(member)?);
-    if !is_kept {
-        ensure!(is_there, "neither {} nor {} exists", kept.display(), member.display());
-        return Ok(None);
-    }
-    let attempt = is_there.then(|| files::move_aside(member, "recovery-failed")).transpose();
-    let attempt = attempt.context("cannot set the data of the failed attempt aside")?;
-    files::publish(kept, member).with_context(|| format!("cannot move {} back", kept.display()))?;
-    Ok(attempt)
+    swap::put_back(kept, member, "recovery-failed", false)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
+    use crate::host::files;
     use crate::world::ConfigFile;
 
     #[test]

@@ -33,13 +33,11 @@ pub(super) async fn look() -> Result<Host> {
     let service::Found { service, lifetime, runs_in, damage, is_removed } =
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
-    let port_trust = access::port_trust(private(StateFile::PortTrust)?.unwrap_or_default());
-    let credentials = credentials(port_trust.record.shared.clone())?;
-    let certificates = credentials.as_ref().and_then(certificates::installed);
+    let tls = tls()?;
     let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
-    let trusted = certificates.as_ref().map(|own| &own.trusted);
+    let trusted = tls.certificates.as_ref().map(|own| &own.trusted);
     let inherited = inherited::look(owner.as_ref().map(|owner| owner.unit.as_str()), trusted);
-    let identity = place::identity(&place);
+    let member = member(&place)?;
     let mut host = Host {
         software: Software {
             snap,
@@ -64,17 +62,7 @@ pub(super) async fn look() -> Result<Host> {
             damage,
             is_removed,
         },
-        tls: Tls {
-            credentials,
-            certificates,
-            port_trust,
-            request: private(StateFile::OwnRequest)?,
-            draft: private(StateFile::Draft)?,
-            trusted: host::TrustStore::of_host()
-                .current(paths::TRUSTED_AS)
-                .context("cannot read the host's trust store")?,
-            shell_profile: text(host::SHELL_PROFILE)?,
-        },
+        tls,
         disk: Disk {
             data: match place.directory() {
                 DataPlace::Storage => storage::data(&volume),
@@ -89,16 +77,7 @@ pub(super) async fn look() -> Result<Host> {
             root_data,
             volume,
         },
-        member: OwnMember {
-            identity,
-            roster: Reading::Unknown("it was not read".to_owned()),
-            log_end: Reading::Unknown("it was not read".to_owned()),
-            old_records: Reading::Unknown("it was not read".to_owned()),
-            healed: Healed::read()?,
-            dispensable: StateFile::Dispensable.record()?,
-            restore: Journal::read()?,
-            recovery: Recovery::read()?,
-        },
+        member,
         daemons: Daemons {
             backups: daemons::backups().await?,
             waiting_log_s: daemons::waiting_log_s(),
@@ -112,6 +91,35 @@ pub(super) async fn look() -> Result<Host> {
         host.disk.data = Data::Unreadable(format!("etcd.conf.yml has lost {key}"));
     }
     Ok(host)
+}
+
+fn tls() -> Result<Tls> {
+    let port_trust = access::port_trust(private(StateFile::PortTrust)?.unwrap_or_default());
+    let credentials = credentials(port_trust.record.shared.clone())?;
+    let trusted = host::TrustStore::of_host().current(paths::TRUSTED_AS);
+    Ok(Tls {
+        certificates: credentials.as_ref().and_then(certificates::installed),
+        credentials,
+        port_trust,
+        request: private(StateFile::OwnRequest)?,
+        draft: private(StateFile::Draft)?,
+        trusted: trusted.context("cannot read the host's trust store")?,
+        shell_profile: text(host::SHELL_PROFILE)?,
+    })
+}
+
+/// What takes long to read is filled in later, if a rule needs it.
+fn member(place: &Place) -> Result<OwnMember> {
+    Ok(OwnMember {
+        identity: place::identity(place),
+        roster: Reading::Unknown("it was not read".to_owned()),
+        log_end: Reading::Unknown("it was not read".to_owned()),
+        old_records: Reading::Unknown("it was not read".to_owned()),
+        healed: Healed::read()?,
+        dispensable: StateFile::Dispensable.record()?,
+        restore: Journal::read()?,
+        recovery: Recovery::read()?,
+    })
 }
 
 fn releases() -> Result<Releases> {

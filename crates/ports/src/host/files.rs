@@ -233,7 +233,7 @@ fn owner(name: &str, passwd: &str) -> Option<(u32, u32)> {
 }
 
 /// A missing file is an answer; anything else is an error.
-pub(super) fn absent_is_none<T>(result: Result<T>) -> Result<Option<T>> {
+pub fn absent_is_none<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::Service;
-use super::files::{self, Written};
+use super::files;
 use crate::process::Run;
 
 /// How much at either end of a device must be zero: every signature, and the header of every known file

@@ -323,12 +323,8 @@ fn told_to_move(number: u32) -> World {
 fn units_upgrade_in_order_and_the_first_saves_a_snapshot() {
     let step = |save_first| {
         let (channel, minor) = ("3.5/stable".parse().unwrap(), "3.5".parse().unwrap());
-        Next::Do(Step::UpgradeSnap {
-            channel,
-            target: Installation::Channel("3.5/stable".parse().unwrap()),
-            minor,
-            save_first,
-        })
+        let target = Installation::Channel("3.5/stable".parse().unwrap());
+        Next::Do(Step::UpgradeSnap { channel, target, minor, save_first })
     };
     assert_eq!(next(&told_to_move(0)), step(true));
     let mut w = told_to_move(1);

@@ -1,9 +1,16 @@
 //! This unit among the cluster's members.
 
-use super::{Health, World};
+use super::{Health, Peer, World};
 use crate::etcd::{ClusterId, Member, MemberId};
+use crate::juju::UnitName;
 
 impl World {
+    /// The units whose turn comes before this one's: those with a lower number that are not leaving.
+    pub fn staying_before(&self) -> impl Iterator<Item = (&UnitName, &Peer)> {
+        let staying = self.peers.units.iter().filter(|(unit, _)| !self.peers.leaving.contains(*unit));
+        staying.filter(|(unit, _)| unit.number() < self.unit.number())
+    }
+
     /// This unit's member. One that has not started has no name yet and is identified by its address, on any
     /// port, since the option may have changed after it was added. An address alone does not identify a
     /// started member: it may have changed hands.

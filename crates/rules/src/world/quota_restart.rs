@@ -24,11 +24,7 @@ pub fn why_not_without_lock(w: &World) -> Option<String> {
         let why = "the database is full: run the action maintain, or raise quota_backend_bytes";
         return Some(why.to_owned());
     }
-    let mut before = w
-        .peers
-        .units
-        .iter()
-        .filter(|(unit, _)| unit.number() < w.unit.number() && !w.peers.leaving.contains(*unit));
+    let mut before = w.staying_before();
     let (behind, _) = before.find(|(_, peer)| peer.may_be_member() && peer.record.quota != larger)?;
     Some(format!("the database is full: waiting until {behind} has its larger quota"))
 }

@@ -67,30 +67,32 @@ pub async fn go_back(journal: &Journal) -> Result<()> {
     if journal.from_nothing { Ok(()) } else { start().await }
 }
 
-/// Moves the previous data back into the member's place. Returns where the restored data is kept if it had
-/// been in place, since somebody may have written to it. If neither exists, their disk is missing.
+/// Moves the previous data back after a restore, and returns where the restored data is kept, if it was in place.
 fn undo(kept: &Path, from_nothing: bool) -> Result<Option<PathBuf>> {
-    let member = member(kept);
-    let (is_kept, is_there) = (is_there(kept)?, is_there(&member)?);
+    put_back(kept, &member(kept), "restored", from_nothing)
+}
+
+/// Moves the previous data from `kept` back to `member`, and can be repeated after any crash. Newer data is set aside
+/// under a name with this `label`, which is returned, since somebody may have written to it. If neither exists, their
+/// disk is missing, unless there was no previous data: `from_nothing`.
+pub fn put_back(kept: &Path, member: &Path, label: &str, from_nothing: bool) -> Result<Option<PathBuf>> {
+    let (is_kept, is_there) = (is_there(kept)?, is_there(member)?);
     if !is_kept && !from_nothing {
         ensure!(is_there, "neither {} nor {} exists", kept.display(), member.display());
         return Ok(None);
     }
-    let restored = is_there.then(|| files::move_aside(&member, "restored")).transpose();
-    let restored = restored.context("cannot set the restored data aside")?;
+    let newer = is_there.then(|| files::move_aside(member, label)).transpose();
+    let newer = newer.context("cannot set the newer data aside")?;
     if is_kept {
-        files::publish(kept, &member).with_context(|| format!("cannot move {} back", kept.display()))?;
+        files::publish(kept, member).with_context(|| format!("cannot move {} back", kept.display()))?;
     }
-    Ok(restored)
+    Ok(newer)
 }
 
 /// Does not follow links, since the target of a link is not what gets renamed.
 fn is_there(path: &Path) -> Result<bool> {
-    match std::fs::symlink_metadata(path) {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error).with_context(|| format!("cannot inspect {}", path.display())),
-    }
+    let found = files::absent_is_none(std::fs::symlink_metadata(path));
+    Ok(found.with_context(|| format!("cannot inspect {}", path.display()))?.is_some())
 }
 
 /// Stops the server for a swap. It stays enabled, so after a reboot it serves whatever data is in place.

@@ -175,12 +175,9 @@ fn needs(w: &World, access: &AccessList, identity: Option<&Identity>) -> Trust {
     if access.authorities.is_some() && !access.has_own_clients {
         all.insert(Anchor::ServerCaForClients);
     }
-    let people = access
-        .grants
-        .values()
-        .filter(|grant| grant.holder == Holder::Person)
-        .flat_map(|grant| grant.longest.values().chain(&grant.certificate))
-        .filter_map(|pem| Certificate::leaf(pem));
+    let people = access.grants.values().filter(|grant| grant.holder == Holder::Person);
+    let pems = people.flat_map(|grant| grant.longest.values().chain(&grant.certificate));
+    let people = pems.filter_map(|pem| Certificate::leaf(pem));
     let people = people.filter(|leaf| leaf.is_valid(tls::seconds(w.now_s)));
     let leaves: Vec<Certificate> = people.chain(own_member_certificate(w).cloned()).collect();
     let has_issued = |anchor: &&Anchor| leaves.iter().any(|leaf| anchor.has_issued(leaf));

@@ -217,10 +217,8 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let is_gone = |key: &String| !kept.contains(key) && !unknown.iter().any(|tag| key.starts_with(tag));
     let has_ended =
         |key: &&String| is_off || refused.contains(*key) || (is_gone(key) && knows_its_relations(w));
-    let all = access_list
-        .grants
-        .iter()
-        .filter(|(key, it)| it.holder == Holder::EtcdClient && successor(key).is_none());
+    let asked = access_list.grants.iter().filter(|(_, it)| it.holder == Holder::EtcdClient);
+    let all = asked.filter(|(key, _)| successor(key).is_none());
     let ended: Vec<String> = all.map(|(key, _)| key).filter(has_ended).cloned().collect();
     ended.iter().for_each(|key| access_list.end(key));
     count_changes(w, access_list);

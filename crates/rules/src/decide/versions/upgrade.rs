@@ -26,7 +26,7 @@ use crate::juju::UnitName;
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
 use crate::step::{Step, StepKind};
 use crate::world::versions::is_first_on;
-use crate::world::{Data, Host, Reading, TrackedChannel, World};
+use crate::world::{Data, Reading, TrackedChannel, World};
 
 /// Where the operator's channel leads.
 enum Way<'a> {

@@ -15,9 +15,7 @@ use crate::world::{Data, Reading, Source, V2Store, World};
 /// order of their numbers. Those without a member, and departing ones, have nothing to switch; one whose
 /// databag cannot be read may have.
 pub(crate) fn first_behind(w: &World, is_behind: impl Fn(Option<&Version>) -> bool) -> Option<&UnitName> {
-    let staying = w.peers.units.iter().filter(|(unit, _)| !w.peers.leaving.contains(*unit));
-    let mut before = staying.filter(|(unit, _)| unit.number() < w.unit.number());
-    let behind = before.find(|(_, peer)| {
+    let behind = w.staying_before().find(|(_, peer)| {
         let switches = member_of(w, peer).is_some() && is_behind(peer.record.version.as_ref());
         peer.unread.is_some() || switches
     });
