@@ -173,7 +173,7 @@ fn argument(text: &str) -> &str {
 /// The strings that a statement passes as arguments.
 fn words(text: &str, at: usize, begin: &str) -> Vec<String> {
     let statement = &text[at..];
-    let ends = [";", "\n}", "\n    }", "\n        }", "\n            }"];
+    let ends = [";", ".await", "\n}", "\n    }", "\n        }", "\n            }"];
     let end = ends.iter().filter_map(|end| statement.find(end)).min();
     let statement = &statement[..end.unwrap_or(statement.len())];
     let takes = [".arg(", ".args(", "let args = ", begin];
