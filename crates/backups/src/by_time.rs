@@ -85,7 +85,7 @@ pub fn plan(
     };
     // An answer does not count if a segment shows another state in between, as after a set-back.
     let is_overtaken = |Held { since, until_ms }: &Held| {
-        let is_between = |it: Segment| match it.first.revision > since.revision {
+        let is_between = |it: Segment| match it.last.revision > since.revision {
             true if it.last.at_ms > at_ms => it.first.at_ms < at_ms && it.last.at_ms + SLACK_MS < *until_ms,
             true => it.last.at_ms > since.at_ms,
             false => {

@@ -38,8 +38,11 @@ pub fn choose(
     living: Option<Living>,
     read: &Read,
 ) -> Result<(Plan, Option<String>), String> {
-    let newest = histories.first().and_then(|history| history.source.timelines.last()).map(|it| it.id);
-    let proved = newest.zip(living.filter(|living| living.is_proved).map(|living| living.revision));
+    let newest = histories.first().and_then(|history| history.source.timelines.last());
+    // The proof ends at the tip. It says nothing about a later full backup whose change log the store has lost.
+    let covered = newest.filter(|it| it.tip().is_some_and(|tip| it.highest() <= tip.revision));
+    let proved = covered.zip(living.filter(|it| it.is_proved)).map(|(it, living)| (it.id, living.revision));
+    let newest = newest.map(|it| it.id);
     // For format 1 the last state has always stood for all later times, if there is no cluster to ask.
     let last = histories
         .first()

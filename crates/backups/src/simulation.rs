@@ -42,3 +42,12 @@ fn the_backups_tell_the_truth_for_even_seeds() {
 fn the_backups_tell_the_truth_for_odd_seeds() {
     run_part(1);
 }
+
+/// Each needs a set-back at just the wrong moment, which the usual seeds do not have: in the first two the store has
+/// lost the change log, and in the third another unit has recorded the undone write in the middle of a segment.
+#[test]
+fn the_backups_tell_the_truth_after_rare_set_backs() {
+    for seed in [121_210_001_509, 121_210_003_705, 121_210_004_944] {
+        assert_eq!(run::run(seed, false), [], "BACKUP_SEED={seed}");
+    }
+}

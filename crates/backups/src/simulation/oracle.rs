@@ -275,7 +275,8 @@ impl Oracle {
             };
             self.demand(holds, lie, || {
                 let origin = &etcd.states[state];
-                format!("at {} {wish:?} gives revision {} of {}", stage.now_ms, origin.revision, origin.at_ms)
+                let (now_ms, revision, at_ms) = (stage.now_ms, origin.revision, origin.at_ms);
+                format!("at {now_ms} {wish:?} gives revision {revision} of {at_ms}, from\n{shelf}")
             });
         }
     }
