@@ -208,7 +208,7 @@ impl Snap {
     /// Whether snapd is changing it right now, whoever asked for it, even if they are gone.
     pub async fn is_changing(&self) -> Result<bool, SnapError> {
         match self.output(self.command(["changes", &self.name])).await {
-            // snapd forgets a change a day after its end, and fails if there is nothing to list.
+            // snapd forgets a change a day after its end, and old versions fail if there is nothing to list.
             Err(SnapError::Other(message)) if message.contains("no changes found") => Ok(false),
             table => Ok(is_changing(&table?)),
         }

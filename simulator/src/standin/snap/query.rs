@@ -134,7 +134,8 @@ pub fn changes(store: &Store, arguments: &Arguments) -> Done {
         rows.push([change.id.to_string(), change.status, time.clone(), time, change.summary]);
     }
     if rows.len() == 1 {
-        return Err(error("no changes found"));
+        output::error_line("no changes found");
+        return Ok(());
     }
     table(&rows);
     Ok(())
