@@ -61,7 +61,10 @@ fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
 
 /// A serving member moves its data to the machine's own disk.
 fn move_home(w: &World) -> Option<Next> {
-    if w.attempts.failed(StepKind::MoveData).is_some() {
+    let is_removed = w.members().is_some_and(|members| w.own_entry(members).is_none());
+    let is_down = matches!(w.etcd.own_server, OwnServer::Down);
+    // The server of a member that the cluster has removed must not be started again.
+    if w.attempts.failed(StepKind::MoveData).is_some() || (is_removed && is_down) {
         return None;
     }
     match (&w.etcd.own_server, &w.host.server.service) {

@@ -356,6 +356,10 @@ fn a_killed_move_back_starts_etcd_first() {
     w.etcd.own_server = OwnServer::Down;
     w.host.server.service = Service::Stopped;
     assert_eq!(next(&w), Next::Do(Step::StartService));
+    let mut removed = w.clone();
+    let others = three().into_iter().filter(|member| member.name != w.member_name());
+    removed.etcd.membership = crate::world::Membership::Confirmed(others.collect());
+    assert_eq!(next(&removed), Next::Do(Step::UnmountStorage), "a removed member is not started");
     w.attempts.failed.insert(StepKind::StartService, "it ends".into());
     assert_eq!(next(&w), Next::Do(Step::UnmountStorage), "the others can do without it");
     let mut w = gets_data_of_another(3);
