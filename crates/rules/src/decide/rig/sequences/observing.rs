@@ -98,6 +98,8 @@ fn host(model: &Model, unit: &Unit) -> Host {
     let mut host = unit.host.clone();
     (host.member.roster, host.member.identity) = (roster, identity);
     (host.server.service, host.server.is_removed) = (service, is_removed);
+    // systemd keeps restarting a server that exits because it was removed.
+    host.server.lifetime.is_retried = is_removed && server.is_some_and(|one| one.is_enabled);
     (host.disk.root_data, host.disk.data) = (data.clone(), data);
     host
 }

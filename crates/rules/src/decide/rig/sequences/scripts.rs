@@ -207,3 +207,13 @@ fn a_status_names_the_way_on_whichever_unit_departs() {
         assert_eq!(play(1, &ops), Ok(()), "{ops:?}");
     }
 }
+
+/// The two others come back while the survivor's recovery is under way, and run a hook each.
+#[test]
+fn a_hook_ends_although_its_server_exits_during_a_recovery() {
+    use Op::{Advance, Hook, RecoverQuorum, SwitchOff, SwitchOn, Write};
+    let behind =
+        [SwitchOff(0), Write, Write, SwitchOff(1), SwitchOff(2), SwitchOn(0), Hook(0), RecoverQuorum(0)];
+    let back = [SwitchOn(1), SwitchOn(2), Advance(0), Advance(0), Hook(1), Hook(2)];
+    assert_eq!(play(3, &[&behind[..], &[Advance(0); 6], &back, &[Advance(0); 6], &[Write]].concat()), Ok(()));
+}
