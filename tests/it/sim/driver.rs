@@ -182,7 +182,9 @@ impl Drop for Model {
         if std::thread::panicking() {
             eprintln!("{}", self.story());
         }
-        self.ledger.write_row(|| (self.unwanted_failures().len(), self.refusals_to_leave()));
+        let refusals =
+            || self.refusals_to_leave() + self.log().matches("cannot detach the storage at ").count();
+        self.ledger.write_row(|| (self.unwanted_failures().len(), refusals()));
         let output = self.attempt(&["destroy-model", "--no-prompt"]);
         if !output.status.success() && !std::thread::panicking() {
             panic!("destroy-model: {}", String::from_utf8_lossy(&output.stderr));

@@ -97,7 +97,7 @@ impl Ledger {
             sum(|writes| writes.lost),
             or_dash(gap.map(|gap| gap.to_string())),
             or_dash(self.times().longest.map(|time| format!("{:.1}", time.as_secs_f64()))),
-            (failed - refusals).to_string(),
+            failed.saturating_sub(refusals).to_string(),
             refusals.to_string(),
             self.hands.load(Ordering::Relaxed).to_string(),
         ]
