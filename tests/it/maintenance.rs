@@ -253,11 +253,9 @@ mod long {
         let leader = model.raft_leader(&units);
 
         model.configure("defrag_window=hourly").settle(3);
-        // A file shrinks before its hook logs that.
         wait_until("all files to shrink", || {
             model.check_all();
             units.iter().all(|unit| mib(unit) < 150)
-                && model.log().matches("juju-log defragmented ").count() >= 3
         });
         writer.stop(ELECTION_MS);
         let log = model.log();
