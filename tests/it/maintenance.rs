@@ -258,9 +258,13 @@ mod long {
             units.iter().all(|unit| mib(unit) < 150)
         });
         writer.stop(ELECTION_MS);
+        // A hook sends its log when it ends, several lines in one entry: the leader's handover comes first in its own.
+        model.settle(3);
         let log = model.log();
-        let done: Vec<&str> = log.lines().filter(|line| line.contains("juju-log defragmented ")).collect();
-        assert!(done.len() == 3 && done[2].contains(&leader.replace('/', "-")), "{leader}: {done:?}");
+        let is_done =
+            |entry: &&str| entry.contains(".juju-log ") && entry.contains("defragmented before_bytes=");
+        let done: Vec<&str> = log.split("\nunit-").filter(is_done).collect();
+        assert!(done.len() == 3 && done[2].starts_with(&leader.replace('/', "-")), "{leader}: {done:?}");
         assert_eq!(model.etcdctl("etcd/1", "get large --prefix --keys-only | grep -c large"), "111\n");
         model.assert_no_hook_failed();
     }
