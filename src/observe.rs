@@ -26,6 +26,7 @@ pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};
 pub use place::{adopted_version, has_users, old_records};
 pub use service::log_excerpt;
+pub(crate) use service::time_to_read;
 
 use anyhow::{Context as _, Result};
 

@@ -170,8 +170,7 @@ impl<'a> Rebuild<'a> {
 
     /// How long a start on this unit's data may take.
     fn patience(&self) -> Duration {
-        let bytes = directory::size(self.data.join("member")).unwrap_or(0);
-        etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX))
+        etcd::patience(directory::size(self.data.join("member")).unwrap_or(0))
     }
 
     async fn start_with(&self, how: &Start) -> Result<()> {

@@ -119,10 +119,8 @@ async fn hand_over(world: &World) -> Result<(), StepError> {
 
 /// Waits until this unit's server, which has just been started, serves in its cluster.
 pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
-    // A large database takes time to read. One that does not exist yet is small.
-    let bytes = std::fs::metadata(world.host.disk.place.database()).map_or(0, |meta| meta.len());
     let serves = async || Ok(own(world).await?.prove_quorum().await?);
-    let Err(error) = first_answer(etcd::patience(bytes.cast_signed()), serves).await else {
+    let Err(error) = first_answer(observe::time_to_read(&world.host.disk.place), serves).await else {
         return Ok(StateFile::RestartDue.remove()?);
     };
     Err(StepError::Failed(match error.downcast::<KeepsExiting>() {

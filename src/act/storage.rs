@@ -155,9 +155,11 @@ fn copy_all(from: &Place, to: &Path) -> std::io::Result<()> {
             }
             directory::copy(log, to.join(PARTIAL_LOG), stale)
         }
-        _ => {
-            let (from, log) = (Path::new(&from.data).join("member"), log.map(|log| ("wal", log)));
-            directory::copy_with(from, log, to.join(paths::PARTIAL_COPY), member)
-        }
+        _ => directory::copy_with_log(
+            Path::new(&from.data).join("member"),
+            log,
+            to.join(paths::PARTIAL_COPY),
+            member,
+        ),
     }
 }

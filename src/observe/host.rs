@@ -55,7 +55,7 @@ pub(super) async fn look() -> Result<Host> {
         },
         server: Server {
             service,
-            lifetime: Lifetime { reading_s: service::reading_s(&place), ..lifetime },
+            lifetime: Lifetime { reading_s: service::time_to_read(&place).as_secs(), ..lifetime },
             drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
             config,
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),

@@ -1,6 +1,8 @@
 //! etcd's service: its state in systemd, where its server has its data open, and its last log message if that
 //! matters.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 
 use super::place;
@@ -82,10 +84,9 @@ fn runs_in(pid: u32) -> Option<Place> {
     place::of_open_files(&open.ok()?)
 }
 
-/// A large database takes time to read; that of a server that has not started yet is small.
-pub(super) fn reading_s(place: &Place) -> u64 {
-    let bytes = std::fs::metadata(place.database()).map_or(0, |meta| meta.len());
-    etcd::patience(i64::try_from(bytes).unwrap_or(i64::MAX)).as_secs()
+/// How long a server may take to read its database. A database that does not exist yet counts as small.
+pub(crate) fn time_to_read(place: &Place) -> Duration {
+    etcd::patience(std::fs::metadata(place.database()).map_or(0, |meta| meta.len()))
 }
 
 /// Only now is it known whether the server answers. One that does not, and has exited repeatedly, will not.

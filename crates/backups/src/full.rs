@@ -54,7 +54,7 @@ impl Taker<'_> {
             room::check(scratch_dir, 2 * bytes)?;
             Ok(BufWriter::with_capacity(1 << 18, File::create(&path)?))
         };
-        let limit = |bytes: u64| 2 * etcd::patience(bytes.cast_signed());
+        let limit = |bytes: u64| 2 * etcd::patience(bytes);
         let (snapshot, _) = while_locked(client, receive(client, progress, limit, open)).await?;
         let id =
             Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };

@@ -113,7 +113,7 @@ impl Rebuild<'_> {
         self.progress.say("checking the result in a scratch etcd");
         let bytes = self.database().metadata()?.len();
         room::check(self.scratch_dir, bytes)?;
-        let (patience, data) = (2 * etcd::patience(bytes.cast_signed()), self.scratch_dir.join("scratch"));
+        let (patience, data) = (2 * etcd::patience(bytes), self.scratch_dir.join("scratch"));
         v3::on_scratch(self.programs, patience, &self.database(), &data, work).await
     }
 

@@ -166,7 +166,7 @@ pub(crate) async fn receive<W: Write>(
 async fn end(mut gzip: Packer<File>, bytes: u64) -> Result<()> {
     let zeros = bytes.next_multiple_of(BLOCK) - bytes + 2 * BLOCK;
     io::copy(&mut io::repeat(0).take(zeros), &mut gzip)?;
-    Ok(tokio::task::spawn_blocking(move || finish(gzip)).await??)
+    Ok(tokio::task::spawn_blocking(move || gzip.finish()?.sync_all()).await??)
 }
 
 fn create(path: &Path) -> Result<Packer<File>> {
@@ -178,10 +178,6 @@ fn create(path: &Path) -> Result<Packer<File>> {
         let mut gzip = GzEncoder::new(Vec::with_capacity(block.len() / 2), Compression::new(2));
         gzip.write_all(block).and_then(|()| gzip.finish())
     }))
-}
-
-fn finish(gzip: Packer<File>) -> io::Result<()> {
-    gzip.finish()?.sync_all()
 }
 
 fn header(bytes: u64, now_s: u64) -> tar::Header {

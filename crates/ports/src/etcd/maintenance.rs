@@ -43,8 +43,8 @@ fn downgrade_to(answer: &StatusResponse) -> Option<Minor> {
 
 /// Time limit for something that takes longer the larger the database is: 1 min plus 1 s for every 4 MiB,
 /// which even a slow disk manages.
-pub fn patience(db_size_bytes: i64) -> Duration {
-    Duration::from_secs(60 + u64::try_from(db_size_bytes).unwrap_or(0) / (4 << 20))
+pub fn patience(db_size_bytes: impl TryInto<u64>) -> Duration {
+    Duration::from_secs(60 + db_size_bytes.try_into().unwrap_or(0) / (4 << 20))
 }
 
 impl MemberStatus {
@@ -176,6 +176,6 @@ mod tests {
     fn timeouts_grow_with_the_database() {
         assert_eq!(patience(0), Duration::from_secs(60));
         assert_eq!(patience(-1), Duration::from_secs(60));
-        assert_eq!(patience(8 << 30), Duration::from_secs(60 + 2048));
+        assert_eq!(patience(8_u64 << 30), Duration::from_secs(60 + 2048));
     }
 }

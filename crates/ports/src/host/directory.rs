@@ -23,26 +23,25 @@ pub fn size(directory: impl AsRef<Path>) -> Result<u64> {
 /// system. Owners, modes and file times are kept. The `partial` of an earlier attempt is removed first, and a
 /// failed copy leaves none. Fails if anything in it is neither file nor directory.
 pub fn copy(from: impl AsRef<Path>, partial: impl AsRef<Path>, to: impl AsRef<Path>) -> Result<()> {
-    copy_with(from, None, partial, to)
+    copy_with_log(from, None, partial, to)
 }
 
-/// The same, but with one entry of the copy replaced by another directory. `part`: the entry's name, and the
-/// replacement.
-pub fn copy_with(
+/// Copies like [`copy`]. If a member keeps its `log` outside `from`, that directory becomes `wal` in the copy.
+pub fn copy_with_log(
     from: impl AsRef<Path>,
-    part: Option<(&str, &Path)>,
+    log: Option<&Path>,
     partial: impl AsRef<Path>,
     to: impl AsRef<Path>,
 ) -> Result<()> {
     let partial = partial.as_ref();
     remove_if_exists(partial)?;
-    let put = |(name, from): (&str, &Path)| {
-        remove_if_exists(partial.join(name))?;
-        copy_all(from, &partial.join(name))?;
+    let put = |log: &Path| {
+        remove_if_exists(partial.join("wal"))?;
+        copy_all(log, &partial.join("wal"))?;
         File::open(partial)?.sync_all()
     };
     let copied = copy_all(from.as_ref(), partial)
-        .and_then(|()| part.map_or(Ok(()), put))
+        .and_then(|()| log.map_or(Ok(()), put))
         .and_then(|()| files::publish(partial, to));
     if copied.is_err() {
         // The first error says more than one about the leftover.
@@ -188,9 +187,9 @@ mod tests {
             fs::create_dir_all(at(directory)).unwrap();
             fs::write(at(directory).join("0.wal"), text).unwrap();
         }
-        copy_with(at("member"), Some(("wal", &at("apart"))), at("partial"), at("kept")).unwrap();
+        copy_with_log(at("member"), Some(&at("apart")), at("partial"), at("kept")).unwrap();
         assert_eq!(fs::read_to_string(at("kept/wal/0.wal")).unwrap(), "newest");
-        let missing = copy_with(at("member"), Some(("wal", &at("none"))), at("partial"), at("other"));
+        let missing = copy_with_log(at("member"), Some(&at("none")), at("partial"), at("other"));
         assert!(missing.is_err() && !at("partial").exists() && !at("other").exists());
     }
 

@@ -24,6 +24,11 @@ impl World {
         })
     }
 
+    /// Whether a quorum lists no member that could be this unit's, by id, peer URL or name.
+    pub(crate) fn is_unlisted(&self) -> bool {
+        self.members().is_some_and(|members| self.own_entry(members).is_none())
+    }
+
     /// The cluster of the data on this unit, according to its server or, if that does not answer, to its log.
     pub fn own_cluster(&self) -> Option<ClusterId> {
         let of_log = self.host.member.identity.map(|identity| identity.cluster);

@@ -86,7 +86,7 @@ pub const V2_STORE: &str = "v2";
 
 const CANNOT_READ: &str = "cannot read the snapshot resource";
 /// The largest content considered for the time limit.
-const LARGEST: i64 = 32 << 30;
+const LARGEST: u64 = 32 << 30;
 
 /// Extracts the backup in `source` into `folder`, readable only by root. `limit`: its maximum size in bytes; twice
 /// as many may be used meanwhile. `may_lack_digest`: the operator vouches for a database without one. An error says
@@ -99,7 +99,7 @@ pub fn extract(source: &Path, folder: &Path, limit: u64, may_lack_digest: bool) 
     );
     let copies = ScratchDir::open(folder.join("found")).context(CANNOT_UNPACK)?;
     let mut found = Found::new(copies.path(), limit);
-    let patience = etcd::patience(i64::try_from(limit).unwrap_or(LARGEST).min(LARGEST));
+    let patience = etcd::patience(limit.min(LARGEST));
     let searched = search::search(file, Instant::now() + patience, &mut found);
     // A folder full of backups may exceed a limit too, but more room would not help.
     let chosen = choice::choose(&found)?;

@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 
 use super::{
-    Content, PARTIAL, Partial, Progress, SPARE_BYTES, Saved, cannot_write, check, check_space, create,
-    finish, name,
+    Content, PARTIAL, Partial, Progress, SPARE_BYTES, Saved, cannot_write, check, check_space, create, name,
 };
 use crate::digest::{self, SHA256};
 use crate::host::{directory, files};
@@ -106,6 +105,6 @@ fn pack(from: &Path, to: &Path, now_s: u64) -> Result<Content> {
         }
     }
     ensure!(packed.keys().any(|name| name.ends_with(".wal")), "etcdctl wrote no log");
-    finish(tar.into_inner()?)?;
+    tar.into_inner()?.finish()?.sync_all()?;
     Ok(packed)
 }

@@ -16,7 +16,10 @@ use crate::tls::{self, Bundle, PemError};
 use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
 
 /// The available certificates, and the CAs that came with them.
-type Offer<'a> = (&'a Credentials, Bundle);
+struct Offer<'a> {
+    new: &'a Credentials,
+    authorities: Bundle,
+}
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     match movement(w)? {
@@ -53,12 +56,12 @@ pub(crate) fn needed(w: &World) -> Bundle {
 
 fn own_needs(w: &World) -> Bundle {
     let used = w.host.tls.certificates.as_ref().map(|own| own.issuers.clone()).unwrap_or_default();
-    used.union(&offered(w).map(|(_, authorities)| authorities).unwrap_or_default()).sorted()
+    used.union(&offered(w).map(|offer| offer.authorities).unwrap_or_default()).sorted()
 }
 
 fn offered(w: &World) -> Option<Offer<'_>> {
     let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
-    Some((new, Bundle::parse(&new.ca).ok()?))
+    Some(Offer { new, authorities: Bundle::parse(&new.ca).ok()? })
 }
 
 /// The units that change before this one.
@@ -72,9 +75,8 @@ fn movement(w: &World) -> Option<Next> {
     let offer = offered(w);
     let needed = needed(w);
     let all = certificates.trusted.union(&needed).sorted();
-    let differs = offer.as_ref().filter(|(new, _)| !same_leaves(old, new));
-    if let Some(offer) = differs {
-        let (new, authorities) = offer;
+    let differs = offer.as_ref().filter(|offer| !same_leaves(old, offer.new));
+    if let Some(offer @ Offer { new, authorities }) = differs {
         let may_follow = is_renewed(certificates, new, authorities) || is_half_written(old);
         if certificates.trusted.contains_all(authorities) && may_follow {
             return write(new, &certificates.trusted);
@@ -96,7 +98,7 @@ fn movement(w: &World) -> Option<Next> {
     }
     match (differs, &offer) {
         (Some(offer), _) => take(w, certificates, offer),
-        (None, Some((_, authorities))) if certificates.trusted != authorities.clone().sorted() => {
+        (None, Some(Offer { authorities, .. })) if certificates.trusted != authorities.clone().sorted() => {
             drop_the_rest(w, &Round { load: Load::Certificate, authorities, certificates }, &needed)
         }
         (None, _) => None,
@@ -106,7 +108,7 @@ fn movement(w: &World) -> Option<Next> {
 /// Nobody accepts its certificates any more, so there is nothing to protect. But if only the client
 /// certificate has expired, which all units share, the members still accept each other: they keep their
 /// server certificates for now, and stop one after the other.
-fn replace_useless(w: &World, (new, authorities): &Offer<'_>, all: &Bundle) -> Option<Next> {
+fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bundle) -> Option<Next> {
     let old = w.host.tls.credentials.as_ref()?;
     let serves =
         tls::why_not_usable(&old.server_certificate, &old.server_key, &old.ca, &[], w.now_s).is_none();
@@ -131,7 +133,11 @@ pub(crate) fn is_dropped(w: &World, authorities: &Bundle) -> bool {
 }
 
 /// Rule 2.
-fn take(w: &World, certificates: &InstalledCertificates, (new, authorities): &Offer<'_>) -> Option<Next> {
+fn take(
+    w: &World,
+    certificates: &InstalledCertificates,
+    Offer { new, authorities }: &Offer<'_>,
+) -> Option<Next> {
     if let Some(name) = who_does_not_trust(w, authorities) {
         return Some(Next::done(CertificateReason::AwaitsTrust { name }));
     }
@@ -151,7 +157,7 @@ fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> 
 
 /// The round that comes next on this unit, if the authority changes, and whether all other units are ready for
 /// it. A unit tells its clients in the same hook as its peers.
-fn round<'a>(w: &'a World, (new, authorities): &'a Offer<'_>) -> Option<(Round<'a>, bool)> {
+fn round<'a>(w: &'a World, Offer { new, authorities }: &'a Offer<'_>) -> Option<(Round<'a>, bool)> {
     let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
     if !certificates.trusted.contains_all(authorities) {
         return None;

@@ -89,9 +89,9 @@ fn is_first_start(w: &World) -> bool {
     w.host.server.service == Service::Running || w.members().is_some_and(is_awaited)
 }
 
-/// A quorum lists no member that could be this unit's, by id, peer URL or name.
+/// Whether the cluster has removed this unit's member. During a restore its list says nothing about that.
 fn was_removed(w: &World) -> bool {
-    w.host.member.restore.is_none() && w.members().is_some_and(|members| w.own_entry(members).is_none())
+    w.host.member.restore.is_none() && w.is_unlisted()
 }
 
 fn make_way_for_a_new_member(w: &World) -> Next {

@@ -61,10 +61,7 @@ fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
 
 /// A serving member moves its data to the machine's own disk.
 fn move_home(w: &World) -> Option<Next> {
-    let is_removed = w.members().is_some_and(|members| w.own_entry(members).is_none());
-    let is_down = matches!(w.etcd.own_server, OwnServer::Down);
-    // The server of a member that the cluster has removed must not be started again.
-    if w.attempts.failed(StepKind::MoveData).is_some() || (is_removed && is_down) {
+    if w.attempts.failed(StepKind::MoveData).is_some() {
         return None;
     }
     match (&w.etcd.own_server, &w.host.server.service) {
@@ -79,9 +76,11 @@ fn move_home(w: &World) -> Option<Next> {
         (OwnServer::Silent(says), Service::Running) if w.attempts.run_age_s < MUTE_S => {
             Some(Next::Wait(Waiting::Start(says.clone())))
         }
-        // A move that was killed has stopped it.
+        // A move that was killed has stopped the server. That of a removed member must not be started again.
         (OwnServer::Down, Service::Stopped)
-            if w.host.disk.data == Data::Present && w.attempts.failed(StepKind::StartService).is_none() =>
+            if w.host.disk.data == Data::Present
+                && !w.is_unlisted()
+                && w.attempts.failed(StepKind::StartService).is_none() =>
         {
             Some(Next::Do(Step::StartService))
         }
