@@ -41,7 +41,7 @@ pub(super) async fn put_back(pending: &PendingUpgrade, world: &World) -> Result<
         return Ok(());
     }
     // Disabled too, so that a boot does not start it before this is over.
-    host::etcd_service().disable_now().await.context("cannot stop etcd's service")?;
+    super::snap::stop_service().await?;
     let (data, releases) = (world.host.disk.place.data.as_str(), Releases::system());
     if pending.change == Change::SnapByRelease {
         leave_in_place(&new, old, Path::new(data), &releases.current_path())?;

@@ -9,7 +9,7 @@ use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
 use super::{compact, defrag};
-use crate::etcd::{AlarmKind, Client, patience};
+use crate::etcd::{AlarmKind, Client, Taken, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::retry::poll;
@@ -93,7 +93,7 @@ async fn disarm(cluster: &Cluster, unit: &UnitName, results: &mut Results) -> Re
 async fn prove_writes(cluster: &Cluster, unit: &UnitName) -> Result<()> {
     let proof = format!("etcd-charm/proof-of-writes/{unit}");
     let taken = cluster.client.try_lock(&proof, &unit.to_string(), 10, |_| false).await?;
-    if let Some(lock) = taken.held() {
+    if let Taken::Held(lock) = taken {
         lock.unlock().await?;
     }
     Ok(())

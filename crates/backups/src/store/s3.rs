@@ -86,7 +86,7 @@ pub(super) fn client(bucket: &Bucket, proxies: &Proxies) -> Result<(AmazonS3, Wa
         .with_checksum_algorithm(Checksum::SHA256)
         .with_disable_bulk_delete(true)
         .with_retry(retry);
-    Ok((builder.with_http_connector(Connector(http(bucket, proxy)?)).build()?, way))
+    Ok((builder.with_http_connector(Sifting(http(bucket, proxy)?)).build()?, way))
 }
 
 /// The model's proxy for this endpoint, as Go programs choose it.
@@ -125,10 +125,7 @@ fn http(bucket: &Bucket, proxy: Option<Url>) -> Result<reqwest::Client> {
     Ok(builder.build()?)
 }
 
-#[derive(Debug)]
-struct Connector(reqwest::Client);
-
-impl HttpConnector for Connector {
+impl HttpConnector for Sifting {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Sifting(self.0.clone())))
     }

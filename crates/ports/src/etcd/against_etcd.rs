@@ -251,7 +251,10 @@ fn is_unit(name: &str) -> bool {
 }
 
 async fn locked(client: &Client, holder: &str, ttl_s: i64) -> Option<Lock> {
-    client.try_lock("lock", holder, ttl_s, is_unit).await.unwrap().held()
+    match client.try_lock("lock", holder, ttl_s, is_unit).await.unwrap() {
+        Taken::Held(lock) => Some(lock),
+        Taken::Elsewhere(_) => None,
+    }
 }
 
 #[tokio::test]

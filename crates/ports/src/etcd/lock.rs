@@ -203,16 +203,6 @@ impl Found {
     }
 }
 
-impl Taken {
-    /// The lock, if it is held here now.
-    pub fn held(self) -> Option<Lock> {
-        match self {
-            Taken::Held(lock) => Some(lock),
-            Taken::Elsewhere(_) => None,
-        }
-    }
-}
-
 impl Lock {
     /// Releases the lock. If that fails, its lease expires.
     pub async fn unlock(self) -> Result<()> {

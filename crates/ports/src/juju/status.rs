@@ -38,6 +38,7 @@ impl Status {
     }
 
     /// `active`.
+    #[cfg(any(test, feature = "testing"))]
     pub fn active(message: impl Into<String>) -> Status {
         Status { kind: StatusKind::Active, message: message.into() }
     }

@@ -44,7 +44,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).context(CANNOT_SIGN)?;
-        Ok(Authority { certificate_pem: unix(&certificate.pem()), key_pem: key.serialize_pem() })
+        Ok(Authority { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
     }
 
     /// An existing authority.
@@ -92,7 +92,7 @@ impl Authority {
         let key = KeyPair::from_pem(&self.key_pem).context(CANNOT_SIGN)?;
         let issuer = Issuer::from_ca_cert_pem(&self.certificate_pem, key).context(CANNOT_SIGN)?;
         let certificate = params.signed_by(&request.public_key, &issuer).context(CANNOT_SIGN)?;
-        Ok(unix(&certificate.pem()))
+        Ok(certificate.pem())
     }
 }
 
@@ -118,10 +118,6 @@ fn draft(
     );
     params.serial_number = Some(number(&serial_for(format!("{public_key:?}{content}{validity:?}")))?);
     Ok(params)
-}
-
-fn unix(pem: &str) -> String {
-    pem.replace("\r\n", "\n")
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ impl Request {
     fn signed(key: &KeyPair, common_name: &str, sans: &[String]) -> Result<Request> {
         let params = params(common_name, sans)?;
         let csr = params.serialize_request(key).and_then(|csr| csr.pem()).context(CANNOT_CREATE)?;
-        Ok(Request { key_pem: key.serialize_pem(), csr_pem: csr.replace("\r\n", "\n") })
+        Ok(Request { key_pem: key.serialize_pem(), csr_pem: csr })
     }
 }
 

@@ -102,7 +102,7 @@ impl Survey {
 /// Data from before a restore, or from before a recovery that this unit has followed, does not count.
 fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
     let number = |mark: &Option<RecoveryMark>| mark.as_ref().map_or(0, |one| one.number);
-    let exists = world.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
+    let exists = world.peers.may_exist(unit);
     let is_replaced =
         peer.record.cluster.is_some_and(|theirs| world.peers.cluster.replaced.contains(&theirs));
     let is_of_ours = !is_replaced && number(&peer.record.mark) >= number(&world.own_record().mark);

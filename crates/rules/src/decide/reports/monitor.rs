@@ -36,7 +36,7 @@ pub(super) fn ports(w: &World) -> Option<Ports> {
 /// The URL at which etcd serves its metrics by its configuration file, so an option that the server has not followed
 /// yet changes nothing.
 pub(super) fn configured_url(w: &World) -> Option<String> {
-    let urls = &w.host.server.config.as_ref()?.parsed().ok()?.listen_metrics_urls;
+    let urls = &w.host.valid_config()?.listen_metrics_urls;
     urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
