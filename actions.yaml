@@ -348,9 +348,9 @@ recover-quorum:
     After most members are lost for good: make this unit's member the only one of the cluster, with the data it has.
     New units then join it; units that come back set their old data aside and join too. Run it on one survivor only.
     Without confirm it changes nothing, shows where each survivor's write-ahead log ends, and names the one with the
-    most recent data. It refuses to run on any other, while a quorum answers or another unit reports one, while the
-    units that are up are a majority, and while the write-ahead log of a reachable unit cannot be compared. The previous
-    data is kept at kept.path.
+    most recent data. It refuses on any other survivor. It also refuses while a quorum answers or another unit reports
+    one, while the units that are up are a majority, or while the write-ahead log of a reachable unit cannot be
+    compared. The previous data is kept at kept.path.
   params:
     confirm:
       type: boolean

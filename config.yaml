@@ -101,8 +101,9 @@ options:
     description: |
       Whose client certificates are accepted. own: only those that this application has issued. relation: also any
       that the server CA has signed, for whomever. auto: own for a new cluster and with
-      client_access=by_role, otherwise as it is. On a change, related applications get new certificates and the time in
-      ca_change_delay to load them. With own, credentials that were packed under relation stop working.
+      client_access=by_role, otherwise the cluster keeps the mode that it has. On a change, related applications get
+      new certificates and the time in ca_change_delay to load them. With own, credentials that were packed under
+      relation stop working.
   client_access:
     type: string
     default: full
@@ -193,7 +194,7 @@ options:
     default: ""
     description: |
       A directory for backups that exists on every unit: a mounted share, or a second disk, on which each unit then
-      keeps backups of its own. Use either this or the endpoint s3-credentials. Without both there are no backups.
+      keeps backups of its own. Use either this or the endpoint s3-credentials. With neither, there are no backups.
   backup_schedule:
     type: string
     default: "0/6:00"
@@ -206,7 +207,7 @@ options:
     default: 28
     description: |
       How many of the newest full backups are kept, 1 to 5000. Those that backup_log_window needs stay too, and so does
-      the last one that has passed a drill.
+      the last one that has passed a drill, unless it is unencrypted and new backups are encrypted.
   backup_log_window:
     type: string
     default: 7d
@@ -219,7 +220,8 @@ options:
     description: |
       Up to 20 public keys of age (age1…), separated by commas or blanks. New backups and the change log are encrypted
       to each of them. Keep a private key outside the model: nothing can be restored without one. none: no encryption.
-      Empty: the same, unless an encrypted backup was restored here, whose key is then used.
+      Empty: no encryption either, unless this application was restored from an encrypted backup; then the public
+      key that opened that backup is used.
   backup_identity:
     type: string
     default: ""

@@ -60,7 +60,7 @@ async fn become_another(etcd: &Snap, channel: &Channel) -> Result<()> {
     let version = etcd.installed()?.map(|snap| snap.version).unwrap_or_default();
     let minor: Version = version.parse()?;
     let is_it = channel.track == Track::Minor(minor.minor_version());
-    ensure!(is_it, "the store has etcd {version} in {channel}: set another channel");
+    ensure!(is_it, "the snap store has etcd {version} in {channel}: set another channel");
     Ok(())
 }
 

@@ -61,7 +61,7 @@ pub(super) async fn to_channel(
             return Ok(());
         }
         let old = old.version;
-        let why = format!("the store has etcd {new} in this channel; etcd {old} was installed");
+        let why = format!("the snap store has etcd {new} in this channel; etcd {old} was installed");
         Err(StepError::Failed(why))
     })
     .await

@@ -51,7 +51,7 @@ fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
     publish(store.path(), "3.5/beta", 30520);
     model.check_all().settle(3);
     let (health, _) = model.action("etcd/0", &["health"]);
-    let offered = "the store has etcd 3.5.99 (revision 30520) in 3.5/stable: set channel=3.5/stable if it is auto, \
+    let offered = "the snap store has etcd 3.5.99 (revision 30520) in 3.5/stable: set channel=3.5/stable if it is auto, \
                    then run the action upgrade on the leader";
     assert_eq!(health["offered"], offered, "{health}");
     let log = model.log();

@@ -327,8 +327,7 @@ impl Reader<'_> {
         let is_full = !by_role && self.errors.len() == errors;
         let prefixes = self.parsed("client_prefixes", access::prefixes);
         if by_role && is_own == Some(false) {
-            let problem =
-                "with client_authority=relation anybody who gets a certificate can be any user; reset that";
+            let problem = "with client_authority=relation anybody who gets a certificate can be any user; reset client_authority";
             self.refuse("client_access", problem);
         }
         if is_full && !prefixes.is_empty() {

@@ -122,7 +122,7 @@ pub const OPTIONS: &[Row] = &[
     (&["client_authority=mine"], "client_authority: \"mine\"; accepted: auto, own, relation"),
     (
         &["client_access=by_role", "client_authority=relation"],
-        "client_access: with client_authority=relation anybody who gets a certificate can be any user; reset that",
+        "client_access: with client_authority=relation anybody who gets a certificate can be any user; reset client_authority",
     ),
     (
         &["client_access=Full", "client_prefixes=calico=/calico/"],

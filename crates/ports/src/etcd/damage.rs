@@ -15,10 +15,10 @@ const KNOWN: [(&[&str], &str); 10] = [
     (&["panic: assertion failed: Page expected to be"], "the database's pages are damaged"),
     (&["signal SIGBUS: bus error"], "the database is truncated or cannot be read"),
     (&["panic: failed to recover v3 backend from snapshot"], "the database is older than its raft snapshot"),
-    (&["\"level\":\"fatal\"", "crc mismatch"], "the log has a wrong checksum"),
-    (&["\"level\":\"fatal\"", "max entry size limit exceeded"], "the log is damaged"),
-    (&["panic: cannot use none as id"], "the beginning of the log is missing"),
-    (&["Was the raft log corrupted, truncated, or lost?"], "the end of the log is missing"),
+    (&["\"level\":\"fatal\"", "crc mismatch"], "the write-ahead log has a wrong checksum"),
+    (&["\"level\":\"fatal\"", "max entry size limit exceeded"], "the write-ahead log is damaged"),
+    (&["panic: cannot use none as id"], "the beginning of the write-ahead log is missing"),
+    (&["Was the raft log corrupted, truncated, or lost?"], "the end of the write-ahead log is missing"),
 ];
 
 /// What a server says last if its cluster has removed it. Source: etcd's `rafthttp` package, the same from 3.4

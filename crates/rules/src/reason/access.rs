@@ -19,7 +19,7 @@ reasons! {
         meaning: "no client is confined yet, since the move to the client CA is not complete",
         remedy: "nothing; if it lasts, see the other units' status";
     UnknownName { name: String = "alice" }
-        Active: "client_prefixes confines nobody by the name {name}: it takes related applications and people",
+        Active: "client_prefixes names {name}, but no related application or person has that name",
         meaning: "that entry has no effect; if the name is mistyped, the client that was meant is not confined by it",
         remedy: "correct the name in `client_prefixes`";
     NoRole { name: String = "alice" }

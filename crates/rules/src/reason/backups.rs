@@ -28,7 +28,7 @@ reasons! {
         meaning: "backups go on, but drills and restores may lack the private key",
         remedy: "the command in the status";
     LogWaits { until: String = "2026-03-21" }
-        Active: "log that the last store has not taken waits in {WAITING} for the next one, until {until}",
+        Active: "changes that were not uploaded wait in {WAITING} for a new backup store, until {until}",
         meaning: "the backup store was removed while changes still waited for upload",
         remedy: "give the charm a backup store before that day, or delete that directory";
 }

@@ -65,8 +65,8 @@ reasons! {
         remedy: "fix the cause in the status: [detach storage](../how-to/use-storage.md#detach-storage)";
     Damaged { damage: String, why: String }
         Blocked: "Data directory is damaged, {damage}: etcd stays stopped; {why}; keep the disk",
-        meaning: "the log or database is missing or damaged, and the other members have no quorum, or this \
-            unit's member was already replaced less than a day ago",
+        meaning: "the write-ahead log or the database is missing or damaged, and the other members have no quorum, \
+            or this unit's member was already replaced less than a day ago",
         remedy: "keep the disk and bring the other members back; if the status says so, remove this unit and \
             add another";
     SetBack { sign: String = "it is from before etcd/1 joined", why: String }
@@ -81,8 +81,8 @@ reasons! {
         remedy: "check the disk; every hook retries";
     NoRoomToJoin { shortage: String = "1458 MiB are needed in /var/snap/etcd/current, 1024 MiB are free" }
         Blocked: "No room to join the cluster: {shortage}; free some space, or run the action remove-old-data",
-        meaning: "the disk cannot hold the cluster's database and a log, perhaps because of data that was set \
-            aside",
+        meaning: "the disk cannot hold the cluster's database and a write-ahead log, perhaps because of data \
+            that was set aside",
         remedy: "[make room](../explanation/what-is-kept-where.md#room-on-the-disk); every hook retries";
     PlaceUnknown { key: &'static str = "data-dir", usual: String = "/var/snap/etcd/current" }
         Blocked: "{COMMON}/etcd.conf.yml has lost {key}, so etcd is not started: set {key} in that file to \
@@ -93,7 +93,7 @@ reasons! {
     NothingThere { place: String = "/srv/etcd" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there: mount it or put \
             the data back; if it is lost for good, remove this unit and add another",
-        meaning: "the file names another data or log directory, which is empty or not mounted",
+        meaning: "the file names another `data-dir` or `wal-dir`, which is empty or not mounted",
         remedy: "mount it, or follow the status; every hook retries";
     OnlyInUsualPlace { place: String = "/srv/etcd", keys: &'static str = "data-dir" }
         Blocked: "etcd.conf.yml says that etcd's data is in {place}, but nothing is there, while {DATA} \

@@ -40,7 +40,8 @@ reasons! {
     AlarmsUnknown { known: KnownPeers = "3 known peers", cause: String }
         Blocked: "UnHealthy with {known}: alarms cannot be listed: {cause}; {AGAIN}",
         meaning: "the members answer, but cannot list the alarms",
-        remedy: "if it lasts, run the action `health`, and `journalctl -u snap.etcd.etcd` on the unit";
+        remedy: "if it lasts, run the action `health`, and `journalctl -u snap.etcd.etcd` on the unit \
+            (with `bin-source`: `-u etcd-release`)";
     LockedOut { user: String = "client" }
         Blocked: "etcd's users and roles are on, and the charm's user {user} lacks the role root: on a \
             unit run etcdctl --user root user add {user} --no-password, then etcdctl --user root user \

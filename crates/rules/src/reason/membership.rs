@@ -66,7 +66,7 @@ reasons! {
         remedy: "give that unit its own address, or remove it";
     AwaitsUpgrade { installed: Version = "3.6.16", why: String = "etcd/0 still runs 3.5.33" }
         Waiting: "Joining: etcd {installed} cannot join: {why}",
-        meaning: "the other members' logs may still contain v2 records, on which 3.6 and 3.7 do not start",
+        meaning: "the other members' write-ahead logs may still contain v2 records, on which 3.6 and 3.7 do not start",
         remedy: "nothing: it joins once all have upgraded";
     AwaitsVersions { installed: Version = "3.5.33", why: String }
         Waiting: "etcd {installed} cannot join: {why}",

@@ -29,10 +29,10 @@ reasons! {
         named: String = "channel 3.6/stable", installed: Minor = "3.5", minor: Minor = "3.6",
         who: String = "etcd/1"
     }
-        Waiting: "{named}: each unit first restarts once more on {installed}, to clear its log for {minor}: \
+        Waiting: "{named}: each unit first restarts once more on {installed}, to clear old v2 records for {minor}: \
             waiting for {who}",
-        meaning: "etcd 3.6 does not start on old v2 records in a member's log, so each unit clears its own \
-            before the first one upgrades",
+        meaning: "etcd 3.6 does not start on old v2 records in a member's write-ahead log, so each unit \
+            clears its own before the first one upgrades",
         remedy: "nothing; if that unit is blocked, see its status";
     AwaitsTurn { channel: Channel = "3.5/stable", first: UnitName = "etcd/0", to: String = "3.5" }
         Waiting: "channel {channel}: waiting until {first} runs {to}",
@@ -166,7 +166,7 @@ reasons! {
         meaning: "the version that the store reports cannot be read",
         remedy: "set the channel given in the status";
     OfferOfOtherMinor { version: Version = "3.7.3", stay: Channel = "3.5/stable" }
-        Blocked: "the store has etcd {version} there: set channel={stay}",
+        Blocked: "the snap store has etcd {version} there: set channel={stay}",
         meaning: "the channel has a minor version that does not match its name",
         remedy: "set the channel given in the status";
 }

@@ -39,7 +39,7 @@ reasons! {
             agent";
     Healed { at: String }
         Active: "this unit's data was damaged and its member replaced at {at}: check the disk",
-        meaning: "the log or database was damaged, and the unit has joined again; shown for a day",
+        meaning: "the write-ahead log or the database was damaged, and the unit has joined again; shown for a day",
         remedy: "check the disk: [a damaged \
             member](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged)";
     KeptCopies { mib: u64 = "3072", percent: u64 = "11" }
@@ -53,7 +53,7 @@ reasons! {
     }
         Active: "etcd's data stays in {place}: {why}",
         meaning: "healthy; the data was moved to another disk, and the usual one has no room for the quota, \
-            the log and snapd's copy of both",
+            the write-ahead log and snapd's copy of both",
         remedy: "nothing; the charm moves the data once there is \
             [room](../explanation/what-is-kept-where.md#room-on-the-disk), or storage";
     Backups { trouble: BackupTrouble }
@@ -61,7 +61,7 @@ reasons! {
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
         remedy: "see [the warnings about backups](#warnings-about-backups)";
     WindowSpent { option: String = "defrag_window" }
-        Active: "{option} has no time to come: correct or reset it",
+        Active: "{option} names no future time: correct or reset it",
         meaning: "healthy; all times of that option have passed, so its work is never done",
         remedy: "set times that recur, or reset the option";
     Access { trouble: AccessTrouble }

@@ -39,7 +39,7 @@ impl StoreCheck {
         }
         let (channel, Installed { version, revision }) = self.newer_than(installed)?;
         Some(format!(
-            "the store has etcd {version} (revision {revision}) in {channel}: set channel={channel} if it is auto, then run the action upgrade on the leader"
+            "the snap store has etcd {version} (revision {revision}) in {channel}: set channel={channel} if it is auto, then run the action upgrade on the leader"
         ))
     }
 
@@ -66,7 +66,7 @@ mod tests {
         };
         assert_eq!(
             check("3.5.33").advice(&snap("230", "3.5.16")).unwrap(),
-            "the store has etcd 3.5.33 (revision 240) in 3.5/stable: set channel=3.5/stable if it is auto, then run the action upgrade on the leader"
+            "the snap store has etcd 3.5.33 (revision 240) in 3.5/stable: set channel=3.5/stable if it is auto, then run the action upgrade on the leader"
         );
         assert_eq!(check("3.5.16").advice(&snap("230", "3.5.16")), None);
         assert_eq!(check("3.5.33").advice(&snap("x1", "3.5.16")), None, "it follows no channel");

@@ -53,7 +53,7 @@ pub fn why_not_adopted(own: Minor, adopted: &Reading<Option<Minor>>) -> Option<S
         Reading::Known(Some(adopted)) if *adopted >= own => return None,
         Reading::Known(Some(adopted)) => format!("it is still at {adopted}"),
         Reading::Known(None) => "it has not agreed on a version yet".to_owned(),
-        Reading::Unknown(why) => format!("its log cannot be read: {why}"),
+        Reading::Unknown(why) => format!("its write-ahead log cannot be read: {why}"),
     };
     Some(format!("waiting until the cluster has adopted {own}: {why}"))
 }

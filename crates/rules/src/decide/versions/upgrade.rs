@@ -368,7 +368,7 @@ mod tests {
             (
                 "3.4/edge",
                 has("3.5.16", "240"),
-                "channel 3.4/edge: the store has etcd 3.5.16 there: set channel=3.4/stable",
+                "channel 3.4/edge: the snap store has etcd 3.5.16 there: set channel=3.4/stable",
             ),
             (
                 "latest/edge",

@@ -202,7 +202,7 @@ mod tests {
         w.attempts.failed.insert(StepKind::CutLog, "no snapshot came".into());
         assert_eq!(
             waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear its log for 3.6: waiting for etcd/1 (no snapshot came)"
+            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd/1 (no snapshot came)"
         );
     }
 
@@ -254,7 +254,7 @@ mod tests {
         w.peers.units.get_mut(&unit).unwrap().record.prepared_for = None;
         assert_eq!(
             waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear its log for 3.6: waiting for etcd/2"
+            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd/2"
         );
         w.peers.units.get_mut(&unit).unwrap().record.version = "3.6.16".parse().ok();
         assert_eq!(who_is_not_ready(&w, WITHOUT_V2), None, "it has moved already");
@@ -277,7 +277,7 @@ mod tests {
         w.etcd.membership = Membership::Confirmed(members);
         assert_eq!(
             waits(&w),
-            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear its log for 3.6: waiting for etcd3"
+            "waiting channel 3.6/stable: each unit first restarts once more on 3.5, to clear old v2 records for 3.6: waiting for etcd3"
         );
     }
 

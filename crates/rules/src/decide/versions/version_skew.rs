@@ -227,8 +227,7 @@ mod tests {
         let waits = "waiting until the cluster has adopted 3.6: it has not agreed on a version yet";
         assert_eq!(why(Reading::Known(None)), waits);
         let unknown = why(Reading::Unknown("a record is too large".into()));
-        let waits =
-            "waiting until the cluster has adopted 3.6: its log cannot be read: a record is too large";
+        let waits = "waiting until the cluster has adopted 3.6: its write-ahead log cannot be read: a record is too large";
         assert_eq!(unknown, waits);
     }
 
