@@ -39,7 +39,7 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
     let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
     let may_ask =
         w.writes_for_application() && w.members().is_some() && w.etcd.permission == Permission::Granted;
-    if !(may_ask && w.host.tls.port_trust.are_used()) {
+    if !(may_ask && w.host.tls.port_trust.files_are_used()) {
         return Reading::Unknown("it was not asked".to_owned());
     }
     ask_users(&Servers::voters(w), &w.host, by_role).await.into()

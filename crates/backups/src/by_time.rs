@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::history::History;
 use super::names::{Link, Point, Segment, TimelineId};
-use super::plan::{self, Plan, SEE};
+use super::plan::{self, Plan, SEE_LIST};
 use crate::times;
 
 /// The answer must still have been the last revision this many milliseconds before the wanted time.
@@ -72,11 +72,14 @@ pub fn plan(
 ) -> Result<Plan, String> {
     let answer = |history| held_at(history, at_ms, read, present);
     let last = histories.iter().find_map(|history| Some((history, answer(history)?)));
-    let (last, outcome) = last.ok_or(format!("no backup is as early as {}; {SEE}", times::text(at_ms)))?;
+    let (last, outcome) =
+        last.ok_or(format!("no backup is as early as {}; {SEE_LIST}", times::text(at_ms)))?;
     let why_not = match outcome {
         Err(Refusal::Contradiction(why)) => return Err(why),
         Err(Refusal::Unknown(why)) => why,
-        Ok(_) => format!("two timelines differ about {}: give revision= instead; {SEE}", times::text(at_ms)),
+        Ok(_) => {
+            format!("two timelines differ about {}: give revision= instead; {SEE_LIST}", times::text(at_ms))
+        }
     };
     // Two units may have recorded at once, of which one has seen more.
     let is_kin = |other: &&History<'_>| {
@@ -127,7 +130,8 @@ fn held_at(
     let Some(&known) = timely.max_by_key(|point| (point.revision, std::cmp::Reverse(point.at_ms))) else {
         let may_have_begun = log.iter().any(|stretch| (1..=at_ms).contains(&stretch.first.at_ms));
         let id = history.id();
-        let why = || format!("the timeline {id} may have begun by {time}: give revision= instead; {SEE}");
+        let why =
+            || format!("the timeline {id} may have begun by {time}: give revision= instead; {SEE_LIST}");
         return may_have_begun.then(|| Err(Refusal::Unknown(why())));
     };
     let revision = known.revision;
@@ -146,7 +150,7 @@ fn held_at(
             });
     if is_misdated {
         return Some(Err(Refusal::Contradiction(format!(
-            "the times around {time} contradict the order of the revisions, so a clock was wrong: give revision= instead; {SEE}"
+            "the times around {time} contradict the order of the revisions, so a clock was wrong: give revision= instead; {SEE_LIST}"
         ))));
     }
 
@@ -160,17 +164,17 @@ fn held_at(
         log.iter().filter(|stretch| stretch.first.at_ms < at_ms).map(|stretch| stretch.last.revision);
     Some(Err(Refusal::Unknown(match (next, later) {
         (Some(_), _) => format!(
-            "the log was recorded late around {time}: revision={revision} had happened by then, and revision={} may have; choose one; {SEE}",
+            "the log was recorded late around {time}: revision={revision} had happened by then, and revision={} may have; choose one; {SEE_LIST}",
             possible.max().unwrap_or(revision)
         ),
         (None, Some(_)) => format!(
-            "{time} is in a hole of the log: revision={revision} is the last before it{}; {SEE}",
+            "{time} is in a hole of the log: revision={revision} is the last before it{}; {SEE_LIST}",
             history.whole_fulls().find(|full| full.id.revision > revision).map_or(String::new(), |full| {
                 format!(", and revision={} the first after it", full.id.revision)
             })
         ),
         (None, None) => format!(
-            "nothing shows that the data had not changed by {time}: revision={revision} of {} is the last that the store has before then; {SEE}",
+            "nothing shows that the data had not changed by {time}: revision={revision} of {} is the last that the store has before then; {SEE_LIST}",
             times::text(known.at_ms)
         ),
     })))

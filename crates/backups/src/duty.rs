@@ -12,6 +12,8 @@ mod report;
 #[cfg(test)]
 pub(super) mod tests;
 
+pub use report::Failure;
+
 use super::catalog::{Manifest, Source, Timeline};
 use super::clocks::{Moment, Time};
 use super::kinship::{self, Answer, Kinship};
@@ -263,7 +265,7 @@ impl Duty {
         self.proved = view.tip.filter(|tip| view.kinship == Some(Kinship::Proved) && is_beyond(tip));
         self.is_missing = self.memory.misses_backups(&self.settings, source);
         if !self.is_missing {
-            self.memory.check_landmarks(source);
+            self.memory.forget_lost_landmarks(source);
             self.memory.store.oldest = source.fulls().min().copied();
         }
         self.memory.number =

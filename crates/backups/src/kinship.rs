@@ -55,7 +55,7 @@ pub fn timeline_for_backup(
     revision: i64,
 ) -> Option<(TimelineId, Tip)> {
     let newest = source.timelines.last().filter(|it| it.id.cluster == settings.cluster && !it.is_forked)?;
-    let is_checked = memory.runs.iter().all(|run| run.unchecked_after.is_none());
+    let is_checked = memory.own_timelines.iter().all(|mine| mine.unchecked_after.is_none());
     let recorded = memory.position.filter(|(id, _)| *id == newest.id && is_checked);
     let tip = newest.tip().max(recorded.map(|(_, tip)| tip))?;
     (tip.revision >= revision && newest.highest() <= tip.revision).then_some((newest.id, tip))

@@ -33,7 +33,8 @@ pub struct Memory {
     /// The last tip after which this unit could not record. The next timeline does not try again from there.
     pub dead_end: Option<Tip>,
     /// This unit's timelines, each until it is closed and the store has all of it.
-    pub runs: Vec<OwnTimeline>,
+    #[serde(rename = "runs")]
+    pub own_timelines: Vec<OwnTimeline>,
     /// The greatest timeline that this unit has founded, or has found in the store without being superseded by it.
     pub last: Option<TimelineId>,
     /// The highest timeline number that this unit has seen.
@@ -99,7 +100,9 @@ impl Memory {
         if has_booted || is_other {
             self.lag.doubt(self.lived_s());
         }
-        self.runs.iter_mut().for_each(|mine| mine.unchecked_after = mine.unchecked_after.or(Some(mine.end)));
+        self.own_timelines
+            .iter_mut()
+            .for_each(|mine| mine.unchecked_after = mine.unchecked_after.or(Some(mine.end)));
     }
 
     pub fn tick(&mut self, now: Moment) {
@@ -118,8 +121,8 @@ impl Memory {
         if self.boot == boot { self.clocks.time(now) } else { Clocks::default().time(now) }
     }
 
-    /// When the round of reading back after one that begins now is due: in three quarters of the window. Every object
-    /// stays for a whole window, so that round still finds it.
+    /// When the next round of reading back is due if one begins now, in lived seconds: after three quarters of the
+    /// window. Every object stays for a whole window, so that round still finds it.
     pub fn next_read_back_s(&self, settings: &Settings) -> u64 {
         self.lived_s() + settings.log_window_s * 3 / 4
     }
@@ -150,7 +153,7 @@ impl Memory {
 
     /// Forgets all landmarks if the store has lost the last one's backup, since such a store may have got older
     /// timelines since.
-    pub fn check_landmarks(&mut self, source: &Source) {
+    pub fn forget_lost_landmarks(&mut self, source: &Source) {
         if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
             self.store.landmarks.clear();
         }

@@ -4,7 +4,7 @@
 use super::history::History;
 use super::names::{Full, Point, Segment, TimelineId};
 
-pub(super) const SEE: &str = "list-backups shows what can be restored";
+pub(super) const SEE_LIST: &str = "list-backups shows what can be restored";
 
 /// How to rebuild one revision.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let (source, timeline) = (history.source.name.clone(), history.id());
     if !full.is_whole() {
         let what = if full.is_damaged { "damaged" } else { "missing" };
-        return Err(format!("{source}/{} is {what}; {SEE}", full.object()));
+        return Err(format!("{source}/{} is {what}; {SEE_LIST}", full.object()));
     }
     let (mut segments, mut reached) = (Vec::new(), full.id.revision);
     for segment in history.chain(reached) {
@@ -51,21 +51,21 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let (folder, highest) = (format!("{source}/{timeline}/log"), history.timeline.highest());
     if highest <= reached {
         return Err(format!(
-            "the log in {folder} ends at revision {reached}, before revision {revision}; {SEE}"
+            "the log in {folder} ends at revision {reached}, before revision {revision}; {SEE_LIST}"
         ));
     }
     let resumed = history.segments().map(|segment| segment.first.revision - 1);
     let end =
         resumed.chain(history.fulls.iter().map(|full| full.id.revision)).filter(|it| *it > reached).min();
     Err(format!(
-        "the log has a hole: no whole object in {folder} has revisions {} to {}; revision={reached} is the last before it; {SEE}",
+        "the log has a hole: no whole object in {folder} has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
         reached + 1,
         end.unwrap_or(highest)
     ))
 }
 
 fn too_early(revision: i64) -> String {
-    format!("no full backup is as early as revision {revision}; {SEE}")
+    format!("no full backup is as early as revision {revision}; {SEE_LIST}")
 }
 
 /// The plan for this revision in the newest history that has it. The error is that of the history that comes closest.
@@ -84,7 +84,10 @@ pub(crate) fn of_revision(
 
 /// The newest history with a full backup.
 pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h History<'a>, String> {
-    histories.iter().find(|history| !history.fulls.is_empty()).ok_or(format!("there is no backup; {SEE}"))
+    histories
+        .iter()
+        .find(|history| !history.fulls.is_empty())
+        .ok_or(format!("there is no backup; {SEE_LIST}"))
 }
 
 /// The plan for the full backup `base`, or else the last one, without the change log.
@@ -110,7 +113,7 @@ pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<Str
     };
     histories.iter().find(goes_further).map(|other| {
         let (id, highest) = (other.id(), other.timeline.highest());
-        format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE}")
+        format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE_LIST}")
     })
 }
 

@@ -1,5 +1,5 @@
-//! `restore check=true`: what the attached file or the backup is, and what a restore would do. It changes nothing, and fails
-//! if the restore would be refused.
+//! `restore check=true`: what the attached file or the backup is, and what a restore would do. It changes nothing, and
+//! fails if the restore would be refused.
 
 use anyhow::{Context as _, Result, bail, ensure};
 

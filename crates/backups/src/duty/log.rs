@@ -19,7 +19,7 @@ const TURN_S: u64 = 6;
 impl Duty {
     /// The timeline that this unit's recorder continues.
     pub(super) fn open_timeline(&self) -> Option<&OwnTimeline> {
-        self.memory.runs.last().filter(|mine| mine.is_open)
+        self.memory.own_timelines.last().filter(|mine| mine.is_open)
     }
 
     /// Whether this unit's recorder is running and writes the timeline `id`.
@@ -38,7 +38,7 @@ impl Duty {
         if self.open_timeline().is_some_and(|mine| mine.end > mine.origin.tip.revision) {
             self.publish();
         }
-        self.memory.runs.iter_mut().for_each(|mine| mine.is_open = false);
+        self.memory.own_timelines.iter_mut().for_each(|mine| mine.is_open = false);
         self.proved = None;
         (self.memory.position, self.is_following, self.is_curious) = (None, false, true);
     }
@@ -46,7 +46,7 @@ impl Duty {
     /// Ends this unit's open timeline, and has its segments deleted that have not gone to the store yet.
     fn abandon(&mut self) {
         self.close();
-        if let Some(mine) = self.memory.runs.last_mut() {
+        if let Some(mine) = self.memory.own_timelines.last_mut() {
             self.unsent.retain(|origin| *origin != mine.origin);
             (mine.end, mine.is_published) = (0, false);
         }
@@ -56,7 +56,7 @@ impl Duty {
     fn publish(&mut self) {
         if let Some(origin) = self.open_timeline().filter(|mine| !mine.is_published).map(|mine| mine.origin) {
             self.unsent.push(origin);
-            self.memory.runs.last_mut().into_iter().for_each(|mine| mine.is_published = true);
+            self.memory.own_timelines.last_mut().into_iter().for_each(|mine| mine.is_published = true);
         }
     }
 
@@ -64,7 +64,7 @@ impl Duty {
     pub(super) fn check_timelines(&mut self, source: &Source, spool: &[Segment]) {
         let stored = |mine: &OwnTimeline| source.timeline(mine.origin.timeline);
         let mut must_close = false;
-        for mine in &mut self.memory.runs {
+        for mine in &mut self.memory.own_timelines {
             // Nothing goes to the store before the first listing. So if the store has more than had been recorded at
             // the start, this machine's disk was set back, and what has been recorded since is another history.
             let recorded = mine.unchecked_after.take().unwrap_or(mine.end);
@@ -80,8 +80,8 @@ impl Duty {
         let has_origin = |mine: &OwnTimeline| stored(mine).is_some_and(|timeline| timeline.origin.is_some());
         let waits = |mine: &OwnTimeline| spool.iter().any(|segment| segment.timeline == mine.origin.timeline);
         let lacks_origin = |mine: &OwnTimeline| mine.is_published && !has_origin(mine);
-        self.memory.runs.retain(|mine| Some(*mine) == open || waits(mine) || lacks_origin(mine));
-        let unsent = self.memory.runs.iter().filter(|mine| lacks_origin(mine));
+        self.memory.own_timelines.retain(|mine| Some(*mine) == open || waits(mine) || lacks_origin(mine));
+        let unsent = self.memory.own_timelines.iter().filter(|mine| lacks_origin(mine));
         self.unsent = unsent.map(|mine| mine.origin).collect();
     }
 
@@ -160,8 +160,8 @@ impl Duty {
         let link =
             continued.map_or(if is_foreign { Link::Replaces } else { Link::Follows }, |_| Link::Continues);
         let origin = Origin { timeline, tip, at_ms, parent, link };
-        self.memory.runs.iter_mut().for_each(|mine| mine.is_open = false);
-        self.memory.runs.push(OwnTimeline {
+        self.memory.own_timelines.iter_mut().for_each(|mine| mine.is_open = false);
+        self.memory.own_timelines.push(OwnTimeline {
             origin,
             end: tip.revision,
             is_published: false,
@@ -217,7 +217,7 @@ impl Duty {
     /// Notes that this segment is complete and waits on the unit for its upload.
     pub fn note_recorded(&mut self, segment: &Segment) {
         self.memory.position = segment.tip().map(|tip| (segment.timeline, tip));
-        self.memory.runs.last_mut().into_iter().for_each(|mine| mine.end = segment.last.revision);
+        self.memory.own_timelines.last_mut().into_iter().for_each(|mine| mine.end = segment.last.revision);
     }
 
     /// Notes that the recorder's watch has ended. `is_broken` says that it met a revision that cannot be recorded,
@@ -243,7 +243,7 @@ impl Duty {
     /// Whether a waiting segment is uploaded, kept or deleted. One of a timeline that this unit does not know is
     /// uploaded: it is from format 1, or from a memory that was lost.
     pub fn fate(&self, segment: &Segment) -> Fate {
-        match self.memory.runs.iter().find(|mine| mine.origin.timeline == segment.timeline) {
+        match self.memory.own_timelines.iter().find(|mine| mine.origin.timeline == segment.timeline) {
             Some(mine) if segment.last.revision > mine.end => Fate::Delete,
             Some(mine) if !mine.is_published => Fate::Keep,
             _ if self.usable_view().is_none() || !self.unsent.is_empty() => Fate::Keep,

@@ -19,12 +19,20 @@ const BEHIND_S: u64 = 25;
 /// A failure is reported once it has lasted this many seconds, so that a restart of etcd does not count.
 const FAILING_S: u64 = 20;
 
+/// A task of the service that is failing.
+#[derive(Debug, Clone, Copy)]
+pub struct Failure<'a> {
+    /// How long it has been failing, in seconds.
+    pub seconds: u64,
+    /// Its last error.
+    pub why: &'a str,
+}
+
 impl Duty {
-    /// Builds the report. `failures` has the duration in seconds and the error of each failing task, the likeliest
-    /// cause of the others first. `no_key` says why this unit has no key for a drill, if it has none.
-    pub fn report(&self, failures: &[(u64, &str)], no_key: Option<&str>) -> BackupReport {
-        let failure =
-            failures.iter().find(|(seconds, _)| *seconds >= FAILING_S).or(failures.first()).copied();
+    /// Builds the report. Among the `failures`, the likeliest cause of the others comes first.
+    /// `no_key` says why this unit has no key for a drill, if it has none.
+    pub fn report(&self, failures: &[Failure<'_>], no_key: Option<&str>) -> BackupReport {
+        let failure = failures.iter().find(|one| one.seconds >= FAILING_S).or(failures.first()).copied();
         let (lag, now_s, wall_s) = (&self.memory.lag, self.now_s(), self.now.wall_ms / 1000);
         let (view, drill) = (self.view(), self.last_drill());
         let full = view.and_then(|view| view.own_full());
@@ -33,7 +41,7 @@ impl Duty {
         // A history that has just been continued from an early tip may not have the last backup.
         let due_s =
             view.and_then(|view| Some(view.due_s?.max(view.taken_s))).filter(|_| sees && full.is_some());
-        let grave = self.critical_trouble(due_s, failure.map(|(_, why)| why));
+        let grave = self.critical_trouble(due_s, failure.map(|one| one.why));
         let trouble = grave.clone().or_else(|| self.minor_trouble(failure, no_key));
         let well_for_s =
             lag.at_most_s(now_s).filter(|_| trouble.is_none()).map(|age_s| WELL_S.saturating_sub(age_s));
@@ -114,12 +122,12 @@ impl Duty {
     }
 
     /// The first trouble that is only worth a warning, if any.
-    fn minor_trouble(&self, failure: Option<(u64, &str)>, no_key: Option<&str>) -> Option<String> {
+    fn minor_trouble(&self, failure: Option<Failure<'_>>, no_key: Option<&str>) -> Option<String> {
         let (lag, now_s, time) = (&self.memory.lag, self.now_s(), self.time());
         let (view, unconfirmed_s) = (self.view(), lag.unconfirmed_s(now_s));
         let is_silent = self.view.as_ref().is_none_or(|(_, at_s)| now_s >= at_s + BEHIND_S);
         let unconfirmed = (unconfirmed_s >= UNCONFIRMED_S).then(|| match failure {
-            Some((_, why)) => why.to_owned(),
+            Some(Failure { why, .. }) => why.to_owned(),
             None if self.member.is_none() => "this unit's member does not answer".to_owned(),
             None if is_silent => format!("the store has not answered for {}", lasting(unconfirmed_s)),
             None => self.what_lacks("the log is behind").to_owned(),
@@ -131,10 +139,10 @@ impl Duty {
             || drilled_ms.is_some_and(|at_ms| time.earliest_ms > at_ms + 2 * WEEK_S * 1000);
         let all = [
             unconfirmed,
-            failure.filter(|(seconds, _)| *seconds >= FAILING_S).map(|(_, why)| why.to_owned()),
+            failure.filter(|one| one.seconds >= FAILING_S).map(|one| one.why.to_owned()),
             no_key.filter(|_| self.settings.keys.is_some()).map(|why| format!("backup_identity: {why}")),
             flaw.map(|(flaw, _)| format!("{}: see list-backups, and run create-backup accept-loss=true", flaw.words)),
-            is_spent.then(|| "backup_schedule has no time to come: correct it".to_owned()),
+            is_spent.then(|| "backup_schedule names no future time: correct it".to_owned()),
             (time.earliest_ms != time.latest_ms).then(|| {
                 let seconds = lasting((time.latest_ms - time.earliest_ms) / 1000);
                 format!("the clock is uncertain by {seconds}, so restore may refuse these times: check the units' clocks")

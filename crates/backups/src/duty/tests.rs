@@ -219,7 +219,7 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     let mut duty = scene.started(1000);
     assert_eq!(duty.report(&[], None).to_string(), "last backup: 15 min ago; log: current; last drill: none");
     scene.revision = 201;
-    let mut after = |seconds: u64, failures: &[(u64, &str)]| {
+    let mut after = |seconds: u64, failures: &[Failure<'_>]| {
         duty = Duty::new(scene.settings.clone(), duty.memory.clone(), "boot", at(1000 + seconds));
         scene.look(&mut duty, 1000 + seconds);
         let report = duty.report(failures, None);
@@ -228,7 +228,10 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     assert_eq!(after(1, &[]), (None, false, Some(1058)));
     assert_eq!(after(45, &[]), (Some("the log is behind".into()), false, None));
     (90..300).step_by(45).for_each(|seconds| drop(after(seconds, &[])));
-    assert_eq!(after(301, &[(0, "refused")]), (Some("the log is far behind: refused".into()), true, None));
+    assert_eq!(
+        after(301, &[Failure { seconds: 0, why: "refused" }]),
+        (Some("the log is far behind: refused".into()), true, None)
+    );
 }
 
 #[test]
@@ -241,7 +244,9 @@ fn a_store_that_hangs_is_reported_within_a_minute() {
 
 #[test]
 fn a_failure_is_reported_once_it_lasts_and_the_gravest_trouble_first() {
-    let trouble = |scene: &Scene, seconds| scene.started(1000).report(&[(seconds, "refused")], None).trouble;
+    let trouble = |scene: &Scene, seconds| {
+        scene.started(1000).report(&[Failure { seconds, why: "refused" }], None).trouble
+    };
     let mut scene = scene(0);
     assert_eq!([trouble(&scene, 5), trouble(&scene, 20)], [None, Some("refused".to_owned())]);
     scene.drilled(900, false);
@@ -256,7 +261,7 @@ fn what_was_green_without_being_true_is_reported() {
             "the log lacks revisions 151 to 200",
             false,
         ),
-        (|it| it.settings.schedule = "2020-01-02".into(), "backup_schedule has no time to come", false),
+        (|it| it.settings.schedule = "2020-01-02".into(), "backup_schedule names no future time", false),
         (|it| it.source.is_lost = true, "the store has lost all backups", true),
         (
             |it| it.source.timelines.push(timeline(TimelineId { era: Some(1), ..id(2) }, &[900], &[])),

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use crate::duty::{Duty, Fate};
+use crate::duty::{Duty, Failure, Fate};
 use crate::etcd::Client;
 use crate::pack::Keys;
 use crate::paths::backups::SPOOL;
@@ -147,8 +147,10 @@ impl Shared {
     pub fn report(&self) -> BackupReport {
         let (failures, no_key) =
             (self.failures.borrow(), self.keys().err().map(|error| format!("{error:#}")));
-        let all: Vec<_> =
-            failures.values().map(|(since, why)| (since.elapsed().as_secs(), why.as_str())).collect();
+        let all: Vec<_> = failures
+            .values()
+            .map(|(since, why)| Failure { seconds: since.elapsed().as_secs(), why })
+            .collect();
         self.duty().report(&all, no_key.as_deref())
     }
 

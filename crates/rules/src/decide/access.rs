@@ -25,9 +25,9 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     let failed = w.attempts.first_failure(&steps).map(|why| AccessTrouble::Failed { why });
     let access = grants::current(w);
     let trouble = failed
-        .or_else(|| handed::note(w, &access))
-        .or_else(|| users::note(w, &access))
-        .or_else(|| requests::note(w, &access))
+        .or_else(|| handed::first_trouble(w, &access))
+        .or_else(|| users::first_trouble(w, &access))
+        .or_else(|| requests::first_trouble(w, &access))
         .or_else(|| unsigned_request(w))?;
     Some(Warning::Access { trouble })
 }

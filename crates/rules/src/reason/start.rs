@@ -9,7 +9,7 @@ reasons! {
 
     NotInstalled { error: String, hint: &'static str = "if the store needs a proxy, set snap_proxy; " }
         Blocked: "Cannot install etcd: {error}; {hint}the next hook will retry",
-        meaning: "the store, or the resource, did not provide it; the cause follows",
+        meaning: "etcd could not be installed from the snap store or the attached resource; the cause follows",
         remedy: "fix the cause; every hook retries";
     NoSource
         Blocked: "No source to install etcd from: set channel",

@@ -18,7 +18,9 @@ pub fn wanted(w: &World, option: &[String]) -> Vec<String> {
     let mut list = lists.find(|list| missing(w, list).is_none()).unwrap_or_else(default);
     // Members have ECDSA keys for each other. A list without a suite for those means that the server's key is RSA, so
     // no client can agree on the one that is added.
-    list.extend(missing_for(&list, false).filter(|_| w.host.tls.port_trust.are_used()).map(str::to_owned));
+    list.extend(
+        missing_for(&list, false).filter(|_| w.host.tls.port_trust.files_are_used()).map(str::to_owned),
+    );
     list
 }
 

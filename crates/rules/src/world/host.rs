@@ -185,7 +185,7 @@ impl Host {
     pub fn has_whole_port_trust(&self) -> bool {
         let (port_trust, Some(signed)) = (&self.tls.port_trust, &self.tls.credentials) else { return true };
         let has_files = || port_trust.files == self.trust_files(&port_trust.record.trust, signed);
-        !port_trust.are_used()
+        !port_trust.files_are_used()
             || (port_trust.has_its_list()
                 && port_trust.member.is_some()
                 && port_trust.client.is_some()

@@ -78,19 +78,19 @@ pub struct PortTrustChange {
 
 impl PortTrust {
     /// Whether etcd's configuration names the port trust files, or is going to.
-    pub fn are_used(&self) -> bool {
+    pub fn files_are_used(&self) -> bool {
         !self.record.trust.is_empty()
     }
 
     /// Whether this unit's files let a port trust the server CA; `server_ca` says which port. Without port trust, both
     /// ports do.
     pub fn admits(&self, server_ca: &Anchor) -> bool {
-        !self.are_used() || self.record.trust.contains(server_ca)
+        !self.files_are_used() || self.record.trust.contains(server_ca)
     }
 
     /// Whether the revocation list can be read and has the recorded serial numbers, or none is needed.
     pub fn has_its_list(&self) -> bool {
-        !self.are_used() || self.revoked.as_ref() == Some(&self.record.revoked)
+        !self.files_are_used() || self.revoked.as_ref() == Some(&self.record.revoked)
     }
 }
 

@@ -59,7 +59,7 @@ fn published(w: &World, one: &Related) -> Option<Certificate> {
 /// Where the condition within a case fails, or no case applies, the relation keeps what it has.
 fn source(w: &World, access: &AccessList, one: &Related) -> Source {
     let port_trust = &w.host.tls.port_trust;
-    if !port_trust.are_used() {
+    if !port_trust.files_are_used() {
         return if access.is_in_use { Source::Unchanged } else { Source::ServerCa };
     }
     let is_of_server_ca = published(w, one).map(|leaf| generation(&leaf).is_none());
@@ -177,11 +177,11 @@ pub(super) fn proxy_delays_switch(w: &World, access: &AccessList, goal: &Anchor)
 /// also counts those of earlier grants.
 pub(super) fn until_s(w: &World, access: &AccessList) -> Option<u64> {
     let earlier = access.grants.values().filter(|_| w.leads()).filter_map(|it| Delay::recorded(w, it.told_s));
-    let own = still_in_use(w, access).1.filter(|_| w.host.tls.port_trust.are_used());
+    let own = still_in_use(w, access).1.filter(|_| w.host.tls.port_trust.files_are_used());
     earlier.chain(own).map(|delay| delay.ends_s(w)).min()
 }
 
 /// Tells the operator until when related applications have to load their new pairs, while a delay is running.
-pub(super) fn note(w: &World, access: &AccessList) -> Option<AccessTrouble> {
+pub(super) fn first_trouble(w: &World, access: &AccessList) -> Option<AccessTrouble> {
     Some(AccessTrouble::Delayed { until: times::deadline(until_s(w, access)?) })
 }

@@ -13,7 +13,7 @@ pub fn all(w: &World, access: &AccessList) -> Vec<LastStep> {
     let ended = w.peers.access.grants.iter().filter(|(key, _)| !access.grants.contains_key(*key));
     let secrets = ended.filter_map(|(_, grant)| grant.answer.clone()).flat_map(|answer| answer.secrets);
     let mut all = signatures(access);
-    all.extend(requests::askers(w).filter_map(|one| answers(w, access, one)).flatten());
+    all.extend(requests::relations(w).filter_map(|one| answers(w, access, one)).flatten());
     all.extend(secrets.map(LastStep::RemoveSecret));
     #[cfg(any(test, feature = "testing"))]
     crate::decide::rig::check::enforce_last(w, access, &all);

@@ -17,10 +17,12 @@ use crate::tls::{self, Certificate};
 use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
-/// this charm, and nothing may hold up a revocation. So this rule comes before any rule that can end the hook.
+/// this charm, and nothing may hold up a revocation. So this rule is in the runbook's first phase.
 pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
     let port_trust = &w.host.tls.port_trust;
-    if !port_trust.are_used() || w.host.tls.credentials.is_none() || w.host.software.pending_upgrade.is_some()
+    if !port_trust.files_are_used()
+        || w.host.tls.credentials.is_none()
+        || w.host.software.pending_upgrade.is_some()
     {
         return None;
     }
@@ -71,7 +73,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let (port_trust, signed, server) =
         (&w.host.tls.port_trust, w.host.tls.credentials.as_ref()?, server_certificate(w)?);
     let access = grants::current(w);
-    if trust::current_generation(w, &access).is_none() && !port_trust.are_used() {
+    if trust::current_generation(w, &access).is_none() && !port_trust.files_are_used() {
         return None;
     }
     let identity = due_identity(w, &access, &server);
@@ -107,7 +109,7 @@ fn own_member_certificate(w: &World) -> Option<&Certificate> {
 fn is_fresh(w: &World) -> bool {
     let is_others = w.host.tls.port_trust.member.as_ref().is_some_and(|leaf| generation(leaf).is_some());
     let is_unused = w.host.disk.data == Data::Empty && w.host.server.service.is_stopped();
-    own_member_certificate(w).is_none() && (!w.host.tls.port_trust.are_used() || is_others || is_unused)
+    own_member_certificate(w).is_none() && (!w.host.tls.port_trust.files_are_used() || is_others || is_unused)
 }
 
 /// The certificates that this unit has to write for itself, as a member and as a client; `None` if it keeps what it
@@ -136,7 +138,8 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
         let is_lost =
             port_trust.member.is_none() && !port_trust.record.trust.contains(&Anchor::ServerCaForMembers);
         let is_free = is_fresh(w) || port_trust.member.is_none();
-        let starts = |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.are_used()));
+        let starts =
+            |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.files_are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
         let is_copy = port_trust.member.as_ref() == Some(server)
             && port_trust.client == w.host.tls.credentials.as_ref().map(|it| it.shared());
@@ -235,7 +238,7 @@ fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
 
 /// What this unit publishes about its port trust in its peer databag; `None` until it uses port trust.
 pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
-    if !w.host.tls.port_trust.are_used() {
+    if !w.host.tls.port_trust.files_are_used() {
         return None;
     }
     let access = grants::current(w);

@@ -20,12 +20,12 @@ use crate::world::{Related, World};
 /// The prefix and the single key under which Kubernetes stores its data.
 const KUBERNETES: [&str; 2] = ["/registry/", "compact_rev_key"];
 /// The library rollingops has several applications share one prefix below this one.
-const SHARED: &str = "/rollingops/";
+const ROLLINGOPS: &str = "/rollingops/";
 
 /// The most grants on `etcd-client`, earlier ones included. Each TLS handshake names the subjects of all trusted
 /// certificates, and has room for 64 KiB.
 const GRANTS_MAX: usize = 100;
-/// A new certificate or prefix restarts the members, so one relation gets only so many changes in an hour.
+/// A new certificate or prefix can restart the members, so one relation gets only so many changes in an hour.
 const CHANGES_MAX: usize = 6;
 const HOUR_S: u64 = 3600;
 
@@ -46,7 +46,7 @@ fn key(one: &Related, wish: &Wish) -> String {
 }
 
 /// The relations on `etcd-client`.
-pub(super) fn askers(w: &World) -> impl Iterator<Item = &Related> {
+pub(super) fn relations(w: &World) -> impl Iterator<Item = &Related> {
     w.related.iter().filter(|one| one.endpoint == Endpoint::EtcdClient)
 }
 
@@ -79,13 +79,14 @@ pub(crate) fn why_name_is_taken(
 /// 3. The prefix must not overlap the keys of Kubernetes or the charm, a prefix that `client_prefixes` gives to a name,
 ///    or one that another application was granted. Applications may share the same prefix of rollingops.
 ///
-/// A request that `is_granted` already keeps its prefix, whoever is given the same keys later.
+/// With `keeps_prefix`, case 3 ignores the prefixes of others: the request already has this prefix without an entry of
+/// its own in `client_prefixes`, and keeps it whoever is given the same keys later.
 fn why_prefix_is_refused(
     w: &World,
     access_list: &AccessList,
     one: &Related,
     prefix: &str,
-    is_granted: bool,
+    keeps_prefix: bool,
 ) -> Option<String> {
     let access = &w.options.as_ref().ok()?.access;
     let own = access.prefixes.get(&one.application);
@@ -96,11 +97,11 @@ fn why_prefix_is_refused(
     if own.is_some() {
         return overlap(prefix, OWN_KEYS).then(|| format!("the prefix {prefix:?} overlaps {OWN_KEYS}"));
     }
-    let others = access_list.grants.values().filter(|grant| grant.owner != one.application && !is_granted);
+    let others = access_list.grants.values().filter(|grant| grant.owner != one.application && !keeps_prefix);
     let asked = others
         .filter_map(|it| it.prefix.as_deref())
-        .filter(|other| *other != prefix || !other.starts_with(SHARED));
-    let named = access.prefixes.iter().filter(|(name, _)| *name != ALL && !is_granted);
+        .filter(|other| *other != prefix || !other.starts_with(ROLLINGOPS));
+    let named = access.prefixes.iter().filter(|(name, _)| *name != ALL && !keeps_prefix);
     let given = named.flat_map(|(_, prefixes)| prefixes).map(String::as_str);
     let other = KUBERNETES
         .into_iter()
@@ -192,7 +193,7 @@ fn held_until_s(w: &World, one: &Related) -> Option<u64> {
 
 /// When the leader can take the first change that is being held up (Unix time, in seconds).
 pub(super) fn due_s(w: &World) -> Option<u64> {
-    askers(w).filter(|_| w.leads()).filter_map(|one| held_until_s(w, one)).min()
+    relations(w).filter(|_| w.leads()).filter_map(|one| held_until_s(w, one)).min()
 }
 
 /// Brings the grants for requests up to date. A grant ends when its request is refused or certainly gone; the grants of
@@ -200,7 +201,7 @@ pub(super) fn due_s(w: &World) -> Option<u64> {
 pub(super) fn record(w: &World, access_list: &mut AccessList) {
     let mut unknown: Vec<String> = w.unread.iter().map(|one| format!("{}/", one.relation.tag())).collect();
     let (mut kept, mut refused) = (BTreeSet::new(), BTreeSet::new());
-    for one in askers(w) {
+    for one in relations(w) {
         let wishes = wishes(one).inspect_err(|_| unknown.push(format!("{}/", one.relation.tag())));
         for wish in wishes.unwrap_or_default() {
             let key = key(one, &wish);
@@ -231,7 +232,7 @@ fn count_changes(w: &World, access_list: &mut AccessList) {
         let own = access_list.grants.iter().filter(|(key, _)| key.split('/').next() == Some(tag));
         own.map(|(_, grant)| (grant.certificate.clone(), grant.prefix.clone())).collect()
     };
-    for tag in askers(w).map(|one| one.relation.tag()) {
+    for tag in relations(w).map(|one| one.relation.tag()) {
         if of(access_list, &tag) != of(&w.peers.access, &tag) {
             access_list.changed_s.entry(tag).or_default().push(w.now_s);
         }
@@ -242,7 +243,7 @@ fn count_changes(w: &World, access_list: &mut AccessList) {
 
 /// Creates or updates the grant for a request. A request keeps its secrets when its name changes. If only the
 /// certificate changes, the previous one stays trusted for a while, since the consumer's units do not all load the new
-/// one at once.
+/// one at once. That needs room for one more grant within [`GRANTS_MAX`].
 fn grant(w: &World, access_list: &mut AccessList, key: &str, one: &Related, wish: &Wish, leaf: &Certificate) {
     let name = leaf.common_name.as_deref().unwrap_or_default();
     let answer = access_list.grants.get(key).and_then(|grant| grant.answer.clone());
@@ -275,8 +276,8 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
 }
 
 /// On the leader: the first application with a request that is not granted, and why.
-pub(super) fn note(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
-    askers(w).filter(|_| w.leads()).find_map(|one| {
+pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
+    relations(w).filter(|_| w.leads()).find_map(|one| {
         let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
             Verdict::Granted(_) => None,
             Verdict::Refused(why) => Some(why),

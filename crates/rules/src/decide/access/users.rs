@@ -217,7 +217,7 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
 }
 
 /// On the leader, with `client_access=by_role`: the first reason why clients are not confined as the options say.
-pub(super) fn note(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
+pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     let access = &w.options.as_ref().ok().filter(|options| options.access.by_role && w.leads())?.access;
     let Some(users) = w.etcd.users.known() else {
         return w.etcd.users.why_unknown().map(|why| AccessTrouble::UsersUnread { why: why.to_owned() });

@@ -178,7 +178,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         debug: options.debug,
         client_tls,
         peer_tls,
-        revoked: w.host.tls.port_trust.are_used().then(|| REVOKED.to_owned()),
+        revoked: w.host.tls.port_trust.files_are_used().then(|| REVOKED.to_owned()),
         force_new_cluster: false,
     })
 }
@@ -192,7 +192,7 @@ fn tls(w: &World, version: &Version) -> (ClientTls, ClientTls) {
         gateway: None,
         ca: file("ca.crt"),
     };
-    if !w.host.tls.port_trust.are_used() {
+    if !w.host.tls.port_trust.files_are_used() {
         return (signed.clone(), signed);
     }
     let gateway = version.has_gateway_certificate().then(|| MEMBER.to_owned());

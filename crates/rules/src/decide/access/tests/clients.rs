@@ -104,7 +104,7 @@ fn ask(w: &mut World, said: &[(&str, &str)], pem: &str) -> String {
     w.related.push(Related { said_by_application: Reading::Known(said), ..consumer("etcd-client:9") });
     w.related[1].application = "shop".to_owned();
     let access = grants::current(w);
-    let why = requests::note(w, &access);
+    let why = requests::first_trouble(w, &access);
     w.peers.access = access;
     why.map(|trouble| trouble.to_string()).unwrap_or_default()
 }

@@ -180,7 +180,7 @@ impl Cluster {
             true => (OwnServer::Answering(Box::new(status(&three()[at]))), Service::Running),
             false => (OwnServer::Down, Service::Stopped),
         };
-        let asks = w.leads() && w.host.tls.port_trust.are_used();
+        let asks = w.leads() && w.host.tls.port_trust.files_are_used();
         w.etcd.users =
             if asks { Reading::Known(self.users.clone()) } else { Reading::Unknown("not asked".into()) };
         w.now_s = self.now_s;
