@@ -11,16 +11,16 @@ const SECURITY: &str = include_str!("../../../SECURITY.md");
 const ROWS: [(&str, &str, &str); 13] = [
     ("no certificate", "none", "/registry/key"),
     ("a foreign authority's", "foreign", "/registry/key"),
-    ("the related authority's, without a relation", "signed", "/registry/key"),
+    ("a stranger's from the server CA", "signed", "/registry/key"),
     ("a consumer on `db`", "consumer", "/registry/key"),
     ("a confined one, within its prefix", "confined", "/confined/key"),
     ("a confined one, elsewhere", "confined", "/registry/key"),
-    ("a removed one", "removed", "/registry/key"),
+    ("a consumer whose relation was removed", "removed", "/registry/key"),
     ("a consumer on `etcd-client`, within its prefix", "shop", "/shop/key"),
     ("the same, elsewhere", "shop", "/registry/key"),
     ("a consumer on `proxy`", "proxy", "/registry/key"),
     ("a person", "person", "/registry/key"),
-    ("a revoked one", "revoked", "/registry/key"),
+    ("a revoked person", "revoked", "/registry/key"),
     ("a removed unit", "unit", "/registry/key"),
 ];
 
