@@ -158,12 +158,12 @@ restore-keys:
       type: boolean
       default: false
       description: |
-        Take back what the runs of the last seven days for the same keys and revision have put, except for keys that
-        were changed since, and namespaces. Without confirm=true it only says what it would do.
+        Take back what this action has put in the last seven days for the same keys and revision. Keys that were changed
+        since then stay, and so do Kubernetes' Namespace objects. Without confirm=true it only says what it would do.
   additionalProperties: false
 checkup:
   description: |
-    Say what the cluster still lacks for production, with one line each for the version of etcd, the number of voters,
+    Say what the cluster still lacks for production, with lines for the version of etcd, the number of voters,
     availability zones, backups, monitoring, the client port, and this unit's disk and room. Each line is ok, or says
     what to run. It changes nothing.
   additionalProperties: false
@@ -264,9 +264,9 @@ upgrade:
   description: |
     Upgrade the whole application to the current revision of its snap channel, or to the attached etcd resource if its
     snap was attached. Run it on the leader. The units upgrade one at a time while the others serve; a unit whose new
-    etcd does not serve is rolled back. Automatic refreshes are held, so patches arrive only this way, or in the window
-    of the option upgrade_window. For another minor version set the option channel. This action does not apply to
-    upstream releases: set bin-source and source-sum instead.
+    etcd does not serve is rolled back. Automatic refreshes are held (with snapd 2.58 or later), so patches arrive only
+    this way, or in the window of the option upgrade_window. For another minor version set the option channel. This
+    action does not apply to upstream releases: set bin-source and source-sum instead.
   params:
     check:
       type: boolean

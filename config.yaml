@@ -47,9 +47,9 @@ options:
     type: string
     default: max
     description: |
-      When snapd refreshes the machine's snaps: max (once a month), empty (snapd's default), or a timer in snapd's
-      notation such as sun5,23:00-01:00. The units split the given window so that no two refresh at the same time.
-      etcd's own snap is never refreshed automatically; it follows channel.
+      When snapd refreshes the machine's snaps (no effect with bin-source): max (once a month), empty (snapd's default),
+      or a timer in snapd's notation such as sun5,23:00-01:00. The units split the given window so that no two refresh
+      at the same time. With snapd 2.58 or later, etcd's own snap is never refreshed automatically; it follows channel.
   bind_to_all_interfaces:
     type: boolean
     default: true
@@ -102,14 +102,14 @@ options:
       Whose client certificates are accepted. own: only those that this application has issued. relation: also any
       that the server CA has signed, for whomever. auto: own for a new cluster and with
       client_access=by_role, otherwise the cluster keeps the mode that it has. On a change, related applications get
-      new certificates and the time in ca_change_delay to load them. With own, credentials that were packed under
-      relation stop working.
+      new certificates and the time in ca_change_delay to load them. After a change to own, credentials from
+      package-client-credentials that the server CA signed stop working.
   client_access:
     type: string
     default: full
     description: |
       full: every client may do everything. by_role: the charm turns on etcd's users and roles, with a user for each
-      relation and person; client_prefixes confines them. It costs the JSON gateway and plain HTTP, which then refuse
+      relation and person; client_prefixes confines them. With by_role, etcd's JSON gateway and plain HTTP refuse
       requests for keys. Prefixes do not cover the v2 store, and before etcd 3.5.33, 3.6.14 and 3.7.1 (all of 3.4) a
       confined client can still watch other keys. Needed for the endpoint etcd-client.
   client_prefixes:
@@ -145,8 +145,9 @@ options:
     default: ""
     description: |
       When databases are defragmented automatically, in UTC, as a cron line or in systemd's calendar notation, such as
-      Sun 03:00. Within an hour after each of these times, members whose file has 100 MiB or more and is 45% unused are
-      defragmented one at a time, the raft leader last. Only in a healthy cluster of several members. Empty: never.
+      Sun 03:00. Within an hour after each of these times, members whose file has 100 MiB or more and is at least 45%
+      unused are defragmented one at a time, the raft leader last. Only in a healthy cluster of several members. Empty:
+      never.
   enable_v2:
     type: string
     default: auto

@@ -71,7 +71,7 @@ impl<'a> History<'a> {
         let parent = |&(child, last): &(&'a Timeline, i64)| {
             let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
             let parent = source.timeline(origin.parent.filter(|parent| *parent < child.id)?)?;
-            // The parent may have lost that tip, and have recorded its revision again after a set-back.
+            // After a set-back the parent may have recorded the origin's revision again, with other data.
             let differs = |it: &Segment| {
                 (it.first.revision..=it.last.revision).contains(&origin.tip.revision)
                     && it.tip().is_some_and(|tip| tip != origin.tip)
@@ -98,8 +98,8 @@ impl<'a> History<'a> {
         self.fulls.iter().filter(|full| full.is_whole())
     }
 
-    /// The history's change log in order, without damaged segments. A folded segment can reach beyond its timeline's
-    /// part, and is cut there.
+    /// The history's change log in order, without damaged segments. A segment that was merged from several can reach
+    /// beyond its timeline's part, and is cut there.
     pub fn segments(&self) -> impl Iterator<Item = Segment> {
         self.parts.iter().flat_map(|&(part, last)| {
             let counts = move |segment: &&Segment| segment.first.revision <= last && !segment.is_damaged;

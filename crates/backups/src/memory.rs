@@ -53,8 +53,7 @@ pub struct OwnTimeline {
     pub is_published: bool,
     /// The recorder continues this timeline. Only the last can be open, and none is opened again.
     pub is_open: bool,
-    /// The timeline's last revision when the service started, until a listing has shown that the store has no more of
-    /// it.
+    /// The timeline's last revision when the service started, until a listing has compared it with the store.
     pub unchecked_after: Option<i64>,
 }
 
@@ -151,8 +150,8 @@ impl Memory {
         landmarks.drain(..old.saturating_sub(1));
     }
 
-    /// Forgets all landmarks if the store has lost the last one's backup, since such a store may have got older
-    /// timelines since.
+    /// Forgets all landmarks if the store has lost the last one's backup. New timelines in such a store may sort before
+    /// those of the landmarks, and retention would take them for expired.
     pub fn forget_lost_landmarks(&mut self, source: &Source) {
         if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
             self.store.landmarks.clear();

@@ -1,4 +1,4 @@
-//! What is deleted from an application's own folder. Pure. A wrong clock can only make retention keep more.
+//! What is deleted from an application's own folder. Pure. The clock only adds to what the landmarks keep.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.

@@ -72,14 +72,14 @@ reasons! {
         what: String = "the certificate request of etcd/0: DOMAIN_NOT_ALLOWED (102): …"
     }
         Blocked: "{authority} rejected {what}; correct the authority's settings, or extra_sans",
-        meaning: "the authority's own code and message follow. For `the client \"…\"`, the client keeps \
-            another certificate. For `IP addresses in certificates`, note that etcd's members need them",
+        meaning: "the authority's own code and message follow. If the status names `the client \"…\"`, that \
+            client keeps another certificate. Allow `IP addresses in certificates`: etcd's members need them",
         remedy: "allow the name or address at the authority, or remove it from `extra_sans`";
     Withdrawn { authority: String = "vault", whose: String = "the server" }
         Blocked: "{authority} withdrew the certificate of {whose}, which stays in use until replaced: remove \
             the relation to {authority} and add it again",
-        meaning: "the authority has withdrawn or revoked a certificate in use here; for `the client \
-            \"my-app-db-7\"`, that client's. etcd keeps using it",
+        meaning: "the authority has withdrawn or revoked a certificate in use here, or a client's if the \
+            status names one. It stays in use until it is replaced",
         remedy: "[certificates](../how-to/certificates.md#when-the-authority-revokes-a-certificate)";
     AwaitsTrust { name: String = "etcd1" }
         Waiting: "Changing the CA: waiting until {name} trusts the new CA",

@@ -134,6 +134,6 @@ reasons! {
         remedy: "[a machine with existing data](../how-to/deploy.md#machines-that-already-have-etcd-data)";
     Lost { id: MemberId, why: String }
         Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}; {AGAIN}",
-        meaning: "replacing it would cost the others their quorum",
-        remedy: "bring the other members back";
+        meaning: "replacing it would cost the others their quorum, or it was replaced less than a day ago",
+        remedy: "bring the other members back; if the status says so, remove this unit and add another";
 }

@@ -30,7 +30,7 @@ reasons! {
     NoQuorum { known: KnownPeers = "3 known peers", why: String }
         Blocked: "UnHealthy with {known}: no quorum; {why}; {IF_LOST}",
         meaning: "half of the members or more do not answer: no writes, no safe reads",
-        remedy: "bring their machines back; if they are lost for good, [recover the \
+        remedy: "bring the other members' machines back; if they are lost for good, [recover the \
             quorum](../how-to/recover-lost-quorum.md)";
     SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String }
         Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {IF_LOST}",

@@ -20,8 +20,8 @@ reasons! {
     AwaitsRestart { refusal: String }
         Waiting: "Waiting to restart etcd: {refusal}",
         meaning: "with `etcd/1 holds the lock etcd-charm/restart`, that unit is restarting, upgrading, \
-            leaving or defragmenting. Its lock expires a minute after its hook, or an hour if snapd is still \
-            changing its snap. Otherwise the cluster does not answer; the cause follows",
+            leaving or defragmenting. If its hook dies, the lock expires after a minute, or after an hour if \
+            snapd is still changing its snap. Otherwise the cluster does not answer; the cause follows",
         remedy: "nothing; if it lasts, check that unit, or fix the cause in the status";
     PortsSwapped { port: u16 = "2379" }
         Blocked: "management_port: {port} is still the client port: set port to an unused port first",

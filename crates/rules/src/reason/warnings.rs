@@ -75,7 +75,8 @@ reasons! {
         remedy: "fix the cause; every check retries";
     NotDefragmented { why: String }
         Active: "not defragmented in defrag_window: {why}",
-        meaning: "healthy, but this member's database keeps its unused space, and so does the raft leader's",
+        meaning: "healthy, but this member's database keeps its unused space, and the raft leader, which comes \
+            last, is not defragmented either",
         remedy: "fix the cause; every check in the window retries, or run the action `defrag`";
     OtherStarters { names: String = "watchdog.service" }
         Active: "etcd is also started by {names}: systemctl disable --now {names}, or remove etcd from it",

@@ -48,7 +48,7 @@ pub fn current(w: &World) -> AccessList {
     requests::record(w, &mut access);
     end_earlier_grants(w, &mut access);
     users::record(w, &mut access);
-    // This unit may have restarted for an epoch whose hook Juju has discarded.
+    // Juju discards a failed hook's databag writes, so this unit's record may have a higher epoch than the databag.
     access.epoch = access.epoch.max(w.host.tls.port_trust.record.epoch);
     access
 }

@@ -255,7 +255,7 @@ pub(crate) fn to_publish(w: &World) -> Option<UnitPortTrust> {
 }
 
 /// When the rules about access have to run again even without a hook (Unix time, in seconds): for the renewal of the
-/// CAs, a unit's departure, the end of the clients' delay, or a request that was held up.
+/// CAs, a unit's departure, the end of the clients' delay, or the end of a relation's limit on changes.
 pub(crate) fn due_s(w: &World) -> Option<u64> {
     let access = grants::current(w);
     let ca = access.authorities.as_ref().and_then(|own| Certificate::leaf(&own.members.certificate));

@@ -1,5 +1,5 @@
 //! Requests on `etcd-client`. The consumer chooses its own name and prefix, so both are checked; its certificate is
-//! trusted only while users and roles are on, and it is answered only once it can get in.
+//! first trusted only once users and roles are on, and it is answered only once it can get in.
 
 use std::collections::BTreeSet;
 
@@ -191,7 +191,7 @@ fn held_until_s(w: &World, one: &Related) -> Option<u64> {
     (recent.len() >= CHANGES_MAX).then(|| recent[recent.len() - CHANGES_MAX] + HOUR_S)
 }
 
-/// When the leader can take the first change that is being held up (Unix time, in seconds).
+/// On the leader: when the first relation that has used up its changes may change again (Unix time, in seconds).
 pub(super) fn due_s(w: &World) -> Option<u64> {
     relations(w).filter(|_| w.leads()).filter_map(|one| held_until_s(w, one)).min()
 }
@@ -275,7 +275,7 @@ pub fn answerable(w: &World, access_list: &AccessList, one: &Related) -> Option<
     Some(answerable.map(|(key, wish)| (wish, key)).collect())
 }
 
-/// On the leader: the first application with a request that is not granted, and why.
+/// On the leader: the first application whose requests are unreadable, refused or held up for a stated reason.
 pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<AccessTrouble> {
     relations(w).filter(|_| w.leads()).find_map(|one| {
         let why = |wish: Wish| match verdict(w, access_list, one, &wish) {
