@@ -189,41 +189,28 @@ mod tests {
 
     #[test]
     fn only_settings_that_are_still_this_charms_are_reverted() {
-        let old = SnapdRecord::from_iter([
-            ("proxy.http", "http://a"),
-            ("proxy.store", "http://s"),
-            ("store-id", "s"),
-            ("hold", "held"),
-        ]);
+        let old = SnapdRecord::parse("proxy.http=http://a\nproxy.store=http://s\nstore-id=s\nhold=held");
         let set = map(&[("proxy.http", "http://a"), ("proxy.store", "s")]);
         let of_others = map(&[("proxy.http", "http://theirs"), ("proxy.store", "theirs")]);
         let gone = map(&[("proxy.http", ""), ("proxy.store", "")]);
-        let none = SnapdRecord::from_iter([("hold", "held")]);
+        let none = SnapdRecord::parse("hold=held");
         assert_eq!(changes(&none, &old, Some(&set)), gone);
         assert_eq!(changes(&none, &old, None), gone);
         assert_eq!(changes(&none, &old, Some(&of_others)), map(&[]));
         assert_eq!(
-            changes(&none, &SnapdRecord::from_iter([("proxy.http", "")]), Some(&of_others)),
+            changes(&none, &SnapdRecord::parse("proxy.http="), Some(&of_others)),
             map(&[("proxy.http", "")])
         );
     }
 
     #[test]
     fn settings_that_differ_are_set_again() {
-        let old = SnapdRecord::from_iter([
-            ("proxy.http", "http://a"),
-            ("proxy.store", "http://s"),
-            ("store-id", "s"),
-        ]);
+        let old = SnapdRecord::parse("proxy.http=http://a\nproxy.store=http://s\nstore-id=s");
         let set = map(&[("proxy.http", "http://a"), ("proxy.store", "s")]);
         assert_eq!(changes(&old, &old, Some(&set)), map(&[]));
         let told = map(&[("proxy.http", "http://a"), ("proxy.store", "http://s")]);
         assert_eq!(changes(&old, &old, Some(&map(&[]))), told);
-        let new = SnapdRecord::from_iter([
-            ("proxy.http", "http://b"),
-            ("proxy.store", "http://s"),
-            ("store-id", "s"),
-        ]);
+        let new = SnapdRecord::parse("proxy.http=http://b\nproxy.store=http://s\nstore-id=s");
         assert_eq!(changes(&new, &old, Some(&set)), map(&[("proxy.http", "http://b")]));
     }
 }

@@ -63,15 +63,8 @@ impl Opened<'_> {
         progress: &'a Progress,
     ) -> Taker<'a> {
         let (work, scratch_dir) = (Path::new(backups::WORK), scratch_dir.path());
-        Taker {
-            settings: self.settings,
-            store: &self.store,
-            client,
-            work,
-            scratch_dir,
-            progress,
-            accepts_loss: false,
-        }
+        let Opened { settings, store } = self;
+        Taker { settings, store, client, work, scratch_dir, progress, accepts_loss: false }
     }
 
     /// Marks in the store that the operator accepts all holes and failed drills, and the loss of all backups, so that

@@ -58,33 +58,23 @@ async fn each(
     for id in order(&surveyed) {
         let (member, status) = find(&surveyed, id)?;
         let lock = lock_database(cluster, member, status).await?;
-        let done = in_turn(cluster, exclusive, tools, id, heir).await;
+        let endpoint = in_turn(cluster, exclusive, tools, id, heir, results).await;
         release(lock).await;
-        let Defragmented { name, endpoint, before, after } = done?;
-        results.insert(format!("members.{name}.before-bytes"), before.to_string());
-        results.insert(format!("members.{name}.after-bytes"), after.to_string());
-        lines.push(format!("Finished defragmenting etcd member[{endpoint}]"));
+        lines.push(format!("Finished defragmenting etcd member[{}]", endpoint?));
         heir = Some(id);
     }
     Ok(())
 }
 
-/// A member and the size of its database, in bytes.
-struct Defragmented {
-    name: String,
-    endpoint: String,
-    before: i64,
-    after: i64,
-}
-
-/// `heir`: who gets raft leadership, if this member has it.
+/// Records the member's sizes and returns its endpoint. `heir`: who gets raft leadership, if this member has it.
 async fn in_turn(
     cluster: &Cluster,
     exclusive: &Exclusive,
     tools: &Tools,
     id: MemberId,
     heir: Option<MemberId>,
-) -> Result<Defragmented> {
+    results: &mut Results,
+) -> Result<String> {
     exclusive.check(cluster).await?;
     // Checked again before each member: a minute-old answer protects nobody.
     let surveyed = all_well(cluster).await?;
@@ -101,7 +91,9 @@ async fn in_turn(
     let size = human(u64::try_from(before).unwrap_or(0));
     tools.progress(&format!("defragmenting {name}, {size}")).await;
     let after = act::defragment(&name, &client, before).await?;
-    Ok(Defragmented { name, endpoint: client.endpoint().to_owned(), before, after })
+    results.insert(format!("members.{name}.before-bytes"), before.to_string());
+    results.insert(format!("members.{name}.after-bytes"), after.to_string());
+    Ok(client.endpoint().to_owned())
 }
 
 fn find(surveyed: &[Surveyed], id: MemberId) -> Result<(&Member, &MemberStatus)> {

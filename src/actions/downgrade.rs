@@ -28,7 +28,9 @@ pub(crate) struct Parameters {
 }
 
 pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -> Result<Report> {
-    let (only_look, cancel) = wishes(parameters)?;
+    let Parameters { check: only_look, cancel } = *parameters;
+    // Cancelling changes something, which a check must not.
+    ensure!(!(only_look && cancel), "check, cancel: only one of them can be true");
     let output = |text: String| Ok(Report::of(Results::from([("output".to_owned(), text)])));
     if cancel {
         client(world).await?.downgrade(Downgrade::Cancel).await.context("cannot cancel the downgrade")?;
@@ -62,13 +64,6 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
         "the members are prepared for {to}: {}; to keep the current version, run this with cancel=true",
         next(world, to)
     ))
-}
-
-/// Whether only to check, and whether to undo the preparation; not both, since undoing it changes something.
-fn wishes(parameters: &Parameters) -> Result<(bool, bool)> {
-    let wishes = (parameters.check, parameters.cancel);
-    ensure!(wishes != (true, true), "check, cancel: only one of them can be true");
-    Ok(wishes)
 }
 
 /// Whether etcd still has to be asked to prepare. An earlier run may have asked without seeing the end.
@@ -115,13 +110,14 @@ async fn reaches(client: &Client, state: impl Fn(Option<Minor>) -> bool) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::juju::FakeTools;
 
-    #[test]
-    fn a_check_cancels_nothing() {
-        let wished = |check: bool, cancel: bool| wishes(&Parameters { check, cancel });
-        assert_eq!(wished(true, false).unwrap(), (true, false));
-        assert_eq!(wished(false, true).unwrap(), (false, true));
-        assert!(wished(true, true).is_err());
+    #[tokio::test]
+    async fn a_check_cancels_nothing() {
+        let (both, fake) = (Parameters { check: true, cancel: true }, FakeTools::new());
+        let error = run(&settled(0, &three()), &both, &fake.tools()).await.unwrap_err();
+        assert_eq!(error.to_string(), "check, cancel: only one of them can be true");
     }
 }
 

@@ -26,21 +26,20 @@ const PATIENCE: Duration = Duration::from_millis(2500);
 type Doubt<'a> = &'a dyn Fn(&[Member]) -> Option<String>;
 
 pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Etcd {
-    let Some(credentials) = host.client_credentials() else {
-        return Etcd {
-            own_server: OwnServer::Down,
-            membership: Membership::NobodyToAsk,
-            permission: Permission::Granted,
-            health: BTreeMap::new(),
-            versions: BTreeMap::new(),
-            largest_database_bytes: None,
-            fragmented: BTreeSet::new(),
-            rivals: BTreeSet::new(),
-            alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
-            users: Reading::Unknown("it was not asked".to_owned()),
-            v2_store: V2Store::not_asked(),
-        };
+    let unasked = Etcd {
+        own_server: OwnServer::Down,
+        membership: Membership::NobodyToAsk,
+        permission: Permission::Granted,
+        health: BTreeMap::new(),
+        versions: BTreeMap::new(),
+        largest_database_bytes: None,
+        fragmented: BTreeSet::new(),
+        rivals: BTreeSet::new(),
+        alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
+        users: Reading::Unknown("it was not asked".to_owned()),
+        v2_store: V2Store::not_asked(),
     };
+    let Some(credentials) = host.client_credentials() else { return unasked };
     let (own_server, own) = knock(host, servers, &credentials).await;
     let (membership, asked, permission) = membership(&own_server, own, servers, &credentials, doubt).await;
     let cluster = counting(servers, &own_server);
@@ -55,9 +54,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         alarms,
         membership,
         permission,
-        rivals: BTreeSet::new(),
-        users: Reading::Unknown("it was not asked".to_owned()),
-        v2_store: V2Store::not_asked(),
+        ..unasked
     }
 }
 

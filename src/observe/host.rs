@@ -148,15 +148,12 @@ fn credentials(shared: Option<Pair>) -> Result<Option<Credentials>> {
         Some(pair) => (Some(pair.certificate), Some(pair.key)),
         None => (file("client.crt")?, file("client.key")?),
     };
-    Ok((|| {
-        Some(Credentials {
-            ca: ca?,
-            server_certificate: server_certificate?,
-            server_key: server_key?,
-            client_certificate: client_certificate?,
-            client_key: client_key?,
-        })
-    })())
+    let (Some(ca), Some(server_certificate), Some(server_key), Some(client_certificate), Some(client_key)) =
+        (ca, server_certificate, server_key, client_certificate, client_key)
+    else {
+        return Ok(None);
+    };
+    Ok(Some(Credentials { ca, server_certificate, server_key, client_certificate, client_key }))
 }
 
 /// Only files that this charm may have written; the directories belong to the agent and may contain anything.

@@ -90,7 +90,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
     let event = if peers.leaving.contains(unit) { event.while_leaving() } else { event };
     open(&mut peers, &event, tools).await?;
-    peers.expected = goal.map(|goal| goal.units.into_keys().collect());
+    peers.expected = goal.map(|goal| goal.into_keys().collect());
     let needs_settings = leadership == Leadership::Leader || peers.application.is_empty();
     if needs_settings && context.juju.has_leader_settings() {
         peers.settings = tools.leader_get().await.context("cannot read the leader settings")?;
@@ -168,7 +168,7 @@ pub async fn asked_again(world: &World, tools: &Tools) -> Result<World> {
     let mut now = world.clone();
     now.juju.leadership = leadership(leader.context("cannot ask Juju who is leader")?);
     now.juju.peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
-    now.juju.peers.expected = goal.map(|goal| goal.units.into_keys().collect());
+    now.juju.peers.expected = goal.map(|goal| goal.into_keys().collect());
     Ok(now)
 }
 
@@ -179,7 +179,7 @@ fn leadership(is_leader: bool) -> Leadership {
 /// An answer that does not list this very unit says nothing about which units exist.
 fn usable_goal(goal: Result<GoalState, ToolError>, unit: &UnitName) -> Option<GoalState> {
     let why = match goal {
-        Ok(goal) if goal.units.contains_key(unit) => return Some(goal),
+        Ok(goal) if goal.contains_key(unit) => return Some(goal),
         Ok(_) => format!("it does not list {unit}"),
         Err(error) => error.to_string(),
     };
@@ -190,7 +190,7 @@ fn usable_goal(goal: Result<GoalState, ToolError>, unit: &UnitName) -> Option<Go
 /// Juju 4 keeps listing units that are gone. Earlier versions no longer list a unit that is being removed,
 /// although its member may still be the only one: its databag can still be read by name.
 async fn compare(peers: &mut Peers, goal: &GoalState, unit: &UnitName, tools: &Tools) {
-    peers.units.retain(|other, _| goal.units.contains_key(other));
+    peers.units.retain(|other, _| goal.contains_key(other));
     let Some(relation) = &peers.relation else { return };
     let unseen = dying(goal).into_iter().filter(|other| other != unit && !peers.units.contains_key(other));
     peers.departing = each_peer(tools, relation, unseen.collect()).await;
@@ -199,7 +199,7 @@ async fn compare(peers: &mut Peers, goal: &GoalState, unit: &UnitName, tools: &T
 /// A departing unit runs many hooks, and only a few of them say that it is departing. The others must not
 /// undo what those did. Source: the unit status `dying` in Juju's `goal-state`.
 fn dying(goal: &GoalState) -> BTreeSet<UnitName> {
-    goal.units.iter().filter(|(_, status)| *status == "dying").map(|(unit, _)| unit.clone()).collect()
+    goal.iter().filter(|(_, status)| *status == "dying").map(|(unit, _)| unit.clone()).collect()
 }
 
 /// The other units and this unit's addresses: the questions about both name the peer relation.

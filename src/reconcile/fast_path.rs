@@ -112,7 +112,7 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
             return false;
         }
     }
-    let units: BTreeSet<String> = goal.units.keys().map(|unit| unit.member_name()).collect();
+    let units: BTreeSet<String> = goal.keys().map(|unit| unit.member_name()).collect();
     let names: BTreeSet<String> = members.iter().map(|member| member.name.clone()).collect();
     units == names && names.contains(&context.unit.member_name())
 }

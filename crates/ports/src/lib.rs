@@ -25,6 +25,7 @@ pub mod etcd;
 pub mod host;
 pub mod json;
 pub mod juju;
+mod lists;
 pub mod paths;
 pub mod process;
 pub mod retry;

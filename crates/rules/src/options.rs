@@ -17,7 +17,6 @@ pub mod typed;
 pub use access::{ALL, Access, OWN_KEYS, overlap};
 pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
-pub use compaction::AutoCompaction;
 pub use error::OptionError;
 pub use nagios::Nagios;
 pub use release::{Checksum, ReleaseSource, WantedRelease};
@@ -25,7 +24,7 @@ pub use snapd::{SnapdRefresh, is_plain_url};
 
 use serde_json::{Map, Value};
 
-use crate::etcd::{self, Channel};
+use crate::etcd::{self, Channel, Compaction};
 
 /// Where plain HTTP is served, on 127.0.0.1.
 pub const INSECURE_PORT: u16 = 4001;
@@ -66,7 +65,7 @@ pub struct Options {
     /// Bytes; 0: etcd's default of 2 GiB.
     pub quota_backend_bytes: i64,
     /// `periodic` or `revision`; `None`: no automatic compaction.
-    pub auto_compaction: Option<AutoCompaction>,
+    pub auto_compaction: Option<Compaction>,
     /// Additional names and addresses for this application's certificates.
     pub extra_sans: Vec<String>,
     /// Who signs the certificates.
@@ -425,7 +424,7 @@ impl Reader<'_> {
         bytes
     }
 
-    fn auto_compaction(&mut self) -> Option<AutoCompaction> {
+    fn auto_compaction(&mut self) -> Option<Compaction> {
         let read =
             compaction::read(&self.text("auto_compaction_mode"), &self.text("auto_compaction_retention"));
         read.map_err(|error| self.errors.push(error)).unwrap_or_default()

@@ -2,6 +2,8 @@
 //!
 //! The list limits only TLS 1.2: TLS 1.3 has its own suites, which cannot be configured.
 
+use crate::lists::distinct;
+
 /// What the charm offers by default: Mozilla's intermediate recommendation, as far as etcd can serve it.
 pub const DEFAULT: [&str; 6] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
@@ -73,12 +75,7 @@ pub fn check_cipher_suites(wanted: &[String]) -> Result<Vec<String>, CipherSuite
     if !unknown.is_empty() {
         return Err(CipherSuiteError::Unknown(unknown));
     }
-    let mut suites: Vec<String> = Vec::new();
-    for name in wanted.iter().filter_map(|name| canonical(name)) {
-        if !suites.iter().any(|suite| suite == name) {
-            suites.push(name.to_owned());
-        }
-    }
+    let suites = distinct(wanted.iter().filter_map(|name| canonical(name)).map(str::to_owned), PartialEq::eq);
     let serves_http2 = suites.iter().any(|suite| REQUIRED.contains(&suite.as_str()));
     if serves_http2 { Ok(suites) } else { Err(CipherSuiteError::NotForHttp2) }
 }

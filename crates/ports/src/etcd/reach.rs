@@ -8,6 +8,7 @@ use super::Result;
 use super::client::{Client, Credentials};
 use super::error::Error;
 use super::member::ClusterId;
+use crate::lists::distinct;
 
 /// A member that needs longer than this for one read is not the one to use.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -20,22 +21,17 @@ pub async fn reach(
     credentials: &Credentials,
     cluster: Option<ClusterId>,
 ) -> Result<Client> {
-    let mut distinct: Vec<&String> = Vec::new();
-    for endpoint in endpoints {
-        if !distinct.contains(&endpoint) {
-            distinct.push(endpoint);
-        }
-    }
-    let mut probes: FuturesUnordered<_> = distinct
+    let endpoints = distinct(endpoints, PartialEq::eq);
+    let mut probes: FuturesUnordered<_> = endpoints
         .iter()
         .enumerate()
         .map(|(place, endpoint)| async move { (place, probe(endpoint, credentials, cluster).await) })
         .collect();
-    let mut causes = vec![String::new(); distinct.len()];
+    let mut causes = vec![String::new(); endpoints.len()];
     while let Some((place, probe)) = probes.next().await {
         match probe {
             Ok(client) => return Ok(client),
-            Err(error) => causes[place] = format!("{}: {error}", distinct[place]),
+            Err(error) => causes[place] = format!("{}: {error}", endpoints[place]),
         }
     }
     Err(Error::NobodyServes(causes))

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 
+use crate::lists::distinct;
+
 /// How something can be reached according to Juju: an IP address, or a name if a cross-model relation or a
 /// cloud has nothing else.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
@@ -121,17 +123,6 @@ fn host(text: String) -> Host {
 /// An IPv6 link-local address needs a zone that only this machine knows.
 fn is_usable(address: &IpAddr) -> bool {
     !matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
-}
-
-/// Keeps the order of first occurrence, each value once.
-fn distinct<T>(values: impl IntoIterator<Item = T>, is_same: impl Fn(&T, &T) -> bool) -> Vec<T> {
-    let mut seen: Vec<T> = Vec::new();
-    for value in values {
-        if !seen.iter().any(|one| is_same(one, &value)) {
-            seen.push(value);
-        }
-    }
-    seen
 }
 
 #[cfg(test)]

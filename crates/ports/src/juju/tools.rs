@@ -109,12 +109,9 @@ impl ToolError {
     }
 }
 
-/// The units that Juju says the application should have.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct GoalState {
-    /// Each unit with its workload status; `dying` for one that is being removed.
-    pub units: BTreeMap<UnitName, String>,
-}
+/// The units that Juju says the application should have, each with its workload status; `dying` for one
+/// that is being removed.
+pub type GoalState = BTreeMap<UnitName, String>;
 
 /// The hook tools of this unit, cheap to clone. Each function links to Juju's page for its tool.
 #[derive(Debug, Clone)]
@@ -190,7 +187,7 @@ impl Tools {
         let units = answer.unwrap_or_default().units.unwrap_or_default().into_iter();
         let units: Result<_, NameError> =
             units.map(|(name, unit)| Ok((name.parse()?, unit.status))).collect();
-        Ok(GoalState { units: units.map_err(|error| unreadable("goal-state", error))? })
+        units.map_err(|error| unreadable("goal-state", error))
     }
 
     /// Whether the goal state says that this application's relation on this endpoint is being removed.
@@ -350,7 +347,7 @@ mod tests {
         assert_eq!(tools.config().await.unwrap()["port"], 2379);
         assert!(tools.leader_get().await.unwrap().is_empty());
         assert!(tools.opened_ports().await.unwrap().contains("2379/tcp"));
-        let units = tools.goal_state().await.unwrap().units;
+        let units = tools.goal_state().await.unwrap();
         assert_eq!(units[&"etcd/10".parse().unwrap()], "dying");
         assert_eq!(fake.calls()[0], "is-leader|--format=json");
     }

@@ -2,6 +2,7 @@
 //! existing certificates come first.
 
 use super::certificate::{Certificate, PemError};
+use crate::lists::distinct;
 
 /// Trusted CAs in a stable order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -12,13 +13,13 @@ pub struct Bundle {
 impl Bundle {
     /// From PEM text, ignoring everything between the certificates.
     pub fn parse(pem: &str) -> Result<Bundle, PemError> {
-        Ok(Bundle::default().and(Certificate::parse_chain(pem)?))
+        Certificate::parse_chain(pem).map(Bundle::from_iter)
     }
 
     /// This bundle, followed by what only `other` has.
     #[must_use]
     pub fn union(&self, other: &Bundle) -> Bundle {
-        self.clone().and(other.certificates.iter().cloned())
+        self.certificates.iter().chain(&other.certificates).cloned().collect()
     }
 
     /// The same, sorted by fingerprint, which gives everyone the same order.
@@ -54,20 +55,11 @@ impl Bundle {
     pub fn to_pem(&self) -> String {
         self.certificates.iter().map(Certificate::to_pem).collect()
     }
-
-    fn and(mut self, more: impl IntoIterator<Item = Certificate>) -> Bundle {
-        for certificate in more {
-            if !self.contains(&certificate) {
-                self.certificates.push(certificate);
-            }
-        }
-        self
-    }
 }
 
 impl FromIterator<Certificate> for Bundle {
     fn from_iter<I: IntoIterator<Item = Certificate>>(certificates: I) -> Bundle {
-        Bundle::default().and(certificates)
+        Bundle { certificates: distinct(certificates, |one, other| one.fingerprint == other.fingerprint) }
     }
 }
 

@@ -52,20 +52,7 @@ impl Calendar {
     }
 
     fn read(text: &str) -> Option<Calendar> {
-        Calendar::of_systemd(text).or_else(|| Calendar::of_cron(text))
-    }
-
-    fn of_cron(text: &str) -> Option<Calendar> {
-        let cron::Line { weekdays, months, days, hours, minutes, takes_either_day } = cron::read(text)?;
-        Some(Calendar {
-            weekdays,
-            years: Field::any(1970, 9999),
-            months,
-            days,
-            hours,
-            minutes,
-            takes_either_day,
-        })
+        Calendar::of_systemd(text).or_else(|| cron::read(text))
     }
 
     fn of_systemd(text: &str) -> Option<Calendar> {

@@ -2,6 +2,7 @@
 //! accepted here, and reads it as the operator meant it.
 
 use super::{OptionError, typed};
+use crate::etcd::Compaction;
 
 const MODE: &str = "auto_compaction_mode";
 const RETENTION: &str = "auto_compaction_retention";
@@ -11,16 +12,7 @@ const LONGEST_S: u64 = i64::MAX.unsigned_abs() / 1_000_000_000;
 /// Without a mode etcd takes a number for hours. From here on revisions are just as likely to be meant.
 const MANY: i64 = 1000;
 
-/// Automatic compaction by time or by number of revisions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AutoCompaction {
-    /// `periodic` or `revision`.
-    pub mode: String,
-    /// A duration (`1h`, `30m`) or a count.
-    pub retention: String,
-}
-
-pub(super) fn read(mode: &str, retention: &str) -> Result<Option<AutoCompaction>, OptionError> {
+pub(super) fn read(mode: &str, retention: &str) -> Result<Option<Compaction>, OptionError> {
     let count = typed::whole_number(retention);
     let is_zero = count == Some(0) || typed::duration(retention).is_some_and(|time| time.is_zero());
     let refused = |option, problem: String| Err(OptionError { option, problem });
@@ -37,7 +29,7 @@ pub(super) fn read(mode: &str, retention: &str) -> Result<Option<AutoCompaction>
         _ => return refused(MODE, format!("{mode:?}; accepted: periodic, revision or empty")),
     };
     match read {
-        Ok(retention) => Ok(Some(AutoCompaction { mode: mode.to_owned(), retention })),
+        Ok(retention) => Ok(Some(Compaction { mode: mode.to_owned(), retention })),
         Err(accepted) => refused(RETENTION, format!("{retention:?}; accepted {accepted}")),
     }
 }

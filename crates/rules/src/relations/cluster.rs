@@ -175,6 +175,7 @@ impl ClusterRecord {
         let text = |key: &str| bag.get(key).filter(|value| !value.is_empty()).cloned();
         let old = |key: &str| settings.get(key).filter(|value| !value.is_empty()).cloned();
         let bootstrap_unit = text("bootstrap-unit").and_then(|unit| unit.parse().ok());
+        let replaced = text(REPLACED).unwrap_or_default();
         ClusterRecord {
             inherited: bootstrap_unit.is_none()
                 && old("leader_address").is_some()
@@ -182,11 +183,7 @@ impl ClusterRecord {
             token: text("token").or_else(|| old("token")),
             bootstrap_unit,
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
-            replaced: text(REPLACED)
-                .iter()
-                .flat_map(|ids| ids.split(','))
-                .filter_map(|id| id.parse().ok())
-                .collect(),
+            replaced: replaced.split(',').filter_map(|id| id.parse().ok()).collect(),
             recipients: text(RECIPIENTS).iter().flat_map(|keys| keys.split(',')).map(str::to_owned).collect(),
             mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
             rollout: text(ROLLOUT).and_then(|rollout| rollout.parse().ok()),

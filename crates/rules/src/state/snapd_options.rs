@@ -74,8 +74,12 @@ impl SnapdRecord {
         now.get(key) == set
     }
 
-    fn parse(text: &str) -> SnapdRecord {
-        text.lines().filter_map(|line| line.split_once('=')).collect()
+    /// From the file's keys and values.
+    pub fn parse(text: &str) -> SnapdRecord {
+        let pairs = text.lines().filter_map(|line| line.split_once('='));
+        let mut options = BTreeMap::from_iter(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let hold = options.remove(HOLD).as_deref().map(Hold::parse);
+        SnapdRecord { store_id: options.remove(STORE_ID), hold, options }
     }
 
     fn text(&self) -> String {
@@ -83,16 +87,6 @@ impl SnapdRecord {
         all.extend(self.store_id.clone().map(|id| (STORE_ID.to_owned(), id)));
         all.extend(self.hold.as_ref().map(|hold| (HOLD.to_owned(), hold.to_string())));
         all.iter().map(|(key, value)| format!("{key}={value}\n")).collect()
-    }
-}
-
-impl<'a> FromIterator<(&'a str, &'a str)> for SnapdRecord {
-    /// From the file's keys and values.
-    fn from_iter<I: IntoIterator<Item = (&'a str, &'a str)>>(pairs: I) -> SnapdRecord {
-        let mut options: BTreeMap<String, String> =
-            pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let hold = options.remove(HOLD).as_deref().map(Hold::parse);
-        SnapdRecord { store_id: options.remove(STORE_ID), hold, options }
     }
 }
 

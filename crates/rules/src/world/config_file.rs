@@ -1,7 +1,6 @@
 //! etcd's configuration file as it was found, and the mark of a server that has not read it yet.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -67,8 +66,9 @@ fn mended(line: &str) -> Option<String> {
     (!path.is_empty() && read_config(&mended).is_ok()).then_some(mended)
 }
 
-/// The running server was started with different files from those on disk.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// The running server was started with different files from those on disk. Displayed as the mark's text.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{}", answers_at.map(|at| format!("https://{at}")).unwrap_or_default())]
 pub struct RestartDue {
     /// Where it answers until its restart, if that was known.
     pub answers_at: Option<SocketAddr>,
@@ -78,13 +78,6 @@ impl RestartDue {
     /// From the mark's text: the server's client URL, or nothing.
     pub fn parse(text: &str) -> RestartDue {
         RestartDue { answers_at: tls_listener(text) }
-    }
-}
-
-impl fmt::Display for RestartDue {
-    /// The mark's text.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.answers_at.map_or(Ok(()), |at| write!(f, "https://{at}"))
     }
 }
 

@@ -10,7 +10,7 @@ use super::ports::{self, Ports, peer_url};
 use super::{addresses, starting};
 use crate::decide::versions::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
-use crate::etcd::{ClientTls, ClusterState, Compaction, Member, Settings, Version, quota_bytes, url};
+use crate::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::paths::COMMON;
 use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
@@ -167,10 +167,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
             .or(options.snapshot_count)
             .unwrap_or_else(|| version.default_snapshot_count()),
         quota_backend_bytes: quota::wanted(w, options.quota_backend_bytes),
-        auto_compaction: options
-            .auto_compaction
-            .as_ref()
-            .map(|rule| Compaction { mode: rule.mode.clone(), retention: rule.retention.clone() }),
+        auto_compaction: options.auto_compaction.clone(),
         // Left out of the file if etcd accepts only TLS 1.3, which has its own suites.
         cipher_suites: ciphers::wanted(w, &options.tls_cipher_suites),
         tls_min_version: options.tls_min_version.clone(),

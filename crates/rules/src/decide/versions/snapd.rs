@@ -136,7 +136,7 @@ mod tests {
         w.host.software.snapd = set;
         w.options = Ok(options_of(serde_json::json!({"snapd_refresh": ""})));
         let Next::Do(Step::SetSnapd(set)) = next(&w) else { panic!("{:?}", next(&w)) };
-        assert_eq!(set, SnapdRecord::from_iter([("hold", "unsupported")]));
+        assert_eq!(set, SnapdRecord::parse("hold=unsupported"));
     }
 
     /// A member whose proxies and hold are set in snapd.
@@ -147,13 +147,13 @@ mod tests {
         });
         w.options = Ok(options_of(options));
         let told = [
-            ("proxy.http", "http://10.0.0.9:3128"),
-            ("proxy.https", "http://10.0.0.9:3128"),
-            (STORE, "http://10.0.0.8"),
-            ("store-id", "of-this-house"),
-            ("hold", "held"),
+            "proxy.http=http://10.0.0.9:3128",
+            "proxy.https=http://10.0.0.9:3128",
+            "proxy.store=http://10.0.0.8",
+            "store-id=of-this-house",
+            "hold=held",
         ];
-        w.host.software.snapd = SnapdRecord::from_iter(told);
+        w.host.software.snapd = SnapdRecord::parse(&told.join("\n"));
         w.host.software.snapd_says.options = Reading::Known(BTreeMap::from([
             ("proxy.http".to_owned(), "http://10.0.0.9:3128".to_owned()),
             ("proxy.https".to_owned(), "http://10.0.0.9:3128".to_owned()),

@@ -1,6 +1,7 @@
 //! The same times in cron's notation, which other tools for etcd's backups use: `0 */6 * * *`, `@daily`. Source:
 //! crontab(5).
 
+use super::Calendar;
 use super::field::{Field, WEEKDAYS};
 
 const MONTHS: [&str; 12] =
@@ -16,17 +17,8 @@ const WORDS: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 
-/// What a line says. Its fields mean the same as those of a calendar.
-pub(super) struct Line {
-    pub weekdays: Field,
-    pub months: Field,
-    pub days: Field,
-    pub hours: Field,
-    pub minutes: Field,
-    pub takes_either_day: bool,
-}
-
-pub(super) fn read(text: &str) -> Option<Line> {
+/// What a line says.
+pub(super) fn read(text: &str) -> Option<Calendar> {
     let text = text.trim().to_ascii_lowercase().replace('?', "*");
     let text = WORDS.iter().find(|(word, _)| *word == text).map_or(&*text, |(_, long)| *long);
     let [minutes, hours, days, months, weekdays] = text.split_whitespace().collect::<Vec<_>>()[..] else {
@@ -37,8 +29,9 @@ pub(super) fn read(text: &str) -> Option<Line> {
         numbers(&weekdays.replace("-sun", "-7").replace("sun", "0"), WEEKDAYS.iter().map(|day| &day[..3]));
     let from_sunday = field(&numbered, 0, 7)?;
     let from_monday = (0..=7).filter(|day| from_sunday.has(*day)).map(|day| (day + 6) % 7);
-    Some(Line {
+    Some(Calendar {
         weekdays: Field(from_monday.map(|day| (day, day, 1)).collect()),
+        years: Field::any(1970, 9999),
         months: field(&numbers(months, MONTHS.into_iter()), 1, 12)?,
         days: field(days, 1, 31)?,
         hours: field(hours, 0, 23)?,
