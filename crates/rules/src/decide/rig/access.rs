@@ -160,7 +160,8 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     let repacked = [Op::LoseSecret, Op::Hook(0), Op::Pack(0)];
     let lost_twice = [Op::Prefixes(PREFIXES[3]), Op::LoseSecret, Op::Round, Op::LoseSecret];
-    assert_eq!([play(2, &repacked), play(3, &lost_twice)], [Ok(()), Ok(())]);
+    let displaced = [Op::Relate(3), Op::Prefixes(PREFIXES[5]), Op::Settle, Op::Prefixes(PREFIXES[2])];
+    assert_eq!([play(2, &repacked), play(3, &lost_twice), play(0, &displaced)], [Ok(()), Ok(()), Ok(())]);
 }
 
 proptest! {

@@ -199,13 +199,13 @@ fn settle(model: &mut Model) {
             continue;
         }
         let all: Vec<Machine> = model.units.keys().copied().collect();
-        // A refused action leaves a status from before the latest events.
-        let has_actions = model.units.values().any(|unit| unit.deed.is_some());
+        // A refused action, or a hook that is already under way, leaves a status from before the latest events.
+        let is_stale = model.units.values().any(|unit| unit.deed.is_some() || unit.run.is_some());
         for unit in all {
             model.hook(unit);
             model.now_s += 5;
         }
-        if !has_actions && is_settled(model) {
+        if !is_stale && is_settled(model) {
             return;
         }
     }

@@ -58,6 +58,8 @@ pub(crate) struct Cluster {
     pub revoked: Vec<Certificate>,
     /// The operator has asked the client port to trust the server CA, whose shared pair cannot be revoked.
     pub was_reopened: bool,
+    /// `shop` has had an entry in `client_prefixes`, so its request is judged anew without one.
+    pub was_shop_named: bool,
     /// A member that is down does not start.
     pub is_stuck: bool,
     pub restarts: usize,
@@ -139,6 +141,7 @@ impl Cluster {
             clients: Vec::new(),
             revoked: Vec::new(),
             was_reopened: false,
+            was_shop_named: false,
             is_stuck: false,
             restarts: 0,
             changes: 0,

@@ -78,6 +78,7 @@ impl Cluster {
         self.options.insert(option.to_owned(), value.into());
         self.options_set += 1;
         self.was_reopened |= value == "relation";
+        self.was_shop_named |= value.contains("shop=");
         self.reconsider();
     }
 

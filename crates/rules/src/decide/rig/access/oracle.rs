@@ -42,9 +42,14 @@ impl Cluster {
         self.option("client_access") == "by_role" && !self.option("client_prefixes").contains("k8s=*")
     }
 
+    /// Whether `shop` may have to give way: its own entry is gone, and another's has its prefix.
+    fn may_be_displaced(&self) -> bool {
+        self.was_shop_named && self.option("client_prefixes").contains("=/shop/")
+    }
+
     /// After a change of the options.
     pub fn reconsider(&mut self) {
-        let may_ask = self.may_ask();
+        let may_ask = self.may_ask() && !self.may_be_displaced();
         for at in 0..self.clients.len() {
             let meant = self.meant(&self.clients[at]);
             let client = &mut self.clients[at];
@@ -186,7 +191,7 @@ impl Cluster {
             let holds = if pair.has_worked { works } else { is_admitted || pair.unit.is_none() };
             // `carol` is the operator's user without a role, and has keys only while users and roles are off.
             let is_meant = match client.kind {
-                Kind::Asks(_) => is_quiet && self.may_ask(),
+                Kind::Asks(_) => is_quiet && self.may_ask() && !self.may_be_displaced(),
                 Kind::IsHanded(_) | Kind::Person => client.name != "carol",
             };
             let name = client.name.clone();

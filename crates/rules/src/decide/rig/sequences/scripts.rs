@@ -153,6 +153,11 @@ fn a_recovery_of_the_quorum_may_be_killed_at_any_stage() {
 }
 
 #[test]
+fn a_patch_that_is_rolled_out_during_a_hook_is_installed_by_the_next() {
+    assert_eq!(play(1, &[Op::FillDisk(0), Op::Advance(0), Op::RollOut]), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
