@@ -62,6 +62,8 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
         true => changes_to_enforce(w, access_list, users),
         // With users and roles off, a single certificate could do everything.
         false if users.roles.is_empty() || trust::has_no_singles(w) => vec![changes_to_take_back(users)],
+        // Until they are turned off, a client without a user could do nothing.
+        false if users.is_on && users.roles.contains_key(MARK) => changes_per_user(w, access_list, users),
         false => Vec::new(),
     };
     let changes: Vec<_> = changes.into_iter().filter(|some| !some.is_empty()).collect();

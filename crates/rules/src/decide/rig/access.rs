@@ -161,7 +161,10 @@ fn sequences_that_have_found_a_fault_pass() {
     let repacked = [Op::LoseSecret, Op::Hook(0), Op::Pack(0)];
     let lost_twice = [Op::Prefixes(PREFIXES[3]), Op::LoseSecret, Op::Round, Op::LoseSecret];
     let displaced = [Op::Relate(3), Op::Prefixes(PREFIXES[5]), Op::Settle, Op::Prefixes(PREFIXES[2])];
-    assert_eq!([play(2, &repacked), play(3, &lost_twice), play(0, &displaced)], [Ok(()), Ok(()), Ok(())]);
+    let related_meanwhile = [Op::ByRole(false), Op::Relate(2), Op::Stop(0)];
+    for (start, ops) in [(2, &repacked[..]), (3, &lost_twice), (0, &displaced), (3, &related_meanwhile)] {
+        assert_eq!(play(start, ops), Ok(()), "{ops:?}");
+    }
 }
 
 proptest! {
