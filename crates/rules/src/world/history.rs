@@ -44,6 +44,8 @@ pub fn why_set_back(juju: &JujuFacts, host: &Host) -> Option<String> {
         let is_earlier = was_own || juju.peers.cluster.replaced.contains(&found.cluster);
         return (is_current && is_earlier).then(|| "it is from before a restore".to_owned());
     }
+    // The members of a cluster that has replaced this one say nothing about the age of its data.
+    juju.peers.agreed_cluster(host).filter(|agreed| *agreed == cluster)?;
     let published = published(juju, host);
     // Without other members it is the last copy, however old.
     published.iter().find(|(unit, _)| *unit != juju.unit)?;

@@ -158,6 +158,11 @@ fn a_patch_that_is_rolled_out_during_a_hook_is_installed_by_the_next() {
 }
 
 #[test]
+fn a_unit_that_was_set_back_follows_a_restore_like_any_other() {
+    assert_eq!(play(2, &[Op::SetBack(0, set_back::Extent::Data), Op::Lead(1), Op::Restore(1)]), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
