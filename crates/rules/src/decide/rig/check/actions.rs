@@ -63,8 +63,9 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
     demand(confirmed(w).is_err(), "a quorum answers")?;
     let others = w.peers.units.iter().filter(|(unit, _)| w.peers.may_exist(unit) && !without.contains(unit));
     let own = w.own_record();
-    let same =
-        others.filter(|(_, peer)| (peer.record.cluster, &peer.record.mark) == (own.cluster, &own.mark));
+    // After a restore, this unit's databag may still name the cluster that its data has replaced.
+    let cluster = w.host.member.identity.map(|found| found.cluster).or(own.cluster);
+    let same = others.filter(|(_, peer)| (peer.record.cluster, &peer.record.mark) == (cluster, &own.mark));
     let up =
         same.filter(|(unit, peer)| peer.record.member.is_some() && heard.there.contains(unit)).count() + 1;
     let is_latest = w.peers.cluster.mark.is_none() || w.peers.cluster.mark == own.mark;

@@ -35,7 +35,8 @@ pub(super) fn check_start(w: &World) -> Verdict {
     match w.host.disk.data {
         Data::Present => {
             let removed = confirmed(w).is_ok_and(|members| members.iter().all(|one| !is_own(w, one)));
-            demand(!removed, "the cluster has removed this member")
+            // Only this unit knows a cluster that it is restoring, so no other server's list is about that data.
+            demand(!removed || w.host.member.restore.is_some(), "the cluster has removed this member")
         }
         Data::Unreadable(_) => Err("the data cannot be read".into()),
         Data::Empty | Data::Partial(_) if is_first => check_bootstrap(w),
