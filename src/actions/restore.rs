@@ -61,13 +61,14 @@ impl Default for Parameters {
 pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -> Result<Report> {
     let tools = call.tools;
     if parameters.check {
-        return check::run(&world, Origin::of(parameters, &world, tools).await?, tools).await;
+        let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
+        return check::run(&world, origin, tools).await;
     }
     let world = finish_interrupted(call, world).await?;
     if let Some(why) = restore_plan::why_not_here(&world) {
         bail!(why);
     }
-    let origin = Origin::of(parameters, &world, tools).await?;
+    let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
     if let Some(why) = restore_plan::why_not(&world) {
         bail!(why);
     }

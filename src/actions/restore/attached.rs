@@ -6,7 +6,6 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 
 use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
-use super::Parameters;
 use super::stored::{Rebuilt, StoredState};
 use crate::data::restoring::archive::{self, Content, Database};
 use crate::data::restoring::{swap, versions};
@@ -33,12 +32,16 @@ pub(super) enum Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    pub async fn of(given: &'a Parameters, world: &World, tools: &Tools) -> Result<Origin<'a>> {
-        if given.stored_state.is_given()? {
-            return Ok(Origin::Store(&given.stored_state));
+    pub async fn of(
+        stored_state: &'a StoredState,
+        may_lack_digest: bool,
+        world: &World,
+        tools: &Tools,
+    ) -> Result<Origin<'a>> {
+        if stored_state.is_given()? {
+            return Ok(Origin::Store(stored_state));
         }
-        let path = resource(world.unit.application(), tools).await?;
-        Ok(Origin::File { path, may_lack_digest: given.skip_hash_check })
+        Ok(Origin::File { path: resource(world.unit.application(), tools).await?, may_lack_digest })
     }
 }
 

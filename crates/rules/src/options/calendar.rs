@@ -6,6 +6,7 @@ mod field;
 
 use time::{Duration, OffsetDateTime};
 
+pub use self::field::Calendar;
 use self::field::Field;
 pub(super) use self::field::WEEKDAYS;
 
@@ -24,20 +25,6 @@ const WORDS: [(&str, &str); 9] = [
     ("yearly", "*-01-01 00:00"),
     ("annually", "*-01-01 00:00"),
 ];
-
-/// Recurring times.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Calendar {
-    /// 0 is Monday.
-    weekdays: Field,
-    years: Field,
-    months: Field,
-    days: Field,
-    hours: Field,
-    minutes: Field,
-    /// Whether a day needs only its weekday or its number, as in cron when both are given.
-    takes_either_day: bool,
-}
 
 impl Calendar {
     /// Each time opens a window of an hour, since `update-status` runs only every few minutes. When the one that is

@@ -1,8 +1,7 @@
 //! The same times in cron's notation, which other tools for etcd's backups use: `0 */6 * * *`, `@daily`. Source:
 //! crontab(5).
 
-use super::Calendar;
-use super::field::{Field, WEEKDAYS};
+use super::field::{Calendar, Field, WEEKDAYS};
 
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];

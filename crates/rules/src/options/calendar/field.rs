@@ -3,6 +3,20 @@
 pub const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
+/// Recurring times.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Calendar {
+    /// 0 is Monday.
+    pub(super) weekdays: Field,
+    pub(super) years: Field,
+    pub(super) months: Field,
+    pub(super) days: Field,
+    pub(super) hours: Field,
+    pub(super) minutes: Field,
+    /// Whether a day needs only its weekday or its number, as in cron when both are given.
+    pub(super) takes_either_day: bool,
+}
+
 /// The values of one part of a date or time: first, last and step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field(pub Vec<(u32, u32, u32)>);
