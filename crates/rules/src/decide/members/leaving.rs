@@ -36,9 +36,11 @@ pub(crate) fn next(w: &World) -> Next {
         .unwrap_or_else(|| Next::done(MembershipReason::Left))
 }
 
-/// The hook must fail: otherwise Juju would release the machine, and its data with it.
+/// The hook must fail: otherwise Juju would release the machine, and its data with it. A unit that cannot roll
+/// its restore back does not get as far as removing its member.
 pub(crate) fn must_stay(w: &World) -> bool {
-    ends_membership(w) && is_needed(w)
+    let is_stuck = w.attempts.failed(StepKind::UndoRestore).is_some() && !nobody_stays(w);
+    ends_membership(w) && (is_needed(w) || is_stuck)
 }
 
 /// Units may remain that cannot do without this unit's member yet.

@@ -156,6 +156,15 @@ fn data_that_cannot_be_put_back_does_not_count_as_none() {
     assert!(why_hook_fails(&w, &reason_of(next(&w))).is_some());
 }
 
+#[test]
+fn a_member_stays_while_a_failed_rollback_keeps_it_from_being_removed() {
+    let mut w = leaver(&three()[..2], &["etcd/1"]);
+    let journal = r#"{"phase": "swapping", "kept": "k", "old_cluster": null, "token": "t"}"#;
+    w.host.member.restore = serde_json::from_str(journal).unwrap();
+    w.attempts.failed.insert(StepKind::UndoRestore, "input/output error".into());
+    assert!(why_hook_fails(&w, &reason_of(next(&w))).is_some());
+}
+
 /// An operator has moved it there, and the machine has booted without that disk.
 #[test]
 fn data_on_a_disk_that_is_not_mounted_does_not_count_as_none() {
