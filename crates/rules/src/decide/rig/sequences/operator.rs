@@ -4,7 +4,7 @@ use super::deed::{Deed, Recover, Restore};
 use super::hooks::Pace;
 use super::model::{Life, Model, Unit, name};
 use super::observing::world;
-use super::raft::{Entry, Machine};
+use super::raft::{Entry, Line, Machine};
 use crate::juju::UnitName;
 use crate::relations::cluster::{ROLLOUT, UnitRecord};
 use crate::world::{ConfigFile, World};
@@ -25,7 +25,10 @@ impl Model {
     /// one that was set back reports nothing, so the action asks for it to be given up.
     pub fn ask_to_recover(&mut self, number: Machine) {
         let is_set_back = |unit: &Unit| {
-            self.servers.disk(unit.number).is_some_and(|disk| self.branches.contains(&disk.line))
+            let published = UnitRecord::read(&unit.bag).cluster;
+            let is_old =
+                |line: Line| self.branches.contains(&line) || published.is_some_and(|it| it != line.cluster);
+            self.servers.disk(unit.number).is_some_and(|disk| is_old(disk.line))
         };
         let is_lost = |unit: &&Unit| {
             !unit.is_up()

@@ -163,6 +163,15 @@ fn a_unit_that_was_set_back_follows_a_restore_like_any_other() {
 }
 
 #[test]
+fn a_departing_unit_that_was_set_back_to_before_a_restore_can_be_given_up() {
+    let set_back = Op::SetBack(1, set_back::Extent::Machine);
+    assert_eq!(
+        play(2, &[Op::CopyMachine(1), Op::Lead(0), Op::Restore(0), set_back, Op::RemoveUnit(1)]),
+        Ok(())
+    );
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
