@@ -296,6 +296,11 @@ impl World {
         all.any(|endpoint| endpoint.takes_credentials() || endpoint == Endpoint::EtcdClient)
     }
 
+    /// Whether a relation on which this unit hands out credentials cannot be read.
+    pub(crate) fn has_unread_credentials(&self) -> bool {
+        self.unread.iter().filter_map(Unread::endpoint).any(Endpoint::takes_credentials)
+    }
+
     /// Why some relations of this endpoint cannot be read.
     pub fn why_unread(&self, endpoint: &str) -> Option<&Unread> {
         self.unread.iter().find(|one| one.relation.endpoint() == endpoint)

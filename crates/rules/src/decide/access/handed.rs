@@ -133,8 +133,12 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
 pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     let (before, now) = (UnitPortTrust::read(&w.peers.own), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
-    let all = &now | &if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
-    if w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::takes_credentials)) {
+    let mut handed = if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
+    // A CA that this hook has already dropped must not come back with the delay for another one.
+    let trusted = &w.host.tls.port_trust.record.trust;
+    handed.retain(|anchor| !before.are_known() || trusted.is_empty() || trusted.contains(anchor));
+    let all = &now | &handed;
+    if w.has_unread_credentials() {
         let unknown = w.host.tls.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }

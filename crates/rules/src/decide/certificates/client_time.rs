@@ -51,9 +51,14 @@ impl Round<'_> {
         Some(if is_soon { Next::Wait(Waiting::Clients(reason)) } else { Next::Done(reason) })
     }
 
-    /// When the clients' time ends (Unix time, in seconds).
+    /// When the clients' time ends (Unix time, in seconds). A client whose relation cannot be read is told nothing, so
+    /// it is waited for as long as the certificates allow.
     pub fn until_s(&self, w: &World) -> u64 {
-        self.delay(w).ends_s(w).min(self.latest_s())
+        if w.has_unread_credentials() {
+            self.latest_s()
+        } else {
+            self.delay(w).ends_s(w).min(self.latest_s())
+        }
     }
 
     /// What this unit records. `is_ripe`: all other units have told their clients; `tells`: this hook writes to

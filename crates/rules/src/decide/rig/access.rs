@@ -162,7 +162,17 @@ fn sequences_that_have_found_a_fault_pass() {
     let lost_twice = [Op::Prefixes(PREFIXES[3]), Op::LoseSecret, Op::Round, Op::LoseSecret];
     let displaced = [Op::Relate(3), Op::Prefixes(PREFIXES[5]), Op::Settle, Op::Prefixes(PREFIXES[2])];
     let related_meanwhile = [Op::ByRole(false), Op::Relate(2), Op::Stop(0)];
-    for (start, ops) in [(2, &repacked[..]), (3, &lost_twice), (0, &displaced), (3, &related_meanwhile)] {
+    let unread_during_a_change = [Op::Hide(0, true), Op::ChangeServerCa, Op::Settle];
+    let lost_at_the_delays_end = [Op::Prefixes(PREFIXES[3]), Op::Round, Op::LoseSecret, Op::Pass(600)];
+    let all = [
+        (2, &repacked[..]),
+        (3, &lost_twice),
+        (0, &displaced),
+        (3, &related_meanwhile),
+        (0, &unread_during_a_change),
+        (0, &lost_at_the_delays_end),
+    ];
+    for (start, ops) in all {
         assert_eq!(play(start, ops), Ok(()), "{ops:?}");
     }
 }
