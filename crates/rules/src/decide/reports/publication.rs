@@ -141,7 +141,9 @@ fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
 /// The remaining units need this departing unit's member, and no databag leads them to the cluster.
 pub(crate) fn owes_its_member(w: &World) -> bool {
     let is_news = w.own_voter().is_some_and(|own| w.own_record().member != Some(own.member));
-    let is_unknown = !w.peers.all().any(|peer| peer.record.client_url.is_some());
+    let is_current =
+        |record: &UnitRecord| record.cluster.is_none_or(|it| !w.peers.cluster.replaced.contains(&it));
+    let is_unknown = !w.peers.all().any(|peer| peer.record.client_url.is_some() && is_current(&peer.record));
     is_news
         && is_unknown
         && w.peers.relation.is_some()

@@ -6,7 +6,7 @@ use super::model::{Life, Model, Unit, name};
 use super::observing::world;
 use super::raft::{Entry, Line, Machine};
 use crate::juju::UnitName;
-use crate::relations::cluster::{ROLLOUT, UnitRecord};
+use crate::relations::cluster::{ClusterRecord, ROLLOUT, UnitRecord};
 use crate::world::{ConfigFile, World};
 
 impl Model {
@@ -24,16 +24,8 @@ impl Model {
     /// The operator gives up every unit whose machine is down, or that reports its data as lost. A departing
     /// one that was set back reports nothing, so the action asks for it to be given up.
     pub fn ask_to_recover(&mut self, number: Machine) {
-        let is_set_back = |unit: &Unit| {
-            let published = UnitRecord::read(&unit.bag).cluster;
-            let is_old =
-                |line: Line| self.branches.contains(&line) || published.is_some_and(|it| it != line.cluster);
-            self.servers.disk(unit.number).is_some_and(|disk| is_old(disk.line))
-        };
         let is_lost = |unit: &&Unit| {
-            !unit.is_up()
-                || UnitRecord::read(&unit.bag).is_data_lost
-                || (unit.life != Life::Stays && is_set_back(unit))
+            !unit.is_up() || UnitRecord::read(&unit.bag).is_data_lost || self.departs_with_outdated_data(unit)
         };
         let without = self.units.values().filter(is_lost).map(|unit| name(unit.number));
         self.ask_for(number, Deed::Recover(Recover::Plan(without.collect())));
@@ -121,6 +113,14 @@ impl Model {
         self.application.insert(ROLLOUT.to_owned(), rollout);
     }
 
+    /// Whether a departing unit's data was set back, or belongs to a cluster that a restore has replaced. Such a unit
+    /// cannot publish that.
+    fn departs_with_outdated_data(&self, unit: &Unit) -> bool {
+        let replaced = ClusterRecord::read(&self.application, &self.settings).replaced;
+        let is_outdated = |line: Line| self.branches.contains(&line) || replaced.contains(&line.cluster);
+        unit.life != Life::Stays && self.servers.disk(unit.number).is_some_and(|disk| is_outdated(disk.line))
+    }
+
     /// Does what the statuses say. Returns whether there was anything to do.
     pub fn follow_advice(&mut self) -> bool {
         let told: Vec<(Machine, String)> = self
@@ -136,6 +136,17 @@ impl Model {
         {
             self.word = None;
             self.forget(unit.number());
+            return true;
+        }
+        let is_held_up = |unit: &&Unit| {
+            let force = format!("juju remove-unit --force {}", name(unit.number));
+            let is_blind = |words: &str| unit.life == Life::Stops && words.contains("may be the only copy");
+            told.iter()
+                .any(|(number, words)| words.contains(&force) || (*number == unit.number && is_blind(words)))
+        };
+        let outdated = self.units.values().filter(|unit| self.departs_with_outdated_data(unit));
+        if let Some(number) = outdated.filter(is_held_up).map(|unit| unit.number).next() {
+            self.forget(number);
             return true;
         }
         if told.iter().any(|(_, words)| words.contains("grant-role")) {

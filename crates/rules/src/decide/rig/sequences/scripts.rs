@@ -172,6 +172,26 @@ fn a_departing_unit_that_was_set_back_to_before_a_restore_can_be_given_up() {
 }
 
 #[test]
+fn a_unit_that_is_removed_during_its_restore_publishes_the_restored_member() {
+    let stages = |count| vec![Op::Advance(0); count];
+    let ops = [
+        vec![Op::Restore(0)],
+        stages(8),
+        vec![Op::FillDisk(0)],
+        stages(2),
+        vec![Op::RemoveUnit(0)],
+        stages(4),
+    ];
+    assert_eq!(play(3, &ops.concat()), Ok(()));
+}
+
+#[test]
+fn a_departing_unit_with_outdated_data_that_holds_the_others_up_is_removed_by_force() {
+    let set_back = Op::SetBack(0, set_back::Extent::Data);
+    assert_eq!(play(3, &[set_back, Op::AddUnit, Op::RemoveUnit(0), Op::AddUnit, Op::KillHook(0)]), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
