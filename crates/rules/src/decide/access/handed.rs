@@ -131,9 +131,10 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
 /// What the ports must trust for the pairs that related applications have or may still be using, and the delay during
 /// which they may use their previous pairs, if one is running. Nothing is given up while a relation cannot be read.
 pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
-    let (before, now) = (UnitPortTrust::read(&w.peers.own), anchors(w, access, w.members().is_some()));
+    let before = UnitPortTrust::read(&w.peers.own);
+    let (held, now) = (anchors(w, access, false), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
-    let mut handed = if before.are_known() { before.handed.clone() } else { anchors(w, access, false) };
+    let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
     // A CA that this hook has already dropped must not come back with the delay for another one.
     let trusted = &w.host.tls.port_trust.record.trust;
     handed.retain(|anchor| !before.are_known() || trusted.is_empty() || trusted.contains(anchor));
@@ -142,8 +143,10 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
         let unknown = w.host.tls.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
-    // A CA that the access list keeps trusted anyway needs no delay.
+    // A CA that the access list keeps trusted anyway needs no delay. But a generation can be replaced at any time, so
+    // clients that leave it for the server CA get theirs.
     let goal = trust::current_generation(w, access).map(|goal| goal.anchor());
+    let goal = goal.filter(|goal| !held.contains(goal) && before.told_s.is_none());
     let stays = |it: &Anchor| {
         Some(it) == goal.as_ref() || (*it == Anchor::ServerCaForClients && !access.has_own_clients)
     };
@@ -151,7 +154,7 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
         return (now, None);
     }
     // The delay begins anew whenever this hook takes a pair from a client whose CA is to be dropped.
-    let takes_nothing = anchors(w, access, false).difference(&now).all(stays);
+    let takes_nothing = held.difference(&now).all(stays);
     let delay = Delay::recorded(w, before.told_s).filter(|_| takes_nothing).unwrap_or(Delay::from_now(w));
     if delay.is_over(w) { (now, None) } else { (all, Some(delay)) }
 }

@@ -158,19 +158,17 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 
 #[test]
 fn sequences_that_have_found_a_fault_pass() {
-    let repacked = [Op::LoseSecret, Op::Hook(0), Op::Pack(0)];
-    let lost_twice = [Op::Prefixes(PREFIXES[3]), Op::LoseSecret, Op::Round, Op::LoseSecret];
-    let displaced = [Op::Relate(3), Op::Prefixes(PREFIXES[5]), Op::Settle, Op::Prefixes(PREFIXES[2])];
-    let related_meanwhile = [Op::ByRole(false), Op::Relate(2), Op::Stop(0)];
-    let unread_during_a_change = [Op::Hide(0, true), Op::ChangeServerCa, Op::Settle];
-    let lost_at_the_delays_end = [Op::Prefixes(PREFIXES[3]), Op::Round, Op::LoseSecret, Op::Pass(600)];
-    let all = [
-        (2, &repacked[..]),
-        (3, &lost_twice),
-        (0, &displaced),
-        (3, &related_meanwhile),
-        (0, &unread_during_a_change),
-        (0, &lost_at_the_delays_end),
+    use Op::*;
+    let confine = Prefixes(PREFIXES[3]);
+    let all: [(usize, &[Op]); 8] = [
+        (2, &[LoseSecret, Hook(0), Pack(0)]),
+        (3, &[confine, LoseSecret, Round, LoseSecret]),
+        (0, &[Relate(3), Prefixes(PREFIXES[5]), Settle, Prefixes(PREFIXES[2])]),
+        (3, &[ByRole(false), Relate(2), Stop(0)]),
+        (0, &[Hide(0, true), ChangeServerCa, Settle]),
+        (0, &[confine, Round, LoseSecret, Pass(600)]),
+        (0, &[ByRole(true), Hook(0), ByRole(false), Advance(0), LoseSecret]),
+        (0, &[confine, Settle, Authority("relation"), Revoke(0), Advance(0)]),
     ];
     for (start, ops) in all {
         assert_eq!(play(start, ops), Ok(()), "{ops:?}");
