@@ -34,6 +34,10 @@ pub struct PortTrustRecord {
     pub trust: Trust,
     /// The serial numbers that the ports refuse.
     pub revoked: BTreeSet<String>,
+    /// The serial numbers that the access list had only withdrawn. They are refused no longer than that list says so,
+    /// since Juju may have discarded the hook that withdrew them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub withdrawn: BTreeSet<String>,
     /// The last epoch of the access list for which a restart was marked.
     pub epoch: u64,
     /// The server CA's shared client pair, which is no longer in `client.crt` and `client.key`.

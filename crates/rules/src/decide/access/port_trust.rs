@@ -82,6 +82,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     let record = PortTrustRecord {
         trust,
         revoked: revoked_serials(w, &access),
+        withdrawn: &access.withdrawn - &access.revoked,
         epoch: if is_fresh(w) { access.epoch } else { access.epoch.max(port_trust.record.epoch) },
         shared: Some(signed.shared()),
         draft: port_trust.record.draft.clone().filter(|_| grants::takes_draft(w)),
@@ -219,7 +220,8 @@ fn wanted_trust(w: &World, access: &AccessList, identity: Option<&Identity>) -> 
 /// again when a request is granted with it. etcd compares serial numbers without regard to the issuer, so those of this
 /// unit's certificates, and of the certificates issued for current grants, are never listed.
 fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
-    let mut all = &access.revoked | &(&w.host.tls.port_trust.record.revoked - &access.withdrawn);
+    let record = &w.host.tls.port_trust.record;
+    let mut all = &access.revoked | &(&record.revoked - &(&record.withdrawn | &access.withdrawn));
     let is_requested = |serial: &&String| access.grants.values().any(|grant| grant.serials.contains(*serial));
     all.extend(access.withdrawn.iter().filter(|serial| !is_requested(serial)).cloned());
     if all.is_empty() {

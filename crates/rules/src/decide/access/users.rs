@@ -89,10 +89,11 @@ fn wanted_prefixes(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
     }
 }
 
-/// Whether this unit's files have a single certificate, or its server may still trust one.
+/// Whether this unit's files have a single certificate, or any unit's server may still trust one.
 fn trusts_singles(w: &World) -> bool {
     trust::has_singles(&w.host.tls.port_trust.record.trust)
         || trust::has_singles(&UnitPortTrust::read(&w.peers.own).trusted)
+        || w.peers.existing().any(|(_, peer)| trust::has_singles(&peer.port_trust.trusted))
 }
 
 /// The groups of changes that give each grant its user, and then turn users and roles on.

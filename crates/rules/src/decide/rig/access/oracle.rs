@@ -12,7 +12,7 @@ use super::client::{Client, DELAY_S, Held, Kind};
 use super::cluster::Cluster;
 use super::etcd::{Rights, covers, names, rights};
 use crate::options::Options;
-use crate::relations::port_trust::generation;
+use crate::relations::port_trust::{Anchor, generation};
 use crate::tls::{self, Certificate};
 
 impl Cluster {
@@ -148,6 +148,9 @@ impl Cluster {
         let are_same = (has("bob"), has("carol")) == (Some(vec!["root"]), Some(vec![]));
         self.demand(are_same, || "the operator's users change".to_owned());
         let is_current = self.units.iter().all(|it| it.hook.is_none() || it.options_seen == self.options_set);
+        // A server that starts on files with the server CA admits the shared pair again.
+        let is_closed =
+            !self.units.iter().any(|it| it.world.host.tls.port_trust.admits(&Anchor::ServerCaForClients));
         let of_shop = self.find("shop").map(|at| self.widest(&self.clients[at], None)).unwrap_or_default();
         for at in 0..self.clients.len() {
             let client = &self.clients[at];
@@ -163,7 +166,7 @@ impl Cluster {
             self.demand(limit.as_ref().is_none_or(|limit| covers(limit, &widest)), || {
                 format!("a confined client is wider: {name} has {widest:?}, not {limit:?}")
             });
-            if is_current && self.users.is_on && widest == meant && !self.is_stuck {
+            if is_current && is_closed && self.users.is_on && widest == meant && !self.is_stuck {
                 self.clients[at].limit = Some(meant);
             }
         }
