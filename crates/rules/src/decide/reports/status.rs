@@ -11,7 +11,7 @@ use crate::decide::server::{addresses, defragmentation, service};
 use crate::decide::versions::{attached_snap, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use crate::decide::{Next, Waiting, access, backups, certificates};
-use crate::etcd::{AlarmKind, Member, quota_bytes};
+use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
@@ -85,7 +85,9 @@ pub fn alarm_first(w: &World, reason: Reason) -> Reason {
     }
     // Members are missing because of it, so advice about them would mislead.
     if let Some(restore) = restoring::under_way(w) {
-        let says_more = reason.kind() == StatusKind::Blocked && !reason.is_unhealthy();
+        // A charm that is locked out cannot lift the fence, however long it waits.
+        let is_locked_out = w.etcd.permission != Permission::Granted;
+        let says_more = reason.kind() == StatusKind::Blocked && (is_locked_out || !reason.is_unhealthy());
         return if says_more { reason.after(Some(restore)) } else { restore };
     }
     let grave = [lost_quorum(w), raised_alarm(w)].into_iter().flatten();

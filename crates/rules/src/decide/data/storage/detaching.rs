@@ -76,10 +76,12 @@ fn move_home(w: &World) -> Option<Next> {
         (OwnServer::Silent(says), Service::Running) if w.attempts.run_age_s < MUTE_S => {
             Some(Next::Wait(Waiting::Start(says.clone())))
         }
-        // A move that was killed has stopped the server. That of a removed member must not be started again.
+        // A move that was killed has stopped the server. That of a removed member must not be started again, nor one
+        // whose data is being replaced.
         (OwnServer::Down, Service::Stopped)
             if w.host.disk.data == Data::Present
                 && !w.is_unlisted()
+                && w.host.half_done().is_none()
                 && w.attempts.failed(StepKind::StartService).is_none() =>
         {
             Some(Next::Do(Step::StartService))

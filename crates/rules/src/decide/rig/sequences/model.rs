@@ -188,6 +188,8 @@ impl Model {
     pub fn switch_on(&mut self, number: Machine) {
         let Some(unit) = self.units.get_mut(&number).filter(|unit| !unit.is_lost) else { return };
         unit.is_off = false;
+        // Juju elects a leader as soon as any unit is there.
+        self.leader.get_or_insert(number);
         if self.servers.all.get(&number).is_some_and(|server| server.is_enabled) {
             self.bring_up(number);
         }

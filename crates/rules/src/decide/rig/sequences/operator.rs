@@ -140,9 +140,13 @@ impl Model {
         }
         let is_held_up = |unit: &&Unit| {
             let force = format!("juju remove-unit --force {}", name(unit.number));
+            // The action refuses while a unit reports a quorum, and says to remove that unit by force.
+            let is_in_the_way =
+                |words: &str| words.contains("recover-quorum") && UnitRecord::read(&unit.bag).sees_quorum;
             let is_blind = |words: &str| unit.life == Life::Stops && words.contains("may be the only copy");
-            told.iter()
-                .any(|(number, words)| words.contains(&force) || (*number == unit.number && is_blind(words)))
+            told.iter().any(|(number, words)| {
+                words.contains(&force) || is_in_the_way(words) || (*number == unit.number && is_blind(words))
+            })
         };
         let outdated = self.units.values().filter(|unit| self.departs_with_outdated_data(unit));
         if let Some(number) = outdated.filter(is_held_up).map(|unit| unit.number).next() {
