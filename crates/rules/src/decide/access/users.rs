@@ -75,7 +75,8 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
 pub fn changes_for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
-    let by_role = w.options.as_ref().is_ok_and(|options| options.access.by_role);
+    let has_own_users = || w.etcd.users.known().is_some_and(|users| users.roles.contains_key(MARK));
+    let by_role = w.options.as_ref().map_or_else(|_| has_own_users(), |options| options.access.by_role);
     (by_role || is_enforced).then_some(move |users: &Users| changes_to_enforce(w, access_list, users))
 }
 

@@ -168,8 +168,10 @@ fn why_needed(w: &World) -> Option<String> {
         }
         quorum::why_not_stop(own, members, &health).map(|_| refusal.to_owned())
     };
+    // A member that was set back has nothing to hand over, and nobody can join while it is down.
+    let has_current_data = history::why_set_back(w, &w.host).is_none();
     quorum::why_not_remove(own, members, &w.etcd.health)
-        .or_else(|| why_too_few_stay(w, &staying, members))
+        .or_else(|| why_too_few_stay(w, &staying, members).filter(|_| has_current_data))
         .or_else(still_counts)
 }
 

@@ -160,7 +160,7 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     use Op::*;
     let confine = Prefixes(PREFIXES[3]);
-    let all: [(usize, &[Op]); 10] = [
+    let all: [(usize, &[Op]); 11] = [
         (2, &[LoseSecret, Hook(0), Pack(0)]),
         (3, &[confine, LoseSecret, Round, LoseSecret]),
         (0, &[Relate(3), Prefixes(PREFIXES[5]), Settle, Prefixes(PREFIXES[2])]),
@@ -170,6 +170,7 @@ fn sequences_that_have_found_a_fault_pass() {
         (0, &[ByRole(true), Hook(0), ByRole(false), Advance(0), LoseSecret]),
         (0, &[confine, Settle, Authority("relation"), Revoke(0), Advance(0)]),
         (3, &[ByRole(false), Advance(0), Restore]),
+        (0, &[ByRole(true), Settle, SaveSnapshot, Relate(1), Advance(0), Invalid(true), Restore]),
         (3, &[ByRole(false), Discard(0), ByRole(true), Stop(0)]),
     ];
     for (start, ops) in all {

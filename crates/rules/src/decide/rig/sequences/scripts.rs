@@ -186,9 +186,9 @@ fn a_unit_that_is_removed_during_its_restore_publishes_the_restored_member() {
 }
 
 #[test]
-fn a_departing_unit_with_outdated_data_that_holds_the_others_up_is_removed_by_force() {
+fn a_departing_unit_that_was_set_back_does_not_wait_for_units_that_cannot_join_beside_it() {
     let set_back = Op::SetBack(0, set_back::Extent::Data);
-    assert_eq!(play(3, &[set_back, Op::AddUnit, Op::RemoveUnit(0), Op::AddUnit, Op::KillHook(0)]), Ok(()));
+    assert_eq!(play(3, &[set_back, Op::AddUnit, Op::RemoveUnit(0), Op::AddUnit, Op::ChangeOption]), Ok(()));
 }
 
 #[test]
