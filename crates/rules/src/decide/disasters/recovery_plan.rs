@@ -137,7 +137,13 @@ fn why_not_here(world: &World) -> Option<String> {
 }
 
 fn has_never_voted(world: &World) -> bool {
-    world.own_status().map_or(!world.own_record().was_member(), |status| status.learner)
+    let (record, member) = (world.own_record(), &world.host.member);
+    // A unit that is joining again still has its earlier member in its databag.
+    let is_rejoining = member.identity.zip(record.member).is_some_and(|(found, published)| {
+        found.member != published
+            && member.roster.known().is_some_and(|it| !it.voters.contains(&found.member))
+    });
+    world.own_status().map_or(!record.was_member() || is_rejoining, |status| status.learner)
 }
 
 /// Why the cluster may still work, or work again by itself.

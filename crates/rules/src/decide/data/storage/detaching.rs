@@ -59,9 +59,9 @@ fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
     if is_own { move_home(w).or_else(|| keep(w)) } else { None }
 }
 
-/// A serving member moves its data to the machine's own disk.
+/// A serving member moves its data to the machine's own disk, unless that data is being replaced.
 fn move_home(w: &World) -> Option<Next> {
-    if w.attempts.failed(StepKind::MoveData).is_some() {
+    if w.attempts.failed(StepKind::MoveData).is_some() || w.host.half_done().is_some() {
         return None;
     }
     match (&w.etcd.own_server, &w.host.server.service) {
@@ -76,12 +76,10 @@ fn move_home(w: &World) -> Option<Next> {
         (OwnServer::Silent(says), Service::Running) if w.attempts.run_age_s < MUTE_S => {
             Some(Next::Wait(Waiting::Start(says.clone())))
         }
-        // A move that was killed has stopped the server. That of a removed member must not be started again, nor one
-        // whose data is being replaced.
+        // A move that was killed has stopped the server. That of a removed member must not be started again.
         (OwnServer::Down, Service::Stopped)
             if w.host.disk.data == Data::Present
                 && !w.is_unlisted()
-                && w.host.half_done().is_none()
                 && w.attempts.failed(StepKind::StartService).is_none() =>
         {
             Some(Next::Do(Step::StartService))

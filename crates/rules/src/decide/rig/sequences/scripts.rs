@@ -192,6 +192,21 @@ fn a_departing_unit_that_was_set_back_does_not_wait_for_units_that_cannot_join_b
 }
 
 #[test]
+fn the_quorum_is_not_recovered_from_a_unit_that_is_joining_again() {
+    use Op::*;
+    let recover = |stages| [vec![Hook(0), RecoverQuorum(0)], vec![Advance(0); stages]].concat();
+    let ops = [
+        vec![SwitchOff(1), SwitchOff(2)],
+        recover(8),
+        vec![SetBack(0, set_back::Extent::Data)],
+        vec![Advance(0); 6],
+        vec![SwitchOff(0), Write, Write, SwitchOff(1), SwitchOff(2), SwitchOn(0)],
+        recover(14),
+    ];
+    assert_eq!(play(3, &ops.concat()), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
