@@ -180,7 +180,7 @@ fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
 
 /// Builds the new data directory beside the attached file, and returns where.
 async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
-    let (user, mend) = (world.host.user(), users::changes_for_restored(world));
+    let (user, mend) = (world.host.user(), users::changes_for_restored(world).map_err(anyhow::Error::msg)?);
     let member = v3::Member {
         programs: &host::etcd_programs(),
         name: &plan.name,

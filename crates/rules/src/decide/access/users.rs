@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::trust;
 use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
-use crate::options::{ALL, Access};
+use crate::options::{ALL, Access, Options};
 use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
@@ -59,11 +59,13 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     let (access, users) = (&w.options.as_ref().ok()?.access, w.etcd.users.known()?);
     let changes = match access.by_role {
         _ if access_list.grants.is_empty() => Vec::new(),
-        true => changes_to_enforce(w, access_list, users),
+        true => changes_to_enforce(w, access, access_list, users),
         // With users and roles off, a single certificate could do everything.
         false if users.roles.is_empty() || trust::has_no_singles(w) => vec![changes_to_take_back(users)],
         // Until they are turned off, a client without a user could do nothing.
-        false if users.is_on && users.roles.contains_key(MARK) => changes_per_user(w, access_list, users),
+        false if users.is_on && users.roles.contains_key(MARK) => {
+            changes_per_user(access, access_list, users)
+        }
         false => Vec::new(),
     };
     let changes: Vec<_> = changes.into_iter().filter(|some| !some.is_empty()).collect();
@@ -72,21 +74,21 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
 
 /// A function that, given the users in restored data, returns the changes that they need before any client can reach
 /// that data. `None` if the charm confines nobody, so that no data needs any.
-pub fn changes_for_restored(w: &World) -> Option<impl Fn(&Users) -> Vec<Vec<UserChange>>> {
+///
+/// # Errors
+///
+/// The charm has users, and invalid options do not say what each of them may do.
+pub fn changes_for_restored(w: &World) -> Result<Option<impl Fn(&Users) -> Vec<Vec<UserChange>>>, String> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
-    let has_own_users = || w.etcd.users.known().is_some_and(|users| users.roles.contains_key(MARK));
-    let by_role = w.options.as_ref().map_or_else(|_| has_own_users(), |options| options.access.by_role);
-    (by_role || is_enforced).then_some(move |users: &Users| changes_to_enforce(w, access_list, users))
-}
-
-/// The prefixes that a grant is to have; `None` for the role `root`. While the options are invalid, a request on
-/// `etcd-client` has its own prefix, and any other grant those that it last had.
-fn wanted_prefixes(w: &World, grant: &Grant) -> Option<BTreeSet<String>> {
+    let has_users = w.etcd.users.known().is_some_and(|users| users.roles.contains_key(MARK));
     match &w.options {
-        Ok(options) => prefixes(&options.access, grant),
-        Err(_) if grant.holder == Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
-        Err(_) => grant.confined.clone().map(|(_, prefixes)| prefixes),
+        Ok(Options { access, .. }) => Ok((access.by_role || is_enforced)
+            .then_some(move |users: &Users| changes_to_enforce(w, access, access_list, users))),
+        Err(_) if is_enforced || has_users => Err(
+            "nothing was changed: an option is invalid, so it is unknown what each client may do with the restored data; correct the option that juju status names, then run this action again".to_owned(),
+        ),
+        Err(_) => Ok(None),
     }
 }
 
@@ -101,8 +103,13 @@ fn trusts_singles(w: &World) -> bool {
 ///
 /// Whoever can get a certificate from the server CA can be any user. So users and roles are turned on only once no
 /// client port trusts that CA, or if a single certificate is trusted, which could otherwise do everything.
-fn changes_to_enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
-    let mut all = changes_per_user(w, access_list, users);
+fn changes_to_enforce(
+    w: &World,
+    access: &Access,
+    access_list: &AccessList,
+    users: &Users,
+) -> Vec<Vec<UserChange>> {
+    let mut all = changes_per_user(access, access_list, users);
     if !users.is_on && (trust::is_server_ca_dropped(w, &Anchor::ServerCaForClients) || trusts_singles(w)) {
         let (root, mut last) = (users.users.get(ROOT), Vec::new());
         last.extend(root.is_none().then(|| UserChange::AddUser(ROOT.to_owned())));
@@ -118,12 +125,12 @@ fn changes_to_enforce(w: &World, access_list: &AccessList, users: &Users) -> Vec
 
 /// The changes that add, update and remove the charm's users, in one group for each user, which depends on no other
 /// user's. An earlier grant shares the user of a current one.
-fn changes_per_user(w: &World, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+fn changes_per_user(access: &Access, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
     let current =
         access_list.grants.iter().filter(|(key, _)| successor(key).is_none()).map(|(_, grant)| grant);
     let wanted: BTreeMap<&str, _> = current
         .filter(|it| it.holder != Holder::Unit && it.name != ROOT && !is_operators(users, &it.name))
-        .map(|it| (it.name.as_str(), wanted_prefixes(w, it)))
+        .map(|it| (it.name.as_str(), prefixes(access, it)))
         .collect();
     let of_roles =
         users.roles.keys().filter_map(|role| role.strip_prefix(ADDING).or(role.strip_prefix(KEYS_OF)));

@@ -199,11 +199,12 @@ impl Cluster {
     pub fn restore(&mut self) {
         self.await_leader();
         let w = self.world(self.leader).clone();
+        let Ok(mend) = users::changes_for_restored(&w) else { return };
         if self.units.iter().any(|unit| unit.server.is_none()) {
             return;
         }
         self.users = self.snapshot.clone();
-        let changes = users::changes_for_restored(&w).map(|mend| mend(&self.users)).unwrap_or_default();
+        let changes = mend.map(|mend| mend(&self.users)).unwrap_or_default();
         changes.concat().iter().for_each(|change| self.change_user(change));
         self.clients.iter_mut().for_each(|client| client.watches = Default::default());
         self.judge_rights();
