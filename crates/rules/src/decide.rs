@@ -43,8 +43,7 @@ use crate::world::World;
 /// still needed.
 pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
     // Juju discards what a failed hook has published, and `stop` is still to come.
-    let must_publish =
-        w.event == Event::Leaving(LeavingHook::PeerDeparted) && publication::owes_its_member(w);
+    let must_publish = w.event == Event::Leaving(LeavingHook::PeerDeparted) && publication::owes_news(w);
     let (what, anyway) = if storage::is_in_use(w) {
         (format!("detach the storage at {STORAGE}"), "detach it")
     } else if leaving::must_stay(w) && !must_publish {

@@ -119,6 +119,8 @@ fn note(w: &World) -> Option<Next> {
     let member = w.host.member.identity.map(|it| it.member).or(w.own_record().member)?;
     // It was removed, perhaps by the leader, or is a learner, which only its own unit promotes.
     let counts_no_more = match w.members() {
+        // The last hook no longer sees the databags that show this, and must not start such data.
+        Some(_) if history::why_set_back(w, &w.host).is_some() => true,
         Some(members) => !members.iter().any(|one| one.id == member && !one.learner),
         None => w.host.server.is_removed,
     };
@@ -190,7 +192,7 @@ fn is_out_of_sight(w: &World) -> bool {
 /// Without a quorum a member counts as needed, unless a quorum has said before that it is not. If the whole
 /// application is removed, only a server that may come back matters, and storage.
 fn may_be_needed(w: &World) -> bool {
-    if is_dispensable(w) && w.own_status().is_none() {
+    if is_dispensable(w) && w.own_voter().is_none() {
         return false;
     }
     if !nobody_stays(w) {

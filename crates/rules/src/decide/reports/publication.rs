@@ -138,8 +138,14 @@ fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &wanted))).filter(|(_, news)| !news.is_empty())
 }
 
+/// Whether the remaining units cannot go on until this departing unit has published its member or its recovery.
+pub(crate) fn owes_news(w: &World) -> bool {
+    let recovered = recoveries::recovered(&w.host).filter(|_| !w.had_another_owner());
+    owes_its_member(w) || (recovered.is_some() && recovered != w.own_record().mark)
+}
+
 /// The remaining units need this departing unit's member, and no databag leads them to the cluster.
-pub(crate) fn owes_its_member(w: &World) -> bool {
+fn owes_its_member(w: &World) -> bool {
     let is_news = w.own_voter().is_some_and(|own| w.own_record().member != Some(own.member));
     let is_current =
         |record: &UnitRecord| record.cluster.is_none_or(|it| !w.peers.cluster.replaced.contains(&it));

@@ -150,7 +150,7 @@ proptest! {
         ));
         prop_assert!(!forbidden, "{:?}", next(&w));
         let mut told = publication(&w, "t");
-        told.unit.retain(|(id, _)| id.endpoint() != "cluster" || !publication::owes_its_member(&w));
+        told.unit.retain(|(id, _)| id.endpoint() != "cluster" || !publication::owes_news(&w));
         prop_assert_eq!(told, publication::Publication::default());
     }
 

@@ -80,7 +80,7 @@ pub(super) fn check_note(w: &World, id: MemberId) -> Verdict {
     match confirmed(w) {
         Ok(members) => {
             let counts = members.iter().any(|member| member.id == id && !member.learner);
-            demand(!counts, "the others may need this member later")
+            demand(!counts || is_set_back(w), "the others may need this member later")
         }
         Err(_) => demand(w.host.server.is_removed, "nothing shows that the member was removed"),
     }
@@ -217,7 +217,7 @@ pub(super) fn is_needed(w: &World) -> bool {
     let Ok(members) = confirmed(w) else {
         let is_it = |noted| w.host.member.identity.is_none_or(|it| it.member == noted);
         let was_dispensable = w.host.member.dispensable.is_some_and(is_it);
-        return serves || !(w.event.is_leaving() && was_dispensable);
+        return w.own_status().is_some_and(|own| !own.learner) || !(w.event.is_leaving() && was_dispensable);
     };
     let own = members.iter().find(|member| is_own(w, member) && !member.learner);
     own.is_some_and(|own| {

@@ -226,7 +226,7 @@ pub(super) const FOUND: [Twist; 41] = [
             (vec![KeptCopy { path, bytes: 64 << 20, is_near: true }], 30);
     }),
     twist("nobody has recorded whose machine it is", |w| {
-        if w.own_record().member.is_some() {
+        if w.own_record().member.is_some() && !w.had_another_owner() {
             w.host.disk.owner = None;
         }
     }),

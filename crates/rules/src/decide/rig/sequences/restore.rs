@@ -50,6 +50,8 @@ impl Model {
                 self.servers.restore(number, &kept, (&writes, plan.revision), member);
                 // From here on a reboot starts it.
                 self.clients.opens(&self.servers, number);
+                // If the action is killed now, the operator has no answer, and this restore may replace an earlier one.
+                self.word = None;
                 Restore::Start
             }
             Restore::Start => {

@@ -207,6 +207,24 @@ fn the_quorum_is_not_recovered_from_a_unit_that_is_joining_again() {
 }
 
 #[test]
+fn a_departing_unit_publishes_a_recovery_that_its_hook_has_finished() {
+    use Op::*;
+    let begun = vec![RemoveUnit(0), SwitchOff(1), SwitchOff(2), Hook(0), RecoverQuorum(0)];
+    let ops = [begun, vec![Advance(0); 7], vec![KillHook(0)], vec![Advance(0); 7]];
+    assert_eq!(play(3, &ops.concat()), Ok(()));
+}
+
+#[test]
+fn a_departing_unit_that_cannot_remove_its_member_neither_serves_old_data_nor_waits_as_a_learner() {
+    use Op::*;
+    assert_eq!(
+        play(3, &[SetBack(0, set_back::Extent::Data), AddUnit, RemoveUnit(0), LockOut(true), Advance(0)]),
+        Ok(())
+    );
+    assert_eq!(play(3, &[AddUnit, Advance(3), Advance(3), Advance(3), RemoveUnit(3), LockOut(true)]), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
