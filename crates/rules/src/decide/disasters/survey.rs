@@ -116,7 +116,10 @@ fn unseen(world: &World) -> impl Iterator<Item = UnitName> {
     let is_visible = |unit: &UnitName| world.peers.visible().any(|(other, _)| other == unit);
     let unseen = expected.filter(move |unit| **unit != world.unit && !is_visible(unit));
     let known = world.last_known();
-    let is_member = move |unit: &&UnitName| known.iter().any(|one| one.name == unit.member_name());
+    // In its last hook a departing unit sees nobody, so without that memory any unit may have a member.
+    let is_blind = known.is_empty() && world.event.is_leaving();
+    let is_member =
+        move |unit: &&UnitName| is_blind || known.iter().any(|one| one.name == unit.member_name());
     unseen.filter(is_member).cloned()
 }
 

@@ -225,6 +225,13 @@ fn a_departing_unit_that_cannot_remove_its_member_neither_serves_old_data_nor_wa
 }
 
 #[test]
+fn a_departing_unit_that_no_longer_sees_the_others_does_not_recover_the_quorum() {
+    use Op::*;
+    let ops = [RemoveUnit(0), LockOut(true), Hook(0), FillDisk(0), RecoverQuorum(0), Advance(0), Advance(0)];
+    assert_eq!(play(3, &ops), Ok(()));
+}
+
+#[test]
 fn a_founder_that_is_removed_before_it_has_published_hands_over_its_cluster() {
     let mut model = Model::new();
     (0..2).for_each(|_| model.add_unit());
