@@ -59,9 +59,11 @@ fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
     if is_own { move_home(w).or_else(|| keep(w)) } else { None }
 }
 
-/// A serving member moves its data to the machine's own disk, unless that data is being replaced.
+/// A serving member moves its data to the machine's own disk.
 fn move_home(w: &World) -> Option<Next> {
-    if w.attempts.failed(StepKind::MoveData).is_some() || w.host.half_done().is_some() {
+    // This unit has finished its own restore or recovery by now, but it leaves an earlier owner's as it is.
+    let is_half_done = w.had_another_owner() && w.host.half_done().is_some();
+    if w.attempts.failed(StepKind::MoveData).is_some() || is_half_done {
         return None;
     }
     match (&w.etcd.own_server, &w.host.server.service) {

@@ -350,6 +350,17 @@ fn fails(w: &World) -> Option<String> {
     why_hook_fails(w, &reason_of(next(w)))
 }
 
+/// Juju stores the cluster's id only if this hook succeeds.
+#[test]
+fn a_restored_member_moves_back_before_its_restore_is_published() {
+    let mut w = detaching(&three()[..1]);
+    let journal = r#"{"phase": "restored", "kept": "k", "old_cluster": null, "token": "t"}"#;
+    (w.host.member.restore, w.leadership) =
+        (serde_json::from_str(journal).unwrap(), crate::world::Leadership::Leader);
+    w.peers.cluster.cluster = None;
+    assert!(matches!(next(&w), Next::Do(Step::MoveData { to: DATA, .. })), "{:?}", next(&w));
+}
+
 #[test]
 fn a_killed_move_back_starts_etcd_first() {
     let mut w = detaching(&three());
