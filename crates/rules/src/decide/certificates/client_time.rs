@@ -52,13 +52,12 @@ impl Round<'_> {
     }
 
     /// When the clients' time ends (Unix time, in seconds). A client whose relation cannot be read is told nothing, so
-    /// it is waited for as long as the certificates allow.
+    /// it is waited for as long as the certificates allow, unless the operator has set no delay.
     pub fn until_s(&self, w: &World) -> u64 {
-        if w.has_unread_credentials() {
-            self.latest_s()
-        } else {
-            self.delay(w).ends_s(w).min(self.latest_s())
-        }
+        let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
+        let ends_s =
+            if w.has_unread_credentials() && !is_waived { u64::MAX } else { self.delay(w).ends_s(w) };
+        ends_s.min(self.latest_s())
     }
 
     /// What this unit records. `is_ripe`: all other units have told their clients; `tells`: this hook writes to

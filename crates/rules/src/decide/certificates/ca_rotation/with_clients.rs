@@ -6,7 +6,7 @@ use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{consumer, settled, three};
 use crate::decide::{Waiting, look_again_s};
 use crate::state::store_check::StoreCheck;
-use crate::world::Membership;
+use crate::world::{Membership, Unread};
 
 const DELAY_S: u64 = 600;
 
@@ -73,6 +73,15 @@ fn clients_get_time_for_the_new_ca_and_again_for_their_certificates() {
         publish(&mut w);
         assert_eq!((ClientsTold::read(&w.peers.own), continues_s(&w)), (None, None));
     }
+}
+
+#[test]
+fn a_client_whose_relation_cannot_be_read_is_waited_for_unless_the_delay_is_zero() {
+    let (mut w, new, both) = trusting_both(0, 3);
+    w.unread = vec![Unread { relation: "db:8".parse().unwrap(), why: "permission denied".into() }];
+    assert_eq!(first_step(&mut w).0, None);
+    w.options.as_mut().unwrap().ca_change_delay_s = 0;
+    assert_eq!(next(&w), write(&new, &both));
 }
 
 #[test]
