@@ -3,9 +3,10 @@
 //! serving and the hook that would end it fails, so that Juju keeps the machine and retries. What cannot be
 //! done here, because the machine may vanish, the leader does later.
 //!
-//! Most of the remaining units must also be working voters, and without confirmation from a quorum the member
-//! counts as needed. If an earlier hook has stopped it, it starts again, and it is published if nobody could
-//! find the cluster otherwise. Only an operator's `juju resolved --no-retry` bypasses this.
+//! Most of the remaining units must also be working voters, unless this member's data was set back. Without
+//! confirmation from a quorum the member counts as needed. If an earlier hook has stopped it, it starts again, and it
+//! is published if nobody could find the cluster otherwise. Only an operator's `juju resolved --no-retry` bypasses
+//! this.
 
 use std::collections::BTreeSet;
 
@@ -119,8 +120,6 @@ fn note(w: &World) -> Option<Next> {
     let member = w.host.member.identity.map(|it| it.member).or(w.own_record().member)?;
     // It was removed, perhaps by the leader, or is a learner, which only its own unit promotes.
     let counts_no_more = match w.members() {
-        // The last hook no longer sees the databags that show this, and must not start such data.
-        Some(_) if history::why_set_back(w, &w.host).is_some() => true,
         Some(members) => !members.iter().any(|one| one.id == member && !one.learner),
         None => w.host.server.is_removed,
     };
@@ -156,11 +155,13 @@ fn why_needed(w: &World) -> Option<String> {
         let why = "it is the last voter, and Juju does not say whether other units remain";
         return (!nobody_stays(w)).then(|| why.to_owned());
     }
+    let is_set_back = history::why_set_back(w, &w.host).is_some();
     // A member that etcd refused to remove, and whose loss would cost the others their quorum.
     let still_counts = || {
         let refusal = w.attempts.failed(StepKind::RemoveMember)?;
-        // The holder of the restart lock counts on this member, however healthy all look now.
-        if w.attempts.refused(StepKind::RemoveMember) && !nobody_stays(w) {
+        // The holder of the restart lock counts on this member, however healthy all look now. And the last hook no
+        // longer sees the databags that show a set-back, so it would start such data.
+        if (w.attempts.refused(StepKind::RemoveMember) || is_set_back) && !nobody_stays(w) {
             return Some(refusal.to_owned());
         }
         // Other departing members will be gone too.
@@ -171,9 +172,8 @@ fn why_needed(w: &World) -> Option<String> {
         quorum::why_not_stop(own, members, &health).map(|_| refusal.to_owned())
     };
     // A member that was set back has nothing to hand over, and nobody can join while it is down.
-    let has_current_data = history::why_set_back(w, &w.host).is_none();
     quorum::why_not_remove(own, members, &w.etcd.health)
-        .or_else(|| why_too_few_stay(w, &staying, members).filter(|_| has_current_data))
+        .or_else(|| why_too_few_stay(w, &staying, members).filter(|_| !is_set_back))
         .or_else(still_counts)
 }
 

@@ -19,7 +19,7 @@ use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, Set
 
 pub(super) fn check_start(w: &World) -> Verdict {
     // The holder of the restart lock counts on a member whose removal has to wait for that lock.
-    let is_counted_on = is_needed(w) || w.attempts.failed(StepKind::RemoveMember).is_some();
+    let is_counted_on = is_needed(w) || w.attempts.refused(StepKind::RemoveMember);
     demand(!w.event.is_leaving() || is_counted_on, "no remaining unit needs this member")?;
     let is_recorded = w.host.disk.owner.is_some() || is_on_storage(w);
     // Juju may hide the relation from a departing unit.

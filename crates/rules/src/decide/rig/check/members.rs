@@ -80,7 +80,7 @@ pub(super) fn check_note(w: &World, id: MemberId) -> Verdict {
     match confirmed(w) {
         Ok(members) => {
             let counts = members.iter().any(|member| member.id == id && !member.learner);
-            demand(!counts || is_set_back(w), "the others may need this member later")
+            demand(!counts, "the others may need this member later")
         }
         Err(_) => demand(w.host.server.is_removed, "nothing shows that the member was removed"),
     }
