@@ -151,7 +151,7 @@ fn the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(mod
     model.reset("backup_directory").wait_for(
         UNIT,
         Active,
-        "waits in /var/lib/etcd-charm/waiting-log for a new backup store",
+        "wait in /var/lib/etcd-charm/waiting-log for a new backup store",
     );
     model.shell(UNIT, "mkdir /srv/b; mount --bind /srv/away /srv/b");
     model.configure("backup_directory=/srv/b").settle(1);
