@@ -133,3 +133,6 @@ fn give_up_rules(w: &World) -> Option<Next> {
     let why = w.attempts.failed(StepKind::MoveData).map(|error| format!(" ({error})")).unwrap_or_default();
     stranded.then(|| Next::done(DataReason::Detached { why, unit: w.unit.clone() }))
 }
+
+#[cfg(test)]
+mod tests;
