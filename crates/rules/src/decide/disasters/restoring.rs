@@ -12,15 +12,17 @@
 //!   `blocked`, and nothing is started or removed meanwhile.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::decide::server::starting;
 use crate::decide::{Next, Waiting};
 use crate::etcd::{Alarm, ClusterId, MemberStatus, Permission};
 use crate::juju::UnitName;
+use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Membership, OwnServer, World};
+use crate::world::{Data, Membership, OwnServer, Place, World};
 
 const STARTING: &str = "it is reading the restored data";
 
@@ -30,7 +32,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         return Some(stuck);
     }
     let serving = w.own_status().map(|status| status.cluster).filter(|own| journal.is_restored(*own));
-    let undo = || Next::Do(Step::UndoRestore(journal.clone()));
+    let undo = || Next::Do(rollback(w, journal));
     match (journal.phase, serving) {
         (Phase::Swapping, Some(cluster)) => {
             Some(Next::Do(Step::AcceptRestore { journal: journal.clone(), cluster }))
@@ -90,8 +92,21 @@ pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     }
     let Some(journal) = &w.host.member.restore else { return afterwards(w) };
     let is_told = journal.is_told(w.peers.cluster.cluster);
-    let end = if is_told { Step::EndRestore } else { Step::UndoRestore(journal.clone()) };
+    let end = if is_told { Step::EndRestore } else { rollback(w, journal) };
     Some(cannot_go_back(w, journal).unwrap_or(Next::Do(end)))
+}
+
+/// The step that rolls the restore back. If the restored member has since moved off storage that is being detached, the
+/// previous data has stayed on that storage. The restored data is then only set aside, and the unit joins again.
+fn rollback(w: &World, journal: &Journal) -> Step {
+    let mut journal = journal.clone();
+    if journal.phase == Phase::Restored
+        && w.host.disk.place == Place::whole(DATA)
+        && let Ok(name) = journal.kept.strip_prefix(STORAGE_DATA)
+    {
+        (journal.kept, journal.from_nothing) = (Path::new(DATA).join(name), true);
+    }
+    Step::UndoRestore(journal)
 }
 
 fn cannot_go_back(w: &World, journal: &Journal) -> Option<Next> {

@@ -61,7 +61,8 @@ fn take_along(w: &World, mounted: &Mounted) -> Option<Next> {
 
 /// A serving member moves its data to the machine's own disk.
 fn move_home(w: &World) -> Option<Next> {
-    // This unit has finished its own restore or recovery by now, but it leaves an earlier owner's as it is.
+    // This unit's own restored data serves by now, and moves even though no other unit knows of it yet: Juju stores
+    // nothing of a hook that fails. An earlier owner's unfinished work is left as it is.
     let is_half_done = w.had_another_owner() && w.host.half_done().is_some();
     if w.attempts.failed(StepKind::MoveData).is_some() || is_half_done {
         return None;

@@ -1,5 +1,7 @@
 //! What a member does when its storage is detached, and when the detaching hook fails.
 
+use std::path::PathBuf;
+
 use super::super::tests::{detaching, gets_data_of_another, mount, owner, settled_there, told};
 use super::*;
 use crate::decide::rig::worlds::{converge_files, member, reason_of, settled, three};
@@ -48,6 +50,26 @@ fn a_restored_member_moves_back_before_its_restore_is_published() {
         (serde_json::from_str(journal).unwrap(), crate::world::Leadership::Leader);
     w.peers.cluster.cluster = None;
     assert!(matches!(next(&w), Next::Do(Step::MoveData { to: DATA, .. })), "{:?}", next(&w));
+}
+
+#[test]
+fn a_rollback_after_that_move_sets_aside_the_restored_data_where_it_is_now() {
+    let kept_in = |directory: &str| PathBuf::from(directory).join("member.before");
+    let mut w = detaching(&three());
+    let journal = serde_json::json!({
+        "phase": "restored", "kept": kept_in(paths::STORAGE_DATA), "restored": "bad", "token": "t"
+    });
+    w.host.member.restore = serde_json::from_value(journal).unwrap();
+    w.leadership = Leadership::Follower;
+    let undone = |w: &World| match next(w) {
+        Next::Do(Step::UndoRestore(journal)) => (journal.kept, journal.from_nothing),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(undone(&w), (kept_in(paths::STORAGE_DATA), false));
+    w.host.disk.place = Place::whole(DATA);
+    assert_eq!(undone(&w), (kept_in(DATA), true));
+    w.event = Event::Leaving("stop".into());
+    assert_eq!(undone(&w), (kept_in(DATA), true), "a departing unit");
 }
 
 #[test]
