@@ -41,8 +41,7 @@ pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String
     }
 }
 
-/// The names by which `client_prefixes` may confine a grant: its user's, unless that is the shared one, and its
-/// owner's.
+/// The names by which `client_prefixes` may confine a grant: its user's, unless that is `client`, and its owner's.
 fn names(grant: &Grant) -> impl Iterator<Item = &String> {
     [&grant.name, &grant.owner].into_iter().filter(|name| **name == grant.owner || *name != SHARED_NAME)
 }
@@ -237,8 +236,10 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
         return Some(AccessTrouble::UsersOff);
     }
     let grants = || access_list.grants.values();
+    // The shared pair's user is never confined, whatever the server CA has named it.
     let is_unknown = |name: &&String| {
-        !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
+        grants().any(|grant| grant.holder == Holder::Shared && grant.name == **name)
+            || !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
     };
     let is_related = |name: &&String| *name == ALL || w.related.iter().any(|one| one.application == **name);
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {

@@ -40,6 +40,22 @@ fn a_relation_is_confined_by_either_of_its_names_but_not_by_the_shared_one() {
 }
 
 #[test]
+fn an_entry_for_the_shared_name_is_reported_whatever_that_name_is() {
+    use crate::relations::access::{Grant, Holder};
+    for name in ["client", "global-client"] {
+        let mut w = by_role(&[]);
+        w.juju.options.as_mut().unwrap().access.prefixes =
+            [(name.to_owned(), ["/c/".to_owned()].into())].into();
+        w.related[0].application = "calico".into();
+        let mut list = w.peers.access.clone();
+        list.grants.insert("shared".into(), Grant::new(Holder::Shared, name, ""));
+        list.grants.insert("db:7".into(), Grant::new(Holder::Db, name, "calico"));
+        let unknown = crate::reason::AccessTrouble::UnknownName { name: name.into() };
+        assert_eq!(users::first_trouble(&w, &list), Some(unknown));
+    }
+}
+
+#[test]
 fn only_the_charms_own_users_are_changed() {
     let mut w = by_role(&[("client", &[]), ("gone-db-3", &["etcd-charm/managed"]), ("bob", &["root"])]);
     let names = |w: &World| format!("{:?}", changes(w));
