@@ -23,7 +23,7 @@ pub enum Until {
 #[derive(Debug, Clone, Copy)]
 pub struct Living {
     pub cluster: ClusterId,
-    /// The cluster's revision when the action began.
+    /// The cluster's revision. Without a quorum it is that of this unit's member, which may be behind.
     pub revision: i64,
     /// The cluster has a quorum, and has proved the newest timeline to be its history.
     pub is_proved: bool,
@@ -43,7 +43,7 @@ pub fn choose(
     let covered = newest.filter(|it| it.tip().is_some_and(|tip| it.highest() <= tip.revision));
     let proved = covered.zip(living.filter(|it| it.is_proved)).map(|(it, living)| (it.id, living.revision));
     let newest = newest.map(|it| it.id);
-    // For format 1 the last state has always stood for all later times, if there is no cluster to ask.
+    // A timeline of format 1 has no fingerprints. If no member answers, its last state stands for all later times.
     let last = histories
         .first()
         .filter(|it| living.is_none() && newest.is_some_and(|id| id.era.is_none() && id == it.id()));
@@ -73,12 +73,16 @@ pub fn choose(
         )),
         (Until::End, None) => plan::why_not_last(histories, &plan),
         (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
-            let is_earlier =
-                plan.timeline.cluster != cluster || plan.revision > revision || Some(plan.timeline) != newest;
-            is_earlier.then(|| {
-                "the cluster's present history has no backup yet: this one is of an earlier history"
-                    .to_owned()
-            })
+            if plan.timeline.cluster != cluster || Some(plan.timeline) != newest {
+                Some(
+                    "the cluster's present history has no backup yet: this one is of an earlier history"
+                        .to_owned(),
+                )
+            } else {
+                (plan.revision > revision).then(|| format!(
+                    "this unit's member is only at revision {revision}: either it is behind, or the cluster was set back after this backup"
+                ))
+            }
         }
         _ => None,
     };
