@@ -2,7 +2,8 @@
 //!
 //! etcd records no times, so the change log says for each revision between which two times it happened. Invariant: the
 //! answer had happened by the wanted time, and was still the last revision [`DOUBT_MS`] before that time. Otherwise,
-//! and wherever the times contradict the order of the revisions, the time is refused.
+//! and wherever the times contradict the order of the revisions, the time is refused. There is one exception: if no
+//! member answers, the last state of a timeline in the store's format 1 stands for all later times, with a warning.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +87,9 @@ pub fn plan(
         let (id, own) = (other.id(), last.id());
         id.cluster == own.cluster && (id.era == own.era || id.era.is_none() && own.era.is_some())
     };
-    // An answer does not count if a segment shows another state in between, as after a set-back.
+    // An answer does not count if a segment of the same cluster contradicts it, as after a set-back. Such a segment has
+    // a higher revision while the answer is said to have been the last, or has no higher one clearly after the answer
+    // had happened.
     let is_overtaken = |Held { since, until_ms }: &Held| {
         let is_between = |it: Segment| match it.last.revision > since.revision {
             true if it.last.at_ms > at_ms => it.first.at_ms < at_ms && it.last.at_ms + SLACK_MS < *until_ms,
@@ -181,8 +184,8 @@ fn held_at(
 }
 
 /// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1 by
-/// the timeline that took over there. A backup without a change log answers only for the very time in its id, which may
-/// be late.
+/// the timeline that took over there. Outside format 1, a full backup without a change log answers only for exactly the
+/// time in its id. That time may be later than the snapshot, so it does not show how long the revision lasted.
 fn unproved_until_ms(history: &History<'_>, revision: i64, at_ms: u64) -> Option<u64> {
     let id = Some(history.id()).filter(|id| !id.is_proved())?;
     let origins = history.source.timelines.iter().filter_map(|timeline| timeline.origin);

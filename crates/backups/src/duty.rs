@@ -213,7 +213,7 @@ impl Duty {
         self.now_s() >= at_s + if is_settled { LOOK_EVERY_S } else { LOOK_SOON_S }
     }
 
-    /// Whether it is time to list all of the store, which alone shows a lost object. Such listings are spaced so that
+    /// Whether it is time to list all of the store, which alone shows a lost segment. Such listings are spaced so that
     /// they cost about as many requests as the quick ones.
     pub fn wants_thorough_look(&self) -> bool {
         let is_due = |(at_s, requests)| self.now_s() >= at_s + LOOK_EVERY_S * requests / 3;

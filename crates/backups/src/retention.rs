@@ -1,4 +1,7 @@
-//! What is deleted from an application's own folder. Pure. The clock only adds to what the landmarks keep.
+//! What is deleted from an application's own folder. Pure.
+//!
+//! The window is measured by landmarks: the backup service's notes, by its own running time, of which timeline and full
+//! backup were the newest. The wall clock can only make retention keep more.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.
@@ -96,8 +99,8 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
     source.timelines.iter().flat_map(of_timeline).chain(drills.into_iter().map(Expired::Drill))
 }
 
-/// For each timeline that the window needs, the full backup from which on it is needed. A timeline is needed until its
-/// successor begins, and as long as a needed one inherits from it.
+/// For each timeline that the window needs, the earliest full backup that must stay. A timeline is needed until its
+/// successor is a whole window old, and for as long as a needed timeline inherits from it.
 fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<TimelineId, Point> {
     let beginning = Point { revision: 0, at_ms: 0 };
     let mut bases = BTreeMap::new();

@@ -1,6 +1,6 @@
-//! The access list as the leader will write it at the end of this hook, except for what is still to be signed. No hook
-//! tells the leader of its own writes, so its rules act on this list at once. Other units take the access list as it is
-//! in the databag.
+//! The access list as the leader will write it at the end of this hook, except for what is still to be signed. The
+//! leader's rules act on this list at once, so that they do not depend on a later hook. Other units take the access
+//! list as it is in the databag.
 //!
 //! A grant ends only when its holder is certainly gone. If that was a mistake after all, the holder gets a new grant.
 

@@ -17,7 +17,8 @@ use crate::tls::{self, Certificate};
 use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
-/// this charm, and nothing may hold up a revocation. So this rule is in the runbook's first phase.
+/// this charm, so this rule is in the runbook's first phase. It waits while this unit has no credentials, or has an
+/// unfinished upgrade.
 pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
     let port_trust = &w.host.tls.port_trust;
     if !port_trust.files_are_used()

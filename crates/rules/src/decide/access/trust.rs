@@ -27,8 +27,9 @@ pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
     written & &before.map_or(Anchor::SERVER_CA.into(), |before| before.trusted)
 }
 
-/// Whether a quorum has confirmed the members, and each is known to trust `anchor`. Units use a generation only from
-/// then on, so the generation of this unit's member certificate counts as trusted even while a member is missing.
+/// Whether a quorum has confirmed the members, and each is known to trust `anchor`. The generation of this unit's
+/// member certificate always counts as trusted, even while a member is missing. Units wait for this before they switch
+/// to a generation, except for one that has no valid member certificate.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.tls.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used

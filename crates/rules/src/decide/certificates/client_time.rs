@@ -52,7 +52,7 @@ impl Round<'_> {
     }
 
     /// When the clients' time ends (Unix time, in seconds). A client whose relation cannot be read is told nothing, so
-    /// it is waited for as long as the certificates allow, unless the operator has set no delay.
+    /// it is waited for as long as the certificates allow, unless `ca_change_delay` is 0.
     pub fn until_s(&self, w: &World) -> u64 {
         let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
         let ends_s =

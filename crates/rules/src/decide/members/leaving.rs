@@ -4,9 +4,9 @@
 //! done here, because the machine may vanish, the leader does later.
 //!
 //! Most of the remaining units must also be working voters, unless this member's data was set back. Without
-//! confirmation from a quorum the member counts as needed. If an earlier hook has stopped it, it starts again, and it
-//! is published if nobody could find the cluster otherwise. Only an operator's `juju resolved --no-retry` bypasses
-//! this.
+//! confirmation from a quorum the member counts as needed. A needed member that an earlier hook has stopped starts
+//! again, unless its data was set back, and it is published if nobody could find the cluster otherwise. Only an
+//! operator's `juju resolved --no-retry` bypasses this.
 
 use std::collections::BTreeSet;
 
@@ -156,7 +156,8 @@ fn why_needed(w: &World) -> Option<String> {
         return (!nobody_stays(w)).then(|| why.to_owned());
     }
     let is_set_back = history::why_set_back(w, &w.host).is_some();
-    // A member that etcd refused to remove, and whose loss would cost the others their quorum.
+    // A member whose removal has failed still counts if the removal was refused, if its data was set back, or if the
+    // others would lose their quorum without it.
     let still_counts = || {
         let refusal = w.attempts.failed(StepKind::RemoveMember)?;
         // The holder of the restart lock counts on this member, however healthy all look now. And the last hook no
