@@ -246,7 +246,8 @@ list-clients:
 revoke-client:
   description: |
     End a client's credentials. New connections are refused at once, and the members restart one at a time to end the
-    open ones. The shared pair and that of a related application are replaced by new ones. Only on the leader.
+    open ones. The shared pair and that of a related application are replaced by new ones; revoking them needs
+    client_authority=own. For a consumer on etcd-client, remove its relation instead. Only on the leader.
   params:
     name:
       type: string

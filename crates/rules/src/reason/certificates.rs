@@ -73,7 +73,8 @@ reasons! {
     }
         Blocked: "{authority} rejected {what}; correct the authority's settings, or extra_sans",
         meaning: "the authority's own code and message follow. If the status names `the client \"…\"`, that \
-            client keeps another certificate. Allow `IP addresses in certificates`: etcd's members need them",
+            client keeps another certificate. If it says `rejected IP addresses in certificates`, the \
+            authority signs no IP addresses, and etcd's members need them",
         remedy: "allow the name or address at the authority, or remove it from `extra_sans`";
     Withdrawn { authority: String = "vault", whose: String = "the server" }
         Blocked: "{authority} withdrew the certificate of {whose}, which stays in use until replaced: remove \

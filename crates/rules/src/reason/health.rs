@@ -35,7 +35,7 @@ reasons! {
     SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String }
         Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {IF_LOST}",
         meaning: "this unit's etcd was started without a quorum, and does not answer until there is one",
-        remedy: "bring their machines back; if they are lost for good, [recover the \
+        remedy: "bring the other members' machines back; if they are lost for good, [recover the \
             quorum](../how-to/recover-lost-quorum.md)";
     AlarmsUnknown { known: KnownPeers = "3 known peers", cause: String }
         Blocked: "UnHealthy with {known}: alarms cannot be listed: {cause}; {AGAIN}",
