@@ -22,7 +22,7 @@ use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Membership, OwnServer, Place, World};
+use crate::world::{Data, Membership, OwnServer, Place, SetAside, World};
 
 const STARTING: &str = "it is reading the restored data";
 
@@ -96,17 +96,20 @@ pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     Some(cannot_go_back(w, journal).unwrap_or(Next::Do(end)))
 }
 
-/// The step that rolls the restore back. If the restored member has since moved off storage that is being detached, the
-/// previous data has stayed on that storage. The restored data is then only set aside, and the unit joins again.
+/// The next step of a rollback. If the restored member has since moved off storage that is being detached, the previous
+/// data has stayed on that storage, and the restored data is only set aside. The unit then joins again if the other
+/// members have a quorum; otherwise an operator has to run `recover-quorum`.
 fn rollback(w: &World, journal: &Journal) -> Step {
-    let mut journal = journal.clone();
-    if journal.phase == Phase::Restored
-        && w.host.disk.place == Place::whole(DATA)
-        && let Ok(name) = journal.kept.strip_prefix(STORAGE_DATA)
-    {
-        (journal.kept, journal.from_nothing) = (Path::new(DATA).join(name), true);
+    let has_moved = journal.phase == Phase::Restored && w.host.disk.place == Place::whole(DATA);
+    let Some(name) = journal.kept.strip_prefix(STORAGE_DATA).ok().filter(|_| has_moved) else {
+        return Step::UndoRestore(journal.clone());
+    };
+    // Without the journal, a copy of the restored data on the storage would pass for this member's.
+    let on_storage = w.host.disk.volume.mounted.as_ref().and_then(|mounted| mounted.inside.known());
+    if on_storage.is_some_and(|inside| inside.data == Data::Present) {
+        return Step::MoveDataAside { why: SetAside::ElsewhereNow, place: Place::whole(STORAGE_DATA) };
     }
-    Step::UndoRestore(journal)
+    Step::UndoRestore(Journal { kept: Path::new(DATA).join(name), from_nothing: true, ..journal.clone() })
 }
 
 fn cannot_go_back(w: &World, journal: &Journal) -> Option<Next> {

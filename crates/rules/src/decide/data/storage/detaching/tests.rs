@@ -66,7 +66,10 @@ fn a_rollback_after_that_move_sets_aside_the_restored_data_where_it_is_now() {
         other => panic!("{other:?}"),
     };
     assert_eq!(undone(&w), (kept_in(paths::STORAGE_DATA), false));
-    w.host.disk.place = Place::whole(DATA);
+    (w.host.disk.place, w.host.disk.root_data) = (Place::whole(DATA), Data::Present);
+    assert_eq!(next(&w), aside(SetAside::ElsewhereNow, paths::STORAGE_DATA), "killed right after the move");
+    mount(&mut w, Data::Empty, owner("etcd/0", 3));
+    w.storage = None;
     assert_eq!(undone(&w), (kept_in(DATA), true));
     w.event = Event::Leaving("stop".into());
     assert_eq!(undone(&w), (kept_in(DATA), true), "a departing unit");
