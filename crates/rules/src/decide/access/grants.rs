@@ -118,7 +118,7 @@ fn update_relations(w: &World, access: &mut AccessList) {
     let (inherited, mut present) = (w.inherited_relations(), BTreeSet::new());
     for (one, holder) in w.related.iter().filter_map(|one| Some((one, handed::holder(one.endpoint)?))) {
         let (tag, before) = (one.relation.tag(), access.grants.get(&one.relation.tag()));
-        let names = [&one.application, &one.common_name()];
+        let names = [&one.common_name(), &one.application];
         let is_confined = w.options.as_ref().is_ok_and(|it| it.access.prefixes_of(names).is_some());
         let name = match before {
             Some(before) if !is_confined || one.application.is_empty() => before.name.clone(),

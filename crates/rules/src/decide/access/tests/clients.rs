@@ -40,6 +40,20 @@ fn a_relation_is_confined_by_either_of_its_names_but_not_by_the_shared_one() {
 }
 
 #[test]
+fn the_entry_for_an_inherited_relation_counts_before_that_for_its_application() {
+    for (of_relation, of_application, user) in [("/a/", "*", "app-db-7"), ("*", "/a/", "client")] {
+        let mut w = by_role(&[]);
+        w.related[0].application = "app".into();
+        w.peers.own.insert("inherited-relations".into(), "db-7".into());
+        w.peers.access.grants.remove("db-7");
+        let entries = [("app-db-7", of_relation), ("app", of_application)];
+        w.juju.options.as_mut().unwrap().access.prefixes =
+            entries.map(|(name, prefix)| (name.to_owned(), [prefix.to_owned()].into())).into();
+        assert_eq!(grants::current(&w).grants["db-7"].name, user);
+    }
+}
+
+#[test]
 fn an_entry_for_the_shared_name_is_reported_whatever_that_name_is() {
     use crate::relations::access::{Grant, Holder};
     for name in ["client", "global-client"] {
