@@ -94,8 +94,11 @@ fn why_prefix_is_refused(
     if own.or(access.prefixes.get(ALL)).is_some_and(|allowed| !allowed.iter().any(is_within)) {
         return Some(format!("the prefix {prefix:?} is outside its client_prefixes"));
     }
+    if overlap(prefix, OWN_KEYS) {
+        return Some(format!("the prefix {prefix:?} overlaps {OWN_KEYS}"));
+    }
     if own.is_some() {
-        return overlap(prefix, OWN_KEYS).then(|| format!("the prefix {prefix:?} overlaps {OWN_KEYS}"));
+        return None;
     }
     let others = access_list.grants.values().filter(|grant| grant.owner != one.application && !keeps_prefix);
     let asked = others
@@ -103,12 +106,7 @@ fn why_prefix_is_refused(
         .filter(|other| *other != prefix || !other.starts_with(ROLLINGOPS));
     let named = access.prefixes.iter().filter(|(name, _)| *name != ALL && !keeps_prefix);
     let given = named.flat_map(|(_, prefixes)| prefixes).map(String::as_str);
-    let other = KUBERNETES
-        .into_iter()
-        .chain([OWN_KEYS])
-        .chain(given)
-        .chain(asked)
-        .find(|other| overlap(prefix, other))?;
+    let other = KUBERNETES.into_iter().chain(given).chain(asked).find(|other| overlap(prefix, other))?;
     Some(format!("the prefix {prefix:?} overlaps {other}; allow it in client_prefixes if that is meant"))
 }
 
@@ -150,7 +148,7 @@ fn verdict(w: &World, access_list: &AccessList, one: &Related, wish: &Wish) -> V
     let before = access_list.grants.get(&key);
     let is_same = before.is_some_and(|it| it.name == name && it.prefix.as_ref() == Some(&wish.resource));
     if before.is_none() && is_full(access_list) {
-        return Verdict::Refused(format!("{GRANTS_MAX} requests are granted already, which is the limit"));
+        return Verdict::Refused(format!("the limit of {GRANTS_MAX} granted certificates is reached"));
     }
     let is_news = !is_same || before.is_some_and(|it| it.certificate != Some(leaf.to_pem()));
     let why = why_name_is_taken(w, access_list, &key, &name);

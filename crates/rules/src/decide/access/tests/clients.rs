@@ -187,8 +187,11 @@ fn a_request_gets_neither_the_name_nor_the_keys_of_another() {
     for name in ["root", "client", "bob", "client-db-7", "later-db-99", "etcd-4"] {
         assert!(refusal(name, "/shop/", None).contains("is taken"), "{name}");
     }
-    for prefix in ["", "/", "/registry/secrets/", "etcd", "compact"] {
-        assert!(refusal("shop", prefix, None).contains("overlaps"), "{prefix}");
+    for prefix in ["/", "/registry/secrets/", "compact"] {
+        assert!(refusal("shop", prefix, None).contains("allow it in client_prefixes"), "{prefix}");
+    }
+    for prefix in ["", "etcd"] {
+        assert!(refusal("shop", prefix, None).ends_with("overlaps etcd-charm/"), "{prefix}");
     }
     assert!(refusal("shop", "/shop/", Some(server_ca().certificate_pem)).contains("CA:FALSE"));
 }
