@@ -31,7 +31,10 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let earlier = || history.fulls.iter().filter(|full| full.id.revision <= revision);
     // If no full backup is whole, the error names the last one.
     let full = earlier().rfind(fits).or_else(|| earlier().next_back().filter(|_| base.is_none()));
-    let full = *full.ok_or_else(|| too_early(revision))?;
+    let full = *full.ok_or_else(|| match base.filter(|base| base.revision > revision) {
+        Some(base) => format!("the backup {base} is later than revision {revision}; {SEE_LIST}"),
+        None => too_early(revision),
+    })?;
     let (source, timeline) = (history.source.name.clone(), history.id());
     if !full.is_whole() {
         let what = if full.is_damaged { "damaged" } else { "missing" };
@@ -58,7 +61,7 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let end =
         resumed.chain(history.fulls.iter().map(|full| full.id.revision)).filter(|it| *it > reached).min();
     Err(format!(
-        "the log has a hole: no whole object in {folder} has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
+        "the log has a hole: no whole object in {folder} or in a timeline that it continues has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
         reached + 1,
         end.unwrap_or(highest)
     ))
@@ -137,10 +140,11 @@ mod tests {
         assert_eq!(plan(11, None), Ok((11, vec![])));
         assert_eq!(plan(14, None), Ok((11, vec![12, 15])));
         assert_eq!(plan(11, Some(point(5))), Ok((5, vec![10, 12])));
-        assert!(plan(22, None).unwrap_err().contains("etcd-1/c-1/log has revisions 16 to 19; revision=15"));
+        let hole = plan(22, None).unwrap_err();
+        assert!(hole.contains("etcd-1/c-1/log") && hole.contains("has revisions 16 to 19; revision=15"));
         assert!(plan(31, None).unwrap_err().contains("ends at revision 30"));
         assert!(plan(4, None).unwrap_err().contains("as early as revision 4"));
-        assert!(plan(9, Some(point(11))).is_err());
+        assert!(plan(9, Some(point(11))).unwrap_err().contains("is later than revision 9"));
     }
 
     #[test]
