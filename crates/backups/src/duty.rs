@@ -122,7 +122,7 @@ pub(crate) struct Duty {
     proved: Option<Tip>,
     /// Since when the listings have shown that nobody brings this member's writes to the store.
     needed_s: Option<u64>,
-    /// The origins of this unit's timelines that the store lacks.
+    /// The origins that the store lacks, of this unit's timelines that are released for upload.
     unsent: Vec<Origin>,
     /// Since when a full backup has been due.
     full_due_s: Option<u64>,

@@ -32,7 +32,7 @@ pub(crate) struct Policy {
 pub enum Window {
     /// There is no change log.
     Off,
-    /// This service has not watched the store for a whole window yet.
+    /// No landmark is a whole window old yet.
     Unknown,
     /// The timeline that was the newest a whole window ago, and the last full backup that its history had then.
     Since(TimelineId, Point),

@@ -152,8 +152,8 @@ impl Duty {
         let number = self.memory.number.saturating_add(1);
         let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
         let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
-        // The origin is dated no earlier than the end of the last history. A time before that end then shows that one
-        // of the two clocks was wrong.
+        // An origin that continues no timeline is dated no earlier than the end of the last history. A time before that
+        // end then shows that one of the two clocks was wrong.
         let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
         let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.memory.last));
         let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());

@@ -72,7 +72,8 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
 }
 
 /// A function that, given the users in restored data, returns the changes that they need before any client can reach
-/// that data. `None` if the charm confines nobody, so that no data needs any.
+/// that data. `None` if no data needs any: `client_access` is not known to be `by_role`, no grant is confined, and no
+/// single certificate is trusted.
 ///
 /// # Errors
 ///
