@@ -108,7 +108,7 @@ integration: setup sim ## run the integration tests on juju-sim as Juju 3.6 and 
 	@$(MAKE) --no-print-directory charm PLATFORM=$(ARCHITECTURE)
 	@scripts/integration -v
 
-test-one: setup sim quick ## run whole-model tests by a part of their name, on an unoptimized charm: make test-one TEST=one_unit_related
+test-one: setup sim quick ## run whole-model tests by a part of their name, on an unoptimized charm: make test-one TEST=one_unit_is_related
 	@scripts/test one $(TEST)
 
 test-versions: setup sim ## run the scenarios on those versions of etcd that `make test` leaves out

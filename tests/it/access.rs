@@ -120,7 +120,7 @@ mod long {
     }
 
     #[test]
-    fn a_cluster_of_an_earlier_release_turns_access_control_on_under_load() {
+    fn a_cluster_of_a_development_build_turns_access_control_on_under_load() {
         let model = Model::new(PRESENT);
         model.deploy_easyrsa();
         model.deploy_etcd_from(&given("RELEASED_CHARMS").join("615d7cb.charm"), "etcd", 3, &[]);
@@ -129,7 +129,7 @@ mod long {
     }
 
     #[test]
-    fn a_refresh_of_the_last_release_gives_and_takes_no_access() {
+    fn a_refresh_from_a_development_build_gives_and_takes_no_access() {
         let model = Model::new(PRESENT);
         let options =
             ["certificate_authority=internal", "client_access=by_role", "client_prefixes=alice=/alice/"];

@@ -46,7 +46,7 @@ fn assert_each_has_its_own(model: &Model) {
 }
 
 #[test]
-fn each_unit_asks_for_its_own_key_and_the_leader_for_the_clients() {
+fn each_unit_requests_its_own_certificate_and_the_leader_those_of_clients() {
     let model = with_authority(OLD);
     model.deploy_etcd_with(3, SIGNERS_CLIENTS);
     // The leader is killed wherever it creates, publishes or shares something; so is one of the others.
@@ -126,7 +126,7 @@ fn what_is_withdrawn_is_used_until_it_is_given_again(model: &Model) {
 }
 
 #[test]
-fn it_can_replace_an_authority_that_creates_keys() {
+fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
     let model = with_authority(COMING);
     model.make_cluster(3);
     model.configure(crate::certificates::SHORT_DELAY);

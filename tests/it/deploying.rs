@@ -3,11 +3,11 @@
 use crate::sim::{Kind, Model};
 use crate::{actions, certificates, echoes, on_kinds, patches};
 
-on_kinds!(one_unit_related_before_it_is_up: PRESENT; OLD, NEXT, COMING);
-on_kinds!(three_units_without_update_status: COMING; OLD, PRESENT, NEXT);
+on_kinds!(one_unit_is_related_to_the_authority_before_it_is_up: PRESENT; OLD, NEXT, COMING);
+on_kinds!(three_units_form_a_cluster_without_update_status: COMING; OLD, PRESENT, NEXT);
 
 /// The unit then also gets the wrong input that needs no second unit.
-fn one_unit_related_before_it_is_up(kind: Kind) {
+fn one_unit_is_related_to_the_authority_before_it_is_up(kind: Kind) {
     let model = Model::new(kind);
     model.deploy_etcd(1);
     model.deploy_charm("easyrsa", "easyrsa");
@@ -27,7 +27,7 @@ fn a_wrong_option_blocks_and_is_mended(model: &Model) {
 }
 
 /// One cluster serves all checks of a new one. The last of them kills its machines.
-fn three_units_without_update_status(kind: Kind) {
+fn three_units_form_a_cluster_without_update_status(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     the_members_are_up_and_know_each_other(&model, kind);
     keys_are_private(&model);
@@ -116,9 +116,9 @@ fn consumers_get_the_same_from_every_unit(model: &Model) {
 mod long {
     use super::*;
 
-    on_kinds!(five_units_related_late: PRESENT; OLD, NEXT, COMING);
+    on_kinds!(five_units_form_a_cluster_when_the_authority_is_related_late: PRESENT; OLD, NEXT, COMING);
 
-    fn five_units_related_late(kind: Kind) {
+    fn five_units_form_a_cluster_when_the_authority_is_related_late(kind: Kind) {
         let model = Model::new(kind);
         model.deploy_etcd(5);
         model.wait_all_blocked("Missing relation to certificate authority.");

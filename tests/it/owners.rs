@@ -67,7 +67,7 @@ fn data_of_another_application_is_neither_started_nor_touched() {
 
 /// As after a refresh from a revision that kept no owner record.
 #[test]
-fn data_of_this_unit_is_known_without_a_record() {
+fn a_unit_recognizes_its_data_without_the_owner_file() {
     let model = Model::with_cluster(PRESENT, 3);
     for unit in model.units("etcd") {
         model.shell(&unit, "rm /var/lib/etcd-charm/owner && systemctl stop snap.etcd.etcd");

@@ -78,7 +78,7 @@ mod long {
 
     /// Its server runs on the earlier data before any of its hooks does, and while a real member is down.
     #[test]
-    fn a_founder_that_is_set_back_joins_again_and_the_others_keep_their_data() {
+    fn the_first_member_is_set_back_and_joins_again_while_the_others_keep_their_data() {
         let model = Model::with_cluster(PRESENT, 1);
         model.shell(
             "etcd/0",

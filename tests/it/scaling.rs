@@ -8,10 +8,10 @@ use crate::sim::{Kind, Model, Writer};
 /// The longest interruption that a client may see.
 const GAP_MS: u64 = 2000;
 
-on_kinds!(three_to_five_to_three_to_one_to_three_to_one: NEXT; OLD, PRESENT, COMING);
+on_kinds!(a_cluster_scales_between_one_three_and_five_units: NEXT; OLD, PRESENT, COMING);
 
 /// Units leave one after the other and two at once; twice the raft leader's unit is among them.
-fn three_to_five_to_three_to_one_to_three_to_one(kind: Kind) {
+fn a_cluster_scales_between_one_three_and_five_units(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
     let writer = Writer::deploy(&model);
     model.add_units(2).settle(5);

@@ -32,7 +32,7 @@ fn the_users_of_an_operator_do_not_lock_the_charm_out(kind: Kind) {
 
 /// Until it has a pair of its own, the charm uses the shared one.
 #[test]
-fn a_charm_that_arrives_locked_out_says_how_to_let_it_in_and_stops_nothing() {
+fn a_refreshed_unit_that_etcds_users_lock_out_says_how_to_let_it_in() {
     let model = with_earlier_charm(PRESENT, 1);
     let by_hand = "cd /var/snap/etcd/common && timeout 60 etcd.etcdctl --cacert ca.crt --cert client.crt --key client.key \
          --endpoints https://$(hostname -I | cut -d' ' -f1):2379";

@@ -193,7 +193,7 @@ const FREEZE: &str = r#"old=$(pidof etcd); touch /run/watching
     within 'new=$(pidof etcd) && [ "$new" != "$old" ]' && kill -STOP $new && sleep 70 && kill -CONT $new"#;
 
 #[test]
-fn a_server_that_starts_very_slowly_is_restarted_only_once() {
+fn the_only_member_hangs_for_70_s_at_its_start_and_is_restarted_only_once() {
     let model = cluster(1);
     let writer = Writer::start(&model, "consumer/0");
     let mut freezer = model.watch("etcd/0", FREEZE);
