@@ -117,9 +117,9 @@ options:
     default: ""
     description: |
       With client_access=by_role, the only keys that related applications and people may read and write, as pairs of a
-      name and a prefix, separated by commas or blanks: calico=/calico/,alice=/shop/. A name may be repeated. Whoever is
-      not named has the role root, which Kubernetes needs, unless the name * gives them a prefix. The prefix * means
-      all keys.
+      name and a prefix, separated by commas or blanks: calico=/calico/,alice=/shop/. A name may be repeated. A person,
+      or an application on db or proxy, that is not named has the role root, which Kubernetes needs, unless the name *
+      gives them a prefix. The prefix * means all keys.
   quota_backend_bytes:
     type: int
     default: 0
