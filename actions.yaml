@@ -278,7 +278,7 @@ downgrade:
   description: |
     Prepare a cluster on etcd 3.6 or later for the previous minor version. Run it on the leader. It saves a snapshot
     first and restarts nothing. The units switch, one at a time, once you set channel, or bin-source and source-sum, to
-    that version.
+    that version. With an attached snap, attach one of that version instead, and run install on one unit at a time.
   params:
     check:
       type: boolean
