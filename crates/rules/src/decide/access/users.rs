@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::trust;
+use super::{handed, trust};
 use crate::decide::Next;
 use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::{ALL, Access, Options};
@@ -242,7 +242,13 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
         grants().any(|grant| grant.holder == Holder::Shared && grant.name == **name)
             || !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
     };
-    let is_related = |name: &&String| *name == ALL || w.related.iter().any(|one| one.application == **name);
+    // An inherited relation that its own entry leaves unconfined has no grant by that name.
+    let served = || w.related.iter().filter(|one| handed::holder(one.endpoint).is_some());
+    let is_related = |name: &&String| {
+        *name == ALL
+            || w.related.iter().any(|one| one.application == **name)
+            || served().any(|one| one.common_name() == **name)
+    };
     if let Some(name) = access.prefixes.keys().filter(is_unknown).find(|name| !is_related(name)) {
         return Some(AccessTrouble::UnknownName { name: name.clone() });
     }

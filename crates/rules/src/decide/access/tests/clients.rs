@@ -49,7 +49,9 @@ fn the_entry_for_an_inherited_relation_counts_before_that_for_its_application() 
         let entries = [("app-db-7", of_relation), ("app", of_application)];
         w.juju.options.as_mut().unwrap().access.prefixes =
             entries.map(|(name, prefix)| (name.to_owned(), [prefix.to_owned()].into())).into();
-        assert_eq!(grants::current(&w).grants["db-7"].name, user);
+        let list = grants::current(&w);
+        assert_eq!(list.grants["db-7"].name, user);
+        assert_eq!(users::first_trouble(&w, &list), None);
     }
 }
 
