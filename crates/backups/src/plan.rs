@@ -61,7 +61,7 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let end =
         resumed.chain(history.fulls.iter().map(|full| full.id.revision)).filter(|it| *it > reached).min();
     Err(format!(
-        "the log has a hole: no whole object in {folder} or in a timeline that it continues has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
+        "the log has a hole: the history that ends in {folder} has no whole object that has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
         reached + 1,
         end.unwrap_or(highest)
     ))
