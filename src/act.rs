@@ -95,7 +95,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ChangeUsers(changes) => access::change_users(changes, world).await,
         Step::TrustAuthority(ca) => Ok(files::trust_authority(ca).await?),
         Step::DistrustAuthority => Ok(files::distrust_authority().await?),
-        Step::WriteShellProfile(text) => Ok(files::write(host::SHELL_PROFILE, text, 0o644)?),
+        Step::WriteShellProfile(text) => Ok(host::record::write_file(host::SHELL_PROFILE, text, 0o644)?),
         Step::MoveDataAside { why, place } => Ok(files::move_data_aside(*why, place)?),
         Step::ReplaceDamaged { member, place, .. } => Ok(files::replace_damaged(*member, place).await?),
         Step::FormatStorage { id, device } => Ok(storage::format(id, device, world).await?),

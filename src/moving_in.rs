@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use serde::de::DeserializeOwned;
 
 use crate::host::distrusted::{self, Found};
-use crate::host::files;
+use crate::host::{files, record};
 use crate::json;
 use crate::paths::COMMON;
 use crate::state::restore::Journal;
@@ -73,8 +73,7 @@ fn take(file: StateFile, from: &Path, to: &Path) -> Result<()> {
     match own {
         Ok(None) => {}
         Ok(Some(bytes)) => {
-            files::write_atomic(to, &bytes, 0o600)
-                .with_context(|| format!("cannot write {}", to.display()))?;
+            record::write_file(to, bytes, 0o600)?;
             tracing::info!(from = %from.display(), to = %to.display(), "moved one of this charm's own files");
         }
         Err(why) => {

@@ -5,13 +5,13 @@ mod against_etcd;
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 
 use super::StepError;
-use super::files::{mark_restart, write};
+use super::files::mark_restart;
 use super::membership::cluster;
 use crate::etcd::UserChange;
-use crate::host::files;
+use crate::host::record;
 use crate::paths::COMMON;
 use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::relations::port_trust::Trust;
@@ -36,13 +36,13 @@ pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Resul
         write_revoked(&change.record.revoked)?;
     }
     for (path, text) in [PEERS, CLIENTS].into_iter().zip(&change.files) {
-        write(path, text, 0o644)?;
+        record::write_file(path, text, 0o644)?;
     }
     if let Some(identity) = &change.identity {
         let [member, client] = issuing::identity(identity, world)?;
-        write(MEMBER, &format!("{}\n{}", member.certificate.trim_end(), member.key), 0o600)?;
-        write(&format!("{COMMON}/client.key"), &client.key, 0o600)?;
-        write(&format!("{COMMON}/client.crt"), &client.certificate, 0o644)?;
+        record::write_file(MEMBER, format!("{}\n{}", member.certificate.trim_end(), member.key), 0o600)?;
+        record::write_file(format!("{COMMON}/client.key"), &client.key, 0o600)?;
+        record::write_file(format!("{COMMON}/client.crt"), &client.certificate, 0o644)?;
     }
     StateFile::PortTrust.write_record(&change.record)
 }
@@ -52,8 +52,7 @@ pub(super) fn write_port_trust(change: &PortTrustChange, world: &World) -> Resul
 pub(super) fn write_revoked(serials: &BTreeSet<String>) -> Result<()> {
     let list = tls::revocation_list(serials)?;
     for path in [state::scratch("revoked.crl")?, REVOKED.into()] {
-        files::write_atomic(&path, &list, 0o644)
-            .with_context(|| format!("cannot write {}", path.display()))?;
+        record::write_file(path, &list, 0o644)?;
     }
     Ok(())
 }

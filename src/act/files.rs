@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::clock;
 use crate::etcd::{MemberId, Settings, Version};
-use crate::host::{self, TrustStore, files};
+use crate::host::{self, TrustStore, files, record};
 use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
 use crate::state::healed::Healed;
@@ -25,7 +25,7 @@ const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";
 /// the client files are for the charm's own pair, the shared one goes to their record.
 pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Result<()> {
     files::make_dir(COMMON, 0o755).with_context(|| format!("cannot create {COMMON}"))?;
-    let put = |name: &str, text: &str, mode| write(&format!("{COMMON}/{name}"), text, mode);
+    let put = |name: &str, text: &str, mode| record::write_file(format!("{COMMON}/{name}"), text, mode);
     put("ca.crt", &credentials.ca, 0o644)?;
     put("server.key", &credentials.server_key, 0o600)?;
     put("server.crt", &credentials.server_certificate, 0o644)?;
@@ -44,7 +44,7 @@ pub(super) fn write_trusted(authorities: &str, restart: bool, world: &World) -> 
     if restart {
         mark_restart(world)?;
     }
-    write(&format!("{COMMON}/ca.crt"), authorities, 0o644)
+    record::write_file(format!("{COMMON}/ca.crt"), authorities, 0o644)
 }
 
 pub(super) async fn trust_authority(ca: &str) -> Result<()> {
@@ -60,7 +60,7 @@ pub(super) async fn distrust_authority() -> Result<()> {
 /// Writes the monitoring agent's files. It reads them only when it starts, so a mark records that a restart
 /// is due. Plugins are readable by everybody and contain no secrets.
 pub(super) async fn write_checks(texts: &BTreeMap<String, String>, remove: &[String]) -> Result<()> {
-    write(host::NRPE_DUE, "", 0o644)?;
+    record::write_file(host::NRPE_DUE, "", 0o644)?;
     for path in remove {
         files::remove_if_exists(path).with_context(|| format!("cannot remove {path}"))?;
     }
@@ -70,7 +70,7 @@ pub(super) async fn write_checks(texts: &BTreeMap<String, String>, remove: &[Str
             files::make_missing_dir(NRPE_PLUGINS, 0o755)
                 .with_context(|| format!("cannot create {NRPE_PLUGINS}"))?;
         }
-        write(path, text, if is_plugin { 0o755 } else { 0o644 })?;
+        record::write_file(path, text, if is_plugin { 0o755 } else { 0o644 })?;
     }
     let agent = host::Service::new("nagios-nrpe-server");
     let state = agent.state().await.context("cannot read the state of the monitoring agent")?;
@@ -119,7 +119,7 @@ fn replace(path: &Path, text: &str) -> std::io::Result<()> {
 pub(super) fn move_data_aside(why: SetAside, place: &Place) -> Result<()> {
     let label = why.label();
     for path in place.log.iter().cloned().chain([format!("{}/member", place.data)]) {
-        if !host::record::exists(&path)? {
+        if !record::exists(&path)? {
             continue;
         }
         let aside = files::move_aside(&path, label).with_context(|| format!("cannot set {path} aside"))?;
@@ -166,7 +166,7 @@ pub(super) fn write_config(
 
 /// etcd's configuration, which contains the cluster's token.
 pub(crate) fn write_settings(text: &str) -> Result<()> {
-    write(&format!("{COMMON}/etcd.conf.yml"), text, 0o600)
+    record::write_file(format!("{COMMON}/etcd.conf.yml"), text, 0o600)
 }
 
 /// A server whose new port is taken by another program would not start again. Ports in the running server's
@@ -197,12 +197,6 @@ pub(super) fn mark_restart(world: &World) -> Result<()> {
     }
     let now = own_endpoints(&world.host).into_iter().next().unwrap_or_default();
     StateFile::RestartDue.write_text(&now)
-}
-
-/// Replaces a file as a whole; the new one has its mode from the start.
-pub(super) fn write(path: &str, text: &str, mode: u32) -> Result<()> {
-    let written = files::write_atomic(path, text.as_bytes(), mode);
-    written.map(drop).with_context(|| format!("cannot write {path}"))
 }
 
 #[cfg(test)]

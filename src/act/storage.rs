@@ -60,7 +60,7 @@ pub(super) async fn mount(unit: &str, rules: &str, world: &World) -> Result<()> 
 pub(super) fn claim(owner: &Owner) -> Result<()> {
     host_files::make_missing_dir(STORAGE_DATA, 0o700)
         .with_context(|| format!("cannot create {STORAGE_DATA}"))?;
-    files::write(STORAGE_OWNER, &owner.to_string(), 0o600)
+    host::record::write_file(STORAGE_OWNER, owner.to_string(), 0o600)
 }
 
 /// The record is written first: if the file system cannot be labelled, there is nothing else to recognize it

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::names::{Segment, TimelineId};
 use super::room;
 use super::store::Store;
-use crate::host::files;
+use crate::host::{files, record};
 
 /// The most bytes that may wait. Beyond this nothing is recorded until there is room again; what etcd has compacted by
 /// then is a hole.
@@ -49,9 +49,7 @@ impl Spool {
 
     pub fn add(&self, segment: &Segment, object: &[u8]) -> Result<()> {
         self.check_room(object.len() as u64)?;
-        let path = self.path(segment);
-        files::write_atomic(&path, object, 0o600)
-            .with_context(|| format!("cannot write {}", path.display()))?;
+        record::write_file(self.path(segment), object, 0o600)?;
         self.waiting.borrow_mut().insert(*segment, object.len() as u64);
         Ok(())
     }

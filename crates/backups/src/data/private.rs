@@ -15,7 +15,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use crate::clock;
 use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error, Purpose};
 use crate::host::directory::{self, ScratchDir};
-use crate::host::files;
+use crate::host::record;
 use crate::process::Run;
 use crate::retry::insist;
 use crate::tls::{Authority, Request, Validity};
@@ -87,8 +87,7 @@ impl Private<'_> {
     fn set_up(&self, scratch_dir: &Path, purpose: Purpose) -> Result<(PathBuf, Client)> {
         let write = |name: &str, text: &[u8]| {
             let path = scratch_dir.join(name);
-            files::write_atomic(&path, text, 0o600)
-                .with_context(|| format!("cannot write {}", path.display()))?;
+            record::write_file(&path, text, 0o600)?;
             Ok::<_, anyhow::Error>(path.display().to_string())
         };
         let root = root()?;

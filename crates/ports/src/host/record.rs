@@ -16,6 +16,12 @@ pub fn text(path: impl AsRef<Path>) -> Result<Option<String>> {
     files::text(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
+/// Replaces any file as a whole, durably; the new one has its mode from the start.
+pub fn write_file(path: impl AsRef<Path>, bytes: impl AsRef<[u8]>, mode: u32) -> Result<()> {
+    let written = files::write_atomic(&path, bytes.as_ref(), mode);
+    written.map(drop).with_context(|| format!("cannot write {}", path.as_ref().display()))
+}
+
 /// Whether there is anything at this path.
 pub fn exists(path: impl AsRef<Path>) -> Result<bool> {
     path.as_ref().try_exists().with_context(|| format!("cannot inspect {}", path.as_ref().display()))
@@ -31,8 +37,7 @@ pub fn read<T: DeserializeOwned>(path: &str) -> Result<Option<T>> {
 /// Saves it durably.
 pub fn write(path: &str, record: &impl Serialize) -> Result<()> {
     let text = serde_json::to_vec(record).with_context(|| format!("cannot serialize {path}"))?;
-    files::write_atomic(path, &text, 0o600).with_context(|| format!("cannot write {path}"))?;
-    Ok(())
+    write_file(path, text, 0o600)
 }
 
 /// Keeps it under another name, where it has no effect any more.

@@ -135,9 +135,7 @@ impl StateFile {
     /// Writes its text durably.
     pub fn write_text(self, text: &str) -> Result<()> {
         make_home()?;
-        let path = self.path();
-        let written = files::write_atomic(&path, text.as_bytes(), 0o600);
-        written.map(drop).with_context(|| format!("cannot write {path}"))
+        record::write_file(self.path(), text, 0o600)
     }
 
     /// Its record; `None` only if there is none.
