@@ -34,13 +34,15 @@ pub struct ClientData {
 
 /// To this unit's databag.
 pub fn publish(data: &ClientData) -> Changes {
-    Changes::from([
-        ("client_ca".to_owned(), Some(ended(&data.ca))),
-        ("client_cert".to_owned(), Some(ended(&data.certificate))),
-        ("client_key".to_owned(), Some(ended(&data.key))),
-        ("connection_string".to_owned(), Some(sorted(&data.endpoints).join(","))),
-        ("version".to_owned(), Some(data.version.to_string())),
-    ])
+    let endpoints = sorted(&data.endpoints).join(",");
+    with_credentials(data, vec![("connection_string", endpoints), ("version", data.version.to_string())])
+}
+
+/// `keys`, and the three keys for credentials that `db` and `proxy` have in common.
+pub(super) fn with_credentials(data: &ClientData, mut keys: Vec<(&str, String)>) -> Changes {
+    let pems = [("client_ca", &data.ca), ("client_cert", &data.certificate), ("client_key", &data.key)];
+    keys.extend(pems.map(|(key, pem)| (key, ended(pem))));
+    keys.into_iter().map(|(key, value)| (key.to_owned(), Some(value))).collect()
 }
 
 /// Without duplicates, whatever the order of the members: consumers compare the text and restart if it

@@ -2,8 +2,7 @@
 //! client credentials. Flat strings in each unit's own databag, the same on all units, complete or missing.
 
 use super::Changes;
-use super::databag::ended;
-use super::db::ClientData;
+use super::db::{ClientData, with_credentials};
 use super::description::{Description, PairIn, Part, Role};
 
 pub(super) const ENDPOINT: Description = Description {
@@ -17,12 +16,7 @@ pub(super) const ENDPOINT: Description = Description {
 pub fn publish(data: &ClientData) -> Changes {
     // Sorted by name: consumers restart if the text differs.
     let members: Vec<String> = data.peers.iter().map(|(name, url)| format!("{name}={url}")).collect();
-    Changes::from([
-        ("client_ca".to_owned(), Some(ended(&data.ca))),
-        ("client_cert".to_owned(), Some(ended(&data.certificate))),
-        ("client_key".to_owned(), Some(ended(&data.key))),
-        ("cluster".to_owned(), Some(members.join(","))),
-    ])
+    with_credentials(data, vec![("cluster", members.join(","))])
 }
 
 #[cfg(test)]
