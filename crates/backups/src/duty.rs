@@ -278,8 +278,8 @@ impl Duty {
             view.tip.map(|tip| tip.revision).max(sent) > Some(view.last_restorable()) && !ticket.has_backlog;
         self.weigh_lag(&view, ticket.at_s);
 
-        // The operator has accepted the flaws in all of the store. If one still seems open, this unit may have missed a
-        // late upload, so it lists everything again.
+        // `accept-loss` accepts every flaw that a complete listing shows. So if the accepted flaws have changed and one
+        // still seems open, this unit may have missed a late upload, and it lists everything again.
         let has_open_flaw = view.flaws.iter().any(|(_, is_accepted)| !is_accepted);
         self.thorough.take_if(|_| {
             has_open_flaw && self.view.as_ref().is_some_and(|(it, _)| it.accepted != view.accepted)

@@ -48,7 +48,8 @@ pub(crate) enum Expired {
 }
 
 impl Expired {
-    /// The names of the objects to delete, in an order in which an interruption leaves nothing half there.
+    /// The names of the objects to delete, in order: a manifest before its backup, and an object before its mark of
+    /// damage. An interruption then leaves nothing that looks usable but is not.
     pub fn objects(&self) -> Vec<String> {
         let marked = |object: String, is_damaged: bool| {
             let mark = is_damaged.then(|| format!("{object}{DAMAGED}"));
@@ -120,7 +121,8 @@ fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<T
         let history = History::of(source, timeline);
         let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(beginning, |full| full.id);
         for (part, _) in history.parts {
-            // All of a later timeline is within the window, also a backup from just before its origin.
+            // A timeline that is newer than the landmark's is kept whole, including a full backup that sorts before its
+            // origin.
             let base =
                 if matches!(window, Window::Since(then, _) if part.id > then) { beginning } else { base };
             bases.entry(part.id).and_modify(|other: &mut Point| *other = base.min(*other)).or_insert(base);

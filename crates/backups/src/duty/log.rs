@@ -1,6 +1,6 @@
 //! Who records the change log, in which timeline, and what goes to the store. Pure.
 //!
-//! Invariants: a timeline gets only revisions that one watch has seen follow a proved tip; no unit writes into
+//! Invariants: a timeline gets only revisions that one watch has seen follow a proved tip; no unit writes segments into
 //! another's timeline; a unit that a later restore or recovery has superseded founds none.
 
 use super::{Duty, Fate, STORED_WITHIN_S, Start};
@@ -10,7 +10,8 @@ use crate::kinship::Kinship;
 use crate::memory::OwnTimeline;
 use crate::names::{Link, Origin, Segment, TimelineId, Tip};
 
-/// A unit that cannot see what the store has records once a write is this many seconds old.
+/// A unit starts to record once a write has gone this many seconds without being seen in the store, as when listings
+/// fail. [`Duty::share_the_log`] waits equally long for the recorder to start.
 const BLIND_S: u64 = 30;
 /// Before it takes over, each rank waits this many seconds longer than the one before, which is enough to see that
 /// one's timeline.
@@ -106,8 +107,8 @@ impl Duty {
         };
         let (own, era) = (mine.origin.timeline, self.memory.era(&self.settings));
         let is_outranked = view.newest > Some(own);
-        // Wait for the recorder to start, but not for ever: one that has no room never starts, and must not keep its
-        // spool.
+        // The wait for the recorder is limited: it cannot start while the spool or the disk is full, and the segments
+        // in the spool would then never be uploaded or deleted.
         let has_waited = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
         if kinship == Kinship::Superseded {
             self.close();
@@ -152,8 +153,9 @@ impl Duty {
         let number = self.memory.number.saturating_add(1);
         let (era, cluster) = (Some(self.memory.era(&self.settings)), self.settings.cluster);
         let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
-        // An origin that continues no timeline is dated no earlier than the end of the last history. A time before that
-        // end then shows that one of the two clocks was wrong.
+        // An origin that continues no timeline is dated no earlier than the end of the last history. If this unit's
+        // clock is behind the one that dated that end, the new revisions are dated before their origin, and `restore
+        // time=` refuses those times.
         let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
         let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.memory.last));
         let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());

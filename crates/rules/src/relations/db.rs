@@ -24,7 +24,7 @@ pub struct ClientData {
     pub certificate: String,
     /// PEM, unencrypted: the interface offers no other way.
     pub key: String,
-    /// Client URLs of working voters.
+    /// Client URLs of the voters.
     pub endpoints: Vec<String>,
     /// Names of the same voters and their peer URLs.
     pub peers: BTreeMap<String, String>,

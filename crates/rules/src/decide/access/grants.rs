@@ -2,7 +2,8 @@
 //! leader's rules act on this list at once, so that they do not depend on a later hook. Other units take the access
 //! list as it is in the databag.
 //!
-//! A grant ends only when its holder is certainly gone. If that was a mistake after all, the holder gets a new grant.
+//! A unit or relation that is not seen loses its grant only once it is certainly gone. If that was a mistake after all,
+//! it gets a new grant.
 
 use std::collections::BTreeSet;
 

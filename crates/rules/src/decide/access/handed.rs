@@ -143,8 +143,8 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
         let unknown = w.host.tls.port_trust.record.trust.iter().filter(|_| !before.are_known());
         return (all.into_iter().chain(unknown.cloned()).collect(), None);
     }
-    // A CA that the access list keeps trusted anyway needs no delay. But a generation can be replaced at any time, so
-    // clients that leave it for the server CA get theirs.
+    // A CA that the access list keeps trusted anyway needs no delay. Clients that move from the current generation to
+    // the server CA still get the delay, since that generation can be replaced at any time.
     let goal = trust::current_generation(w, access).map(|goal| goal.anchor());
     let goal = goal.filter(|goal| !held.contains(goal) && before.told_s.is_none());
     let stays = |it: &Anchor| {

@@ -28,8 +28,8 @@ pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
 }
 
 /// Whether a quorum has confirmed the members, and each is known to trust `anchor`. The generation of this unit's
-/// member certificate always counts as trusted, even while a member is missing. Units wait for this before they switch
-/// to a generation, except for one that has no valid member certificate.
+/// member certificate always counts as trusted, even while a member is missing. A unit whose own certificates are
+/// complete and valid switches to a generation only once every member trusts that generation.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.tls.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
     is_used

@@ -242,7 +242,8 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
         grants().any(|grant| grant.holder == Holder::Shared && grant.name == **name)
             || !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
     };
-    // An inherited relation that its own entry leaves unconfined has no grant by that name.
+    // With an entry such as `my-app-db-7=*`, a relation of the Python charm keeps the shared name, so no grant is
+    // called `my-app-db-7`. The relations' own names therefore count as known too.
     let served = || w.related.iter().filter(|one| handed::holder(one.endpoint).is_some());
     let is_related = |name: &&String| {
         *name == ALL
