@@ -80,7 +80,7 @@ lint: basics ## check formatting and run clippy; warnings are errors
 	@cargo clippy --locked --workspace -- -D warnings
 	@cargo clippy --locked --workspace --all-targets -- -D warnings
 
-# Needs neither root nor etcd. Runs fewer generated cases than `make test`.
+# Starts no etcd. Runs fewer generated cases than `make test`.
 unit: export PROPTEST_CASES := 30
 unit: basics ## run unit tests and house rules
 	@cargo test --locked --quiet --workspace --lib --test tidy -- --skip against_etcd

@@ -99,11 +99,11 @@ options:
     type: string
     default: auto
     description: |
-      Whose client certificates are accepted. own: only those that this application has issued. relation: also any
-      that the server CA has signed, for whomever. auto: own for a new cluster and with
-      client_access=by_role, otherwise the cluster keeps the mode that it has. On a change, related applications get
-      new certificates and the time in ca_change_delay to load them. After a change to own, credentials from
-      package-client-credentials that the server CA signed stop working.
+      Whose client certificates are accepted. own: only those that this application has issued, or has accepted from
+      consumers on etcd-client. relation: also any that the server CA has signed, for whomever. auto: own for a new
+      cluster and with client_access=by_role, otherwise the cluster keeps the mode that it has. On a change, related
+      applications get new certificates and the time in ca_change_delay to load them. After a change to own,
+      credentials from package-client-credentials that the server CA signed stop working.
   client_access:
     type: string
     default: full
