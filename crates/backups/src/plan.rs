@@ -107,7 +107,7 @@ pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Resul
     to_revision(history, history.timeline.highest(), base)
 }
 
-/// Why a plan for the latest revision or backup may not lead to the cluster's last state.
+/// Why a plan for the latest revision may not lead to the cluster's last state. It is for when no member can say.
 pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
     let goes_further = |other: &&History<'_>| {
         let (id, own) = (other.id(), plan.timeline);

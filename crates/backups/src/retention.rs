@@ -1,7 +1,7 @@
 //! What is deleted from an application's own folder. Pure.
 //!
-//! The window is measured by landmarks: the backup service's notes, by its own running time, of which timeline and full
-//! backup were the newest. The wall clock can only make retention keep more.
+//! The window is measured by landmarks: the backup service's notes, dated by the machine's uptime over all boots, of
+//! which timeline and full backup were the newest. The wall clock can only make retention keep more.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.
@@ -88,7 +88,8 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
         let is_before = move |point: Point| base.is_none_or(|base| point < base);
         let mut fulls = timeline.fulls.clone();
         fulls.retain(|full| is_before(full.id) && !kept.contains(full));
-        // The segment that leads to the base stays too: it may be the last, by which members prove their history.
+        // A segment that ends exactly at `base`, the earliest full backup that the window needs, stays too. It may be
+        // the timeline's last segment, whose name has the tip that members compare.
         let is_logged = move |last: i64| base.is_some_and(|base| last >= base.revision);
         let is_all_expired =
             fulls.len() == timeline.fulls.len() && !is_logged(timeline.highest()) && !is_newest;

@@ -136,7 +136,7 @@ impl Duty {
     }
 
     /// Whether this unit's turn to take over has come: the listings have shown for long enough that neither the last
-    /// writer nor a unit of a higher rank records the change log.
+    /// writer nor a unit whose turn comes earlier records the change log.
     fn has_turn(&self) -> bool {
         let (Some(member), Some((view, at_s)), Some(needed_s)) = (&self.member, &self.view, self.needed_s)
         else {

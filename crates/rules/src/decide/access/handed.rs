@@ -135,7 +135,8 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
     let (held, now) = (anchors(w, access, false), anchors(w, access, w.members().is_some()));
     // An earlier charm has not said what it has handed out.
     let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
-    // A CA that this hook has already dropped must not come back with the delay for another one.
+    // The databag may still list a CA that this hook has already removed from the port trust. That CA is left out, or a
+    // delay that runs for a different CA would make the ports trust it again.
     let trusted = &w.host.tls.port_trust.record.trust;
     handed.retain(|anchor| !before.are_known() || trusted.is_empty() || trusted.contains(anchor));
     let all = &now | &handed;

@@ -34,7 +34,8 @@ pub(crate) fn prefixes(access: &Access, grant: &Grant) -> Option<BTreeSet<String
     match grant.holder {
         Holder::EtcdClient => Some(grant.prefix.iter().cloned().collect()),
         Holder::Prometheus if grant.name.contains("prometheus-") => Some(BTreeSet::new()),
-        // A Prometheus from the time of the Python charm shares its user with other clients.
+        // A Prometheus whose relation was unreadable during the refresh from the Python charm has the shared name, and
+        // so shares its user with other clients.
         Holder::Prometheus | Holder::Shared | Holder::Unit => None,
         _ if grant.name == SHARED_NAME => None,
         Holder::Db | Holder::Proxy | Holder::Person => access.prefixes_of(names(grant)).cloned(),
