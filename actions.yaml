@@ -212,7 +212,7 @@ package-client-credentials:
       description: How long a named pair is valid, 1 to 1095.
   additionalProperties: false
 package-client-certificates:
-  description: Alias of package-client-credentials, for compatibility with earlier charms.
+  description: Alias of package-client-credentials, for scripts that use this name.
   params:
     name:
       type: string
@@ -226,7 +226,7 @@ package-client-certificates:
       description: How long a named pair is valid, 1 to 1095.
   additionalProperties: false
 generate-client-certificates:
-  description: Alias of package-client-credentials, for compatibility with the earliest charms.
+  description: Alias of package-client-credentials, for scripts that use this name.
   params:
     name:
       type: string

@@ -107,7 +107,8 @@ pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Resul
     to_revision(history, history.timeline.highest(), base)
 }
 
-/// Why a plan for the latest revision may not lead to the cluster's last state. It is for when no member can say.
+/// Why a plan for the latest revision may not lead to the cluster's last state. This is asked only when the cluster
+/// cannot tell its revision: this unit's member does not answer, or the backups are another application's.
 pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
     let goes_further = |other: &&History<'_>| {
         let (id, own) = (other.id(), plan.timeline);

@@ -1,7 +1,8 @@
 //! What is deleted from an application's own folder. Pure.
 //!
 //! The window is measured by landmarks: the backup service's notes, dated by the machine's uptime over all boots, of
-//! which timeline and full backup were the newest. The wall clock can only make retention keep more.
+//! which timeline and full backup were the newest. The wall clock can only add to what the landmarks keep. It alone
+//! protects what a cut-off unit has added to a timeline that is older than the landmark's.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.
