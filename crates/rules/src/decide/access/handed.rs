@@ -154,7 +154,7 @@ pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Del
     if now.is_empty() || all.difference(&now).all(stays) {
         return (now, None);
     }
-    // The delay begins anew whenever this hook takes a pair from a client whose CA is to be dropped.
+    // The delay begins anew whenever this hook moves the last related application off a CA that is to be dropped.
     let takes_nothing = held.difference(&now).all(stays);
     let delay = Delay::recorded(w, before.told_s).filter(|_| takes_nothing).unwrap_or(Delay::from_now(w));
     if delay.is_over(w) { (now, None) } else { (all, Some(delay)) }
