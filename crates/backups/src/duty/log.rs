@@ -177,7 +177,8 @@ impl Duty {
     /// Where the recorder starts; `None` if this unit should not record now.
     pub fn where_to_start(&self) -> Option<Start> {
         self.member.as_ref().filter(|_| self.settings.log_window_s > 0 && !self.is_superseded())?;
-        // Without a tip to continue, recording is of no use until this unit may take a full backup.
+        // Without a tip to continue, the new timeline needs a new full backup, so recording ahead is of no use. The
+        // unit starts when its turn to take over has come.
         let Some((_, tip)) = self.memory.position else { return self.has_turn().then_some(Start::Present) };
         let is_old =
             self.memory.lag.beyond_since_s(tip.revision).is_some_and(|it| self.now_s() >= it + BLIND_S);
