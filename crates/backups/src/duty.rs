@@ -25,7 +25,8 @@ use crate::world::backups::Settings;
 
 /// Seconds between two listings of the store. Each listing costs three requests.
 const LOOK_EVERY_S: u64 = 15;
-/// Seconds between two listings while something is about to change, there is no full backup, or listings fail.
+/// Seconds between two listings while nobody brings this member's writes to the store, this unit's open timeline is not
+/// the store's newest, there is no full backup, or listings fail.
 const LOOK_SOON_S: u64 = 4;
 /// A working change log has every write in the store within this many seconds.
 const STORED_WITHIN_S: u64 = 10;

@@ -1,7 +1,8 @@
 //! Who records the change log, in which timeline, and what goes to the store. Pure.
 //!
-//! Invariants: a timeline gets only revisions that one watch has seen follow a proved tip; no unit writes segments into
-//! another's timeline; a unit that a later restore or recovery has superseded founds none.
+//! Invariants: a revision is added to a timeline only from a watch that began at the timeline's tip and found that
+//! tip's fingerprint in the member; no unit writes segments into another's timeline; a unit that a later restore or
+//! recovery has superseded founds none.
 
 use super::{Duty, Fate, STORED_WITHIN_S, Start};
 use crate::catalog::Source;

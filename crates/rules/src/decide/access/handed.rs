@@ -133,7 +133,8 @@ fn anchors(w: &World, access: &AccessList, publishes: bool) -> Trust {
 pub(super) fn still_in_use(w: &World, access: &AccessList) -> (Trust, Option<Delay>) {
     let before = UnitPortTrust::read(&w.peers.own);
     let (held, now) = (anchors(w, access, false), anchors(w, access, w.members().is_some()));
-    // An earlier charm has not said what it has handed out.
+    // Until this unit has published its port trust, as after a refresh from the Python charm, there is no record of
+    // what it has handed out. The CAs of the pairs in its relations then take that record's place.
     let mut handed = if before.are_known() { before.handed.clone() } else { held.clone() };
     // The databag may still list a CA that this hook has already removed from the port trust. That CA is left out, or a
     // delay that runs for a different CA would make the ports trust it again.

@@ -19,7 +19,7 @@ use crate::world::{Related, World};
 
 /// The prefix and the single key under which Kubernetes stores its data.
 const KUBERNETES: [&str; 2] = ["/registry/", "compact_rev_key"];
-/// The library rollingops has several applications share one prefix below this one.
+/// Several applications may be granted the very same prefix below this one, as the library `rollingops` requires.
 const ROLLINGOPS: &str = "/rollingops/";
 
 /// The most grants on `etcd-client`, earlier ones included. Each TLS handshake names the subjects of all trusted

@@ -238,7 +238,8 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
         return Some(AccessTrouble::UsersOff);
     }
     let grants = || access_list.grants.values();
-    // The shared pair's user is never confined, whatever the server CA has named it.
+    // An entry for the shared pair's user has no effect, since that user is never confined. So its name counts as
+    // unknown, whether it is `client` or another that the server CA has chosen.
     let is_unknown = |name: &&String| {
         grants().any(|grant| grant.holder == Holder::Shared && grant.name == **name)
             || !grants().any(|grant| grant.holder != Holder::Shared && names(grant).any(|it| it == *name))
