@@ -85,9 +85,9 @@ options:
     type: string
     default: relation
     description: |
-      Who signs the server certificates, and with client_authority=relation also those of clients. relation: the
-      application related to the certificates endpoint. internal: this application itself, which needs no relation; its
-      authority survives the loss of any unit.
+      Who signs the server certificates, and with client_authority=relation also the shared client certificate and those
+      of applications on db and prometheus. relation: the application related to the certificates endpoint. internal:
+      this application itself, which needs no relation; its authority survives the loss of any unit.
   ca_change_delay:
     type: string
     default: 10m
