@@ -51,3 +51,9 @@ fn the_backups_tell_the_truth_after_rare_set_backs() {
         assert_eq!(run::run(seed, false), [], "BACKUP_SEED={seed}");
     }
 }
+
+/// The store is emptied and the operator accepts that. Then the disks are set back to a copy from before the loss.
+#[test]
+fn a_unit_that_is_set_back_may_report_an_accepted_loss_again() {
+    assert_eq!(run::run(373_496_003_107, false), []);
+}

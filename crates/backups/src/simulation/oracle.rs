@@ -41,6 +41,9 @@ pub struct Oracle {
     /// The store that was emptied while every service knew its backups, until the operator accepts that.
     known_loss: Option<usize>,
     is_loss_open: bool,
+    /// The copied disks may remember backups that a store has lost. Once they are put back, the services miss those
+    /// backups again, and the operator has to accept the loss a second time.
+    does_copy_predate_loss: bool,
     /// The end of the last calm, unless a fault has followed.
     is_calm: bool,
     /// For each unit, when it last had a reason to be critical.
@@ -64,6 +67,7 @@ impl Oracle {
             upset_ms: 0,
             known_loss: None,
             is_loss_open: false,
+            does_copy_predate_loss: false,
             is_calm: false,
             excused_ms: vec![0; stage.machines.len()],
             outdated_ms: vec![0; stage.machines.len()],
@@ -89,9 +93,11 @@ impl Oracle {
                 self.known_loss = self.is_calm.then(|| stage.shelf_of(unit));
             }
             Fault::SetBack(..) => self.upset_ms = now_ms,
+            Fault::CopyDisks => self.does_copy_predate_loss = false,
             // Until their first look, the services repeat what they knew when the disks were copied.
             Fault::RevertDisks(_) => {
-                (self.upset_ms, self.excused_ms) = (now_ms, vec![now_ms; stage.machines.len()])
+                (self.upset_ms, self.excused_ms) = (now_ms, vec![now_ms; stage.machines.len()]);
+                self.is_loss_open |= self.does_copy_predate_loss;
             }
             // The action has only what the service has found out about the clocks since the machine has booted.
             Fault::CreateBackup(unit) if stage.machines[unit].skew_ms != 0 => {
@@ -102,6 +108,7 @@ impl Oracle {
             Fault::Days(_) => self.excused_ms.fill(now_ms),
             _ => {}
         }
+        self.does_copy_predate_loss |= self.is_loss_open;
         if matches!(fault, Fault::Replace(_) | Fault::RevertDisks(_) | Fault::LoseObject(_)) {
             self.known_loss = None;
         }
