@@ -6,11 +6,12 @@
 //! snapshot: the member never applies earlier entries again, and sends its database to whoever joins.
 
 use std::fs::File;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use tokio::net::TcpSocket;
 
 use crate::clock;
 use crate::etcd::{self, AlarmKind, Client, ClientTls, Credentials, Error, Purpose};
@@ -58,7 +59,8 @@ impl Private<'_> {
         let scratch_dir = ScratchDir::open(self.scratch_dir);
         let scratch_dir =
             scratch_dir.with_context(|| format!("cannot create {}", self.scratch_dir.display()))?;
-        let (config, client) = self.set_up(scratch_dir.path(), purpose)?;
+        let ((client_port, _client), (peer_port, _peer)) = (reserve_port()?, reserve_port()?);
+        let (config, client) = self.set_up(scratch_dir.path(), [client_port, peer_port], purpose)?;
         // It ends with this process, however that ends.
         let server = Run::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
@@ -84,7 +86,7 @@ impl Private<'_> {
     }
 
     /// Writes the server's files. Returns its configuration, and a client that it accepts.
-    fn set_up(&self, scratch_dir: &Path, purpose: Purpose) -> Result<(PathBuf, Client)> {
+    fn set_up(&self, scratch_dir: &Path, ports: [u16; 2], purpose: Purpose) -> Result<(PathBuf, Client)> {
         let write = |name: &str, text: &[u8]| {
             let path = scratch_dir.join(name);
             record::write_file(&path, text, 0o600)?;
@@ -97,7 +99,6 @@ impl Private<'_> {
             gateway: None,
             ca: write("ca.crt", &root.ca_pem)?,
         };
-        let ports = free_ports().context("cannot find free ports on loopback")?;
         let config =
             write("etcd.conf.yml", etcd::start_private(self.data, &tls, ports, purpose)?.as_bytes())?;
         Ok((config.into(), Client::connect(&etcd::loopback(ports[0]), &root)?))
@@ -192,9 +193,11 @@ fn root() -> Result<Credentials> {
     })
 }
 
-/// Two ports on which nobody is listening.
-fn free_ports() -> std::io::Result<[u16; 2]> {
-    let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    let listeners = [listen()?, listen()?];
-    Ok([listeners[0].local_addr()?.port(), listeners[1].local_addr()?.port()])
+/// A free port on loopback, which the kernel gives to no other program while the socket lives. etcd can still listen
+/// there, because both set `SO_REUSEADDR` and this socket never listens.
+fn reserve_port() -> Result<(u16, TcpSocket)> {
+    let socket = TcpSocket::new_v4().context("cannot open a socket")?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).context("cannot find a free port on loopback")?;
+    Ok((socket.local_addr()?.port(), socket))
 }

@@ -1,11 +1,16 @@
 //! Restored data on every available minor version, with a real member that joins.
 
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
+
+use tokio::net::TcpSocket;
 
 use super::super::v2;
 use super::*;
-use crate::etcd::test_server::{Binaries, Pki, Server, on_every_version, settings};
+use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, on_every_version, settings};
 use crate::etcd::{Alarm, AlarmKind, MemberId, Settings};
+use crate::host::record;
+use crate::retry::insist;
 use crate::tls::Certificate;
 
 const RAISED: i64 = 1_800_000_000_000_000;
@@ -25,7 +30,7 @@ fn only_tools(binaries: &Binaries, home: &Path) -> PathBuf {
     let tools = home.join("tools");
     std::fs::create_dir(&tools).unwrap();
     for name in ["etcdctl", "etcdutl"] {
-        std::os::unix::fs::symlink(binaries.etcd.with_file_name(name), tools.join(name)).unwrap();
+        symlink(binaries.etcd.with_file_name(name), tools.join(name)).unwrap();
     }
     tools
 }
@@ -127,6 +132,38 @@ fn the_clients_users_are_in_place_before_it_serves_whichever_change_is_refused()
         build(&member, &private::database(Path::new(&old.settings.data_dir)), &data).await.unwrap();
         let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
         assert!(server.client.users(&[]).await.unwrap().is_on);
+    });
+}
+
+#[test]
+fn no_other_program_gets_the_ports_of_a_private_server_that_is_slow_to_start() {
+    let scripts = tempfile::tempdir().unwrap();
+    let slow = scripts.path().join("slow");
+    let text = "#!/bin/sh\nuntil [ -e \"$0.go\" ]; do sleep 0.1; done\nexec \"$0.real\" \"$@\"\n";
+    record::write_file(&slow, text, 0o755).unwrap();
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, tools) = (Server::alone(&binaries, &pki).await, only_tools(&binaries, home.path()));
+        old.kill().await;
+        symlink(&slow, tools.join("etcd")).unwrap();
+        symlink(&binaries.etcd, tools.join("etcd.real")).unwrap();
+        let data = home.path().join("scratch");
+        let take_ports = async {
+            let config = async || std::fs::read_to_string(data.join("private/etcd.conf.yml"));
+            let config = etcd::read_config(&insist(PATIENCE, config).await.unwrap()).unwrap();
+            let taken = [&config.listen_client_urls[0], &config.listen_peer_urls[0]].map(|url| {
+                let socket = TcpSocket::new_v4().unwrap();
+                socket.bind(etcd::tls_listener(url).unwrap()).map(|()| socket)
+            });
+            std::fs::write(tools.join("etcd.go"), "").unwrap();
+            taken
+        };
+        let database = private::database(Path::new(&old.settings.data_dir));
+        let serve =
+            on_scratch(&tools, PATIENCE, &database, &data, async |it| Ok(it.confirm_quorum().await?));
+        let (served, taken) = tokio::join!(serve, take_ports);
+        assert_eq!(served.unwrap(), 1, "{}", binaries.version);
+        assert!(taken.iter().all(Result::is_err), "{taken:?}");
     });
 }
 
