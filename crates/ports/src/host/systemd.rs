@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow};
 
 use super::files::{self, Written};
+use super::record;
 use crate::process::Run;
 
 /// Stopping may take `TimeoutStopSec` (30 s for snaps, 90 s by default) before systemd kills the service, and
@@ -171,8 +172,7 @@ impl Service {
 
     /// Writes its unit file, which takes effect after [`Service::daemon_reload`].
     pub fn install(&self, text: &str) -> Result<()> {
-        let written = files::write_atomic(self.path(), text.as_bytes(), 0o644);
-        written.map(drop).with_context(|| format!("cannot write {}", self.path().display()))
+        record::write_file(self.path(), text, 0o644)
     }
 
     /// The path of a drop-in with this name.
