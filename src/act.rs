@@ -66,7 +66,6 @@ async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError
 ///
 /// # Errors
 /// [`StepError`]; the next run sees and completes whatever was left half done.
-#[expect(clippy::too_many_lines, reason = "one arm for each step")]
 pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), StepError> {
     let rebuild = || Rebuild::prepare(&world.host, tools);
     match step {

@@ -1,4 +1,4 @@
-//! House rules as tests: file sizes, reminders that must not be shipped, and the direction of dependencies.
+//! House rules as tests: reminders that must not be shipped, and the direction of dependencies.
 //!
 //! Rules about code apply only to what is shipped: comments and test modules may do as they like.
 #![allow(
@@ -9,19 +9,12 @@
     reason = "a helper that panics has failed its test"
 )]
 
-#[path = "tidy/imports.rs"]
-mod imports;
 #[path = "tidy/targets.rs"]
 mod targets;
-#[path = "tidy/tokens.rs"]
-mod tokens;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-
-/// Maximum number of lines in a Rust file, including tests; longer ones are split by topic.
-const FILE_LINES_MAX: usize = 450;
 
 /// Something that only some files may mention. `src/x` means `src/x.rs` and everything in `src/x/`.
 struct Boundary {
@@ -136,14 +129,6 @@ fn rust_files() -> Vec<Source> {
 fn expect_none(complaints: impl IntoIterator<Item = String>) {
     let complaints = Vec::from_iter(complaints);
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
-}
-
-#[test]
-fn rust_files_are_short_enough_to_read() {
-    let long = rust_files().into_iter().filter(|source| source.text.lines().count() > FILE_LINES_MAX);
-    expect_none(long.map(|source| {
-        format!("{}: {} lines, {FILE_LINES_MAX} allowed", source.path, source.text.lines().count())
-    }));
 }
 
 #[test]

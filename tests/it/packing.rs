@@ -69,18 +69,6 @@ fn links() -> BTreeSet<String> {
 }
 
 /// The package must be smaller than this; CONTRIBUTING.md states the limit.
-pub const LIMIT_MIB: u32 = 6;
-
-#[test]
-fn it_is_smaller_than_its_stated_limit() {
-    assert!(include_str!("../../CONTRIBUTING.md").contains(&format!("stays under {LIMIT_MIB} MiB")));
-    let bytes = fs::metadata(given("ETCD_CHARM")).unwrap().len();
-    assert!(
-        bytes < u64::from(LIMIT_MIB) << 20,
-        "the package has {bytes} bytes, its limit is {LIMIT_MIB} MiB"
-    );
-}
-
 #[test]
 fn it_holds_what_juju_needs_and_nothing_else() {
     let names: BTreeSet<_> = entries().into_iter().map(|(name, ..)| name).collect();

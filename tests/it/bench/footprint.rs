@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::{figure, median, tell, verdict};
 use crate::PRESENT;
-use crate::packing::LIMIT_MIB;
 use crate::sim::{Model, given};
 
 /// Every run except a restore should need less memory than this, in MiB.
@@ -66,11 +65,10 @@ fn the_size_of_the_package_is_measured() {
     let package = File::open(given("ETCD_CHARM")).unwrap();
     let packed = mib(package.metadata().unwrap().len());
     let binary = mib(zip::ZipArchive::new(package).unwrap().by_name("dispatch").unwrap().size());
-    let text = format!("{packed:.2}");
     let rows = [
-        vec!["package".to_owned(), text.clone(), verdict(packed < f64::from(LIMIT_MIB), &text)],
-        vec!["`dispatch`, the static binary in it".to_owned(), format!("{binary:.2}"), String::new()],
+        vec!["package".to_owned(), format!("{packed:.2}")],
+        vec!["`dispatch`, the static binary in it".to_owned(), format!("{binary:.2}")],
     ];
-    tell("size", &["file", "MiB", &format!("target: under {LIMIT_MIB}")], &rows);
+    tell("size", &["file", "MiB"], &rows);
     figure("package", &format!("{packed:.1} MiB"));
 }

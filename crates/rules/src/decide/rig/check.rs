@@ -56,7 +56,6 @@ fn check_patience(waiting: &Waiting) -> Verdict {
 }
 
 /// Lists every kind of step, so that whoever adds one has to decide what it requires.
-#[expect(clippy::too_many_lines, reason = "one arm for each step")]
 fn check_step(w: &World, step: &Step) -> Verdict {
     match step {
         Step::AddLearner { .. } => members::check_join(w),
