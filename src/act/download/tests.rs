@@ -198,7 +198,7 @@ async fn a_download_over_tls_is_not_redirected_to_plain_http() {
     let home = tempfile::tempdir().unwrap();
     let trusted = home.path().join("ca.crt");
     std::fs::write(&trusted, own.cert.pem()).unwrap();
-    let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let tls = ServerConfig::builder_with_provider(Arc::new(etcd_charm_ports::tls::provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

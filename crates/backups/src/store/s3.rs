@@ -107,7 +107,7 @@ fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
 }
 
 fn http(bucket: &Bucket, proxy: Option<Url>) -> Result<reqwest::Client> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(etcd_charm_ports::tls::provider());
     let given = CertificateDer::pem_slice_iter(bucket.authorities.as_bytes()).collect::<Result<Vec<_>, _>>();
     let given = given.context("cannot read tls-ca-chain")?;
     let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone());

@@ -196,8 +196,12 @@ pub fn seconds(time_s: u64) -> i64 {
     i64::try_from(time_s).unwrap_or(i64::MAX)
 }
 
-/// The cryptography behind every check here.
-pub(super) fn provider() -> CryptoProvider {
+/// The cryptography behind every check here, and behind the charm's own connections.
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but etcd's client uses it anyway, and aws-lc would slow every build"
+)]
+pub fn provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
