@@ -59,7 +59,10 @@ fn ask_etcd() -> Result<()> {
     }
     let chain: Result<Vec<_>, _> = CertificateDer::pem_file_iter(credentials.join("client.crt"))?.collect();
     let key = PrivateKeyDer::from_pem_file(credentials.join("client.key"))?;
-    let config = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(chain?, key)?;
+    #[expect(deprecated, reason = "the comparison needs the cryptography that the charm uses")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let config = builder.with_root_certificates(roots).with_client_auth_cert(chain?, key)?;
     let mut connection = ClientConnection::new(Arc::new(config), ServerName::try_from(SERVER.0)?)?;
     let mut socket = TcpStream::connect(SERVER)?;
     let mut server = Stream::new(&mut connection, &mut socket);
