@@ -37,13 +37,20 @@ pub(super) fn now(model: &Model) -> String {
     format!("time={}", model.shell(UNIT, "date --rfc-3339=ns").trim())
 }
 
+/// Waits until the state of the backups is `ok`, or names this trouble, perhaps among others.
 #[track_caller]
 pub(super) fn await_health(model: &Model, unit: &str, words: &str) {
-    let state =
-        || model.action(unit, &["health"]).0["backups"]["state"].as_str().unwrap_or_default().to_owned();
-    wait_until(&format!("{words:?} in the health of the backups"), || {
-        std::thread::sleep(std::time::Duration::from_secs(1));
-        state().starts_with(words)
+    await_any_health(model, unit, &[words]);
+}
+
+/// For a fault that has several true descriptions, of which the moment decides.
+#[track_caller]
+fn await_any_health(model: &Model, unit: &str, descriptions: &[&str]) {
+    wait_until(&format!("one of {descriptions:?} in the health of the backups"), || {
+        let (results, _) = model.action(unit, &["health"]);
+        let state = results["backups"]["state"].as_str().unwrap_or_default();
+        let names = |words: &&str| if *words == "ok" { state == "ok" } else { state.contains(words) };
+        descriptions.iter().any(names)
     });
 }
 
@@ -203,7 +210,7 @@ mod long {
         let signal =
             |name| model.shell(S3, &format!("kill -{name} $(systemctl show -p MainPID --value s3-server)"));
         signal("STOP");
-        await_health(&model, UNIT, "the store has not answered");
+        await_any_health(&model, UNIT, &["the store has not answered", "no answer within"]);
         signal("CONT");
         await_health(&model, UNIT, "ok");
 
@@ -212,7 +219,8 @@ mod long {
         let mut killer = model.start(&["ssh", UNIT, line]);
         wait_until("a kill", || model.shell(UNIT, "ls /root").contains("killed"));
         put(&model, "never stored");
-        await_health(&model, UNIT, "the log is behind");
+        let behind = ["the log is behind", "the log is far behind", "the store has not answered"];
+        await_any_health(&model, UNIT, &behind);
         model.shell(UNIT, "touch /root/enough");
         killer.wait().unwrap();
         await_health(&model, UNIT, "ok");

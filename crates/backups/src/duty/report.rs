@@ -5,6 +5,7 @@
 
 use super::Duty;
 use super::jobs::WEEK_S;
+use crate::flaws::Flaw;
 use crate::kinship::{MISSING, SUPERSEDED};
 use crate::times::lasting;
 use crate::world::backups::{BackupReport, Figures};
@@ -18,6 +19,8 @@ const UNCONFIRMED_S: u64 = 45;
 const BEHIND_S: u64 = 25;
 /// A failure is reported once it has lasted this many seconds, so that a restart of etcd does not count.
 const FAILING_S: u64 = 20;
+/// A report names so many losses, and counts the others.
+const LOSSES_NAMED_MAX: usize = 2;
 
 /// A task of the service that is failing.
 #[derive(Debug, Clone, Copy)]
@@ -132,7 +135,6 @@ impl Duty {
             None if is_silent => format!("the store has not answered for {}", lasting(unconfirmed_s)),
             None => self.what_lacks("the log is behind").to_owned(),
         });
-        let flaw = view.and_then(|view| view.flaws.iter().find(|(_, is_accepted)| !is_accepted));
         let is_spent = view.is_some_and(|view| view.full.is_some() && view.due_s.is_none());
         let drilled_ms = self.last_drill().map(|drill| drill.at_ms).filter(|_| no_key.is_none());
         let is_undrilled = self.drill_due_s.is_some_and(|due_s| now_s > due_s + WEEK_S)
@@ -141,7 +143,7 @@ impl Duty {
             unconfirmed,
             failure.filter(|one| one.seconds >= FAILING_S).map(|one| one.why.to_owned()),
             no_key.filter(|_| self.settings.keys.is_some()).map(|why| format!("backup_identity: {why}")),
-            flaw.map(|(flaw, _)| format!("{}: see list-backups, and run create-backup accept-loss=true", flaw.words)),
+            view.and_then(|view| unaccepted_losses(&view.flaws)),
             is_spent.then(|| "backup_schedule names no future time: correct it".to_owned()),
             (time.earliest_ms != time.latest_ms).then(|| {
                 let seconds = lasting((time.latest_ms - time.earliest_ms) / 1000);
@@ -150,5 +152,36 @@ impl Duty {
             is_undrilled.then(|| "a drill is overdue: run verify-backup".to_owned()),
         ];
         all.into_iter().flatten().next()
+    }
+}
+
+/// Names the losses that `accept-loss=true` would accept, since it accepts all of them at once. One damaged segment is
+/// often two: a hole, and a drill that has failed.
+fn unaccepted_losses(flaws: &[(Flaw, bool)]) -> Option<String> {
+    let unaccepted = flaws.iter().filter(|(_, is_accepted)| !is_accepted);
+    let losses: Vec<&str> = unaccepted.map(|(flaw, _)| flaw.words.as_str()).collect();
+    if losses.is_empty() {
+        return None;
+    }
+    let (named, others) = losses.split_at(losses.len().min(LOSSES_NAMED_MAX));
+    let mut words = named.join(", and ");
+    if !others.is_empty() {
+        words += &format!(" (and {} more)", others.len());
+    }
+    Some(format!("{words}: see list-backups, and run create-backup accept-loss=true"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_loss_that_is_not_accepted_is_named_or_counted() {
+        let flaw = |words: &str, is_accepted| (Flaw { after: 6, until: 7, words: words.into() }, is_accepted);
+        let flaws = [flaw("old", true), flaw("a hole", false), flaw("a drill", false), flaw("third", false)];
+        let advice = "see list-backups, and run create-backup accept-loss=true";
+        assert_eq!(unaccepted_losses(&flaws[..1]), None);
+        assert_eq!(unaccepted_losses(&flaws[..3]), Some(format!("a hole, and a drill: {advice}")));
+        assert_eq!(unaccepted_losses(&flaws), Some(format!("a hole, and a drill (and 1 more): {advice}")));
     }
 }
