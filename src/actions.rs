@@ -1,6 +1,7 @@
 //! One file per action. An action returns results, or a failure that says what to do. The process exits with
 //! 0 either way, since Juju drops the message of an action that does not.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 mod alarms;

@@ -1,5 +1,6 @@
 //! Writes the files for etcd's two ports, and changes etcd's users and roles.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

@@ -121,15 +121,16 @@ mod tests {
     }
 }
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
-mod against_etcd {
+mod across_versions {
     use super::*;
-    use crate::etcd::test_server::{Pki, Server, binaries, eventually};
+    use crate::etcd::test_server::{Pki, Server, all_binaries, eventually};
 
     #[tokio::test]
     async fn a_downgrade_that_is_under_way_is_continued() {
         let pki = Pki::new();
-        for binaries in binaries() {
+        for binaries in all_binaries() {
             let minor = binaries.version.minor_version();
             let Some(to) = minor.previous().filter(|_| minor.minor >= 6) else { continue };
             let server = Server::alone(&binaries, &pki).await;

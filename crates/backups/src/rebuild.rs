@@ -1,6 +1,7 @@
 //! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a later
 //! one, writes a new database from it and the change log. Invariant: the result has exactly the planned revision.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

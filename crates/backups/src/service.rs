@@ -5,6 +5,7 @@
 //! to change its settings.
 
 #[cfg(target_arch = "x86_64")]
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 mod jobs;

@@ -4,6 +4,7 @@
 //! It knows nothing about Juju or the charm. Every call has a time limit: a server without quorum accepts
 //! connections and may never answer.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 mod alone;

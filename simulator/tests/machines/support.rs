@@ -68,7 +68,7 @@ pub fn spec(number: u8, kind: MachineKind) -> MachineSpec {
 /// The image for full machines, built by `make image`.
 fn image() -> Image {
     Image::new(Path::new(
-        &std::env::var_os("JUJU_SIM_IMAGE").expect("JUJU_SIM_IMAGE is not set: run make test"),
+        &std::env::var_os("JUJU_SIM_IMAGE").expect("JUJU_SIM_IMAGE is not set: run make test-all"),
     ))
 }
 

@@ -1,6 +1,7 @@
 //! Turns a survivor's data into that of a cluster of one. Its server must not be running. Everything here can
 //! be repeated after a kill at any point.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

@@ -222,6 +222,7 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
     Ok((found, digest::of_all(&SHA256, File::open(path)?, drop)?))
 }
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

@@ -11,7 +11,7 @@ use proptest::test_runner::TestRunner;
 use prost::Message as _;
 
 use crate::data::restoring::v3::on_scratch;
-use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, binaries, eventually, on_every_version};
+use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, eventually, on_every_version};
 use crate::etcd::{self, Arrival, Client, Hash, Revision, Survey, UserChange};
 
 /// A key with its value, revisions, version and lease.
@@ -164,8 +164,8 @@ fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
         source.compact(0).await;
         assert_rebuilt(&first, home.path(), &source.log, &state(&source.client()).await).await;
 
-        let last =
-            binaries().into_iter().find(|it| it.version.minor == minor + 1 && minor != 5).unwrap_or(first);
+        // The distribution's 3.5 is too old for an upgrade to 3.6.
+        let last = if minor % 2 == 0 { Binaries::of(&format!("3.{}", minor + 1)) } else { first };
         source.server.restart(&last).await;
         eventually(|| source.server.client.confirm_quorum()).await.unwrap();
         source.write(60, true).await;

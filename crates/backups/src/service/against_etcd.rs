@@ -50,8 +50,7 @@ struct Stage {
 
 impl Stage {
     async fn new(minor: u64) -> Stage {
-        let binaries =
-            test_server::binaries().into_iter().find(|it| u64::from(it.version.minor) == minor).unwrap();
+        let binaries = Binaries::of(&format!("3.{minor}"));
         let (home, pki) = (tempfile::tempdir().unwrap(), Pki::new());
         let wanted = |name| etcd::Settings { election_timeout_ms: 2000, ..test_server::settings(name, &pki) };
         let mut servers = vec![Server::start(&binaries, wanted("0"), &pki).serving().await];
@@ -349,12 +348,16 @@ async fn every_revision_is_rebuilt(minor: u64) {
     stage.check(&whole(&source).unwrap()).await;
 }
 
-#[tokio::test]
-async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_4() {
-    every_revision_is_rebuilt(4).await;
-}
+mod across_versions {
+    use super::*;
 
-#[tokio::test]
-async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_7() {
-    every_revision_is_rebuilt(7).await;
+    #[tokio::test]
+    async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_4() {
+        every_revision_is_rebuilt(4).await;
+    }
+
+    #[tokio::test]
+    async fn ten_revisions_have_the_hash_of_their_source_on_etcd_3_7() {
+        every_revision_is_rebuilt(7).await;
+    }
 }

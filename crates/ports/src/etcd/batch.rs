@@ -119,6 +119,7 @@ impl Client {
     }
 }
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd {
     use super::*;

@@ -6,6 +6,7 @@
 //! `clusterVersion` in bucket `cluster`, `authEnabled` in bucket `auth`, and the buckets `members_removed` and
 //! `alarm`).
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 #[cfg(any(test, feature = "testing"))]

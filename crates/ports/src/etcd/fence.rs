@@ -45,6 +45,7 @@ mod tests {
         }
     }
 
+    #[cfg(feature = "against-etcd")]
     mod against_etcd {
         use super::*;
         use crate::etcd::Error;

@@ -3,6 +3,7 @@
 //! A watch starts at the last known revision, and takes only its fingerprint. So it never asks for a future revision,
 //! nor relies on the changes at a compaction, in both of which old patches send wrong events.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

@@ -1,7 +1,8 @@
 //! Real etcd servers for this module's tests: own certificates, loopback addresses, temporary directories.
 //!
 //! The programs are found through `ETCD_BINARIES`, a directory with one subdirectory per minor version:
-//! `3.4/etcd`, `3.5/etcd`, ….
+//! `3.4/etcd`, `3.5/etcd`, …. `ETCD_TRACKS` may name those on which a run tests, such as `3.4 3.6`. A test that needs
+//! certain versions, whatever the run, belongs in a module `across_versions`.
 
 use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt as _;
@@ -33,21 +34,34 @@ pub struct Binaries {
 }
 
 impl Binaries {
+    /// Those of a track such as `3.5`.
+    pub fn of(track: &str) -> Binaries {
+        let Some(root) = std::env::var_os("ETCD_BINARIES") else {
+            panic!("set ETCD_BINARIES to a directory with 3.4/etcd, 3.5/etcd, … (the Makefile does)");
+        };
+        let etcd = Path::new(&root).join(track).join("etcd");
+        Binaries { version: version(&etcd), etcd }
+    }
+
     pub fn has_v2(&self) -> bool {
         self.version.minor < 6
     }
 }
 
 /// All supported minor versions.
-pub fn binaries() -> Vec<Binaries> {
-    let Some(root) = std::env::var_os("ETCD_BINARIES") else {
-        panic!("set ETCD_BINARIES to a directory with 3.4/etcd, 3.5/etcd, … (the Makefile does)");
-    };
-    let programs = ["3.4", "3.5", "3.6", "3.7"].map(|track| Path::new(&root).join(track).join("etcd"));
-    programs.into_iter().map(|etcd| Binaries { version: version(&etcd), etcd }).collect()
+pub fn all_binaries() -> Vec<Binaries> {
+    ["3.4", "3.5", "3.6", "3.7"].into_iter().map(Binaries::of).collect()
 }
 
-/// Runs a test that mostly waits for etcd's timers on all versions at once.
+/// The minor versions on which this run tests.
+pub fn binaries() -> Vec<Binaries> {
+    match std::env::var("ETCD_TRACKS") {
+        Ok(tracks) => tracks.split(' ').map(Binaries::of).collect(),
+        Err(_) => all_binaries(),
+    }
+}
+
+/// Runs a test that mostly waits for etcd's timers on all versions of this run at once.
 pub fn on_every_version(test: impl AsyncFn(Binaries) + Sync) {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     std::thread::scope(|scope| {

@@ -135,6 +135,7 @@ mod tests {
         assert_eq!(PackageOptions::default().data(), Path::new("/var/lib/etcd/default"));
     }
 
+    #[cfg(feature = "against-etcd")]
     mod against_etcd {
         use super::*;
         use crate::etcd::test_server::{Pki, Server, binaries};

@@ -181,6 +181,7 @@ fn about_log(candidate: &Candidate, directory: &Directory) -> Option<String> {
     ))
 }
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 #[cfg(test)]

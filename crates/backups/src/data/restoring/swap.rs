@@ -134,6 +134,7 @@ mod tests {
         assert!(!member.exists() && undo(&kept, true).unwrap().is_none());
     }
 
+    #[cfg(feature = "against-etcd")]
     mod against_etcd {
         use super::*;
         use crate::etcd::test_server::{Pki, Server, binaries};

@@ -4,6 +4,7 @@
 //! A private server runs on it only if the tool leaves something to do, since that loads all keys again. Members
 //! that join get the whole database, because the new log starts with a raft snapshot.
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd;
 

@@ -39,14 +39,7 @@ pub fn why_no_v2(installed: &Version) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
-
-    use super::super::archive::{self, Content};
-    use super::super::v3;
     use super::*;
-    use crate::data::snapshot;
-    use crate::etcd::test_server::{Binaries, Pki, Server, binaries, settings};
-    use crate::progress::Progress;
 
     #[test]
     fn snapshots_of_newer_versions_are_refused() {
@@ -68,12 +61,20 @@ mod tests {
     }
 
     /// Restores real snapshots of every version with every version that does not refuse them.
-    mod against_etcd {
+    #[cfg(feature = "against-etcd")]
+    mod across_versions {
+        use std::time::{Duration, Instant};
+
         use super::*;
+        use crate::data::restoring::archive::{self, Content};
+        use crate::data::restoring::v3;
+        use crate::data::snapshot;
+        use crate::etcd::test_server::{Binaries, Pki, Server, all_binaries, settings};
+        use crate::progress::Progress;
 
         #[tokio::test]
         async fn accepted_snapshots_are_served() {
-            let (pki, binaries, home) = (Pki::new(), binaries(), tempfile::tempdir().unwrap());
+            let (pki, binaries, home) = (Pki::new(), all_binaries(), tempfile::tempdir().unwrap());
             let mut refused = Vec::new();
             for of in &binaries {
                 let server = Server::alone(of, &pki).await;

@@ -46,6 +46,7 @@ pub fn roster(database: &Path) -> io::Result<Roster> {
     Ok(roster)
 }
 
+#[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod against_etcd {
     use super::*;
