@@ -1,7 +1,8 @@
 //! Drives `juju-sim` as an operator would: through its command line, with one model per test.
 //!
-//! `driver` runs its commands, `wait` waits for conditions, `cluster` has what operators do with etcd, `bucket`
-//! is a store for its backups, and `consumer`, `writer` and `kubernetes` are etcd's clients. All of them work on one [`Model`].
+//! `driver` runs its commands, `wait` waits for conditions, `failure` says what went wrong, `cluster` has what operators
+//! do with etcd, `bucket` is a store for its backups, and `consumer`, `writer` and `kubernetes` are etcd's clients. All of
+//! them work on one [`Model`].
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ mod cluster;
 mod consumer;
 mod cos;
 mod driver;
+mod failure;
 mod kills;
 #[cfg(target_arch = "x86_64")]
 mod kubernetes;
@@ -55,9 +57,9 @@ pub fn given(variable: &str) -> PathBuf {
     match std::env::var_os(variable) {
         Some(path) if Path::new(&path).exists() => PathBuf::from(path),
         Some(path) => {
-            panic!("{variable}: {} is missing: `make test` or `make faults` creates it", path.display())
+            panic!("{variable}: {} is missing: `make test-all` or `make faults` creates it", path.display())
         }
-        None => panic!("{variable} is not set: run the tests with `make test`"),
+        None => panic!("{variable} is not set: run the tests with `make test` or `make test-all`"),
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::driver::Model;
+use super::failure::excerpt;
 use super::wait::wait_until;
 use super::{Kind, given, test_charm};
 
@@ -292,6 +293,6 @@ impl Model {
         let log = self.log();
         let complaints: Vec<&str> =
             log.lines().filter(|line| line.contains("ERROR") || line.contains("WARN")).collect();
-        panic!("hooks failed:\n{}\n{}", failed.join("\n"), complaints.join("\n"));
+        panic!("hooks failed:\n{}\n{}", excerpt(&failed.join("\n")), excerpt(&complaints.join("\n")));
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::failure::{self, excerpt};
 use super::ledger::Ledger;
 use super::{Kind, given};
 
@@ -77,7 +78,10 @@ impl Model {
         // Also returns if a program that the command left behind still has its output open.
         std::thread::spawn(move || sender.send(child.wait_with_output()));
         let output = receiver.recv_timeout(COMMAND_MAX);
-        output.unwrap_or_else(|_| panic!("juju-sim {arguments:?} did not end in {COMMAND_MAX:?}")).unwrap()
+        let Ok(output) = output else { panic!("juju-sim {arguments:?} did not end in {COMMAND_MAX:?}") };
+        let output = output.unwrap();
+        failure::note_answer(arguments, &output);
+        output
     }
 
     /// Runs a command that must succeed; returns its standard output.
@@ -86,17 +90,19 @@ impl Model {
         let output = self.attempt(arguments);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let (status, said) = (output.status, text(&output.stdout) + &text(&output.stderr));
-        assert!(status.success(), "juju-sim {arguments:?}: {status}\n{said}");
+        assert!(status.success(), "juju-sim {arguments:?}: {status}\n{}", excerpt(&said));
         text(&output.stdout)
     }
 
-    /// What a reader of a failed test needs: the status, the steps that led there, and the last calls.
+    /// What a reader of a failed test needs: the status, the last steps, and where all the rest is.
     fn story(&self) -> String {
-        let steps: &[&str] = &["debug-log", "--no-tail", "--level", "INFO", "-n", "200"];
-        let parts = [&["status"], steps, &["debug-log", "--no-tail", "-n", "40"]];
-        parts
-            .map(|arguments| String::from_utf8_lossy(&self.attempt(arguments).stdout).into_owned())
-            .join("\n")
+        let ask = |arguments: &[&str]| String::from_utf8_lossy(&self.attempt(arguments).stdout).into_owned();
+        let status = ask(&["status"]);
+        let steps = excerpt(&ask(&["debug-log", "--replay", "--level", "INFO"]));
+        let name = self.home.path().file_name().unwrap_or_default().to_string_lossy();
+        let log = ask(&["debug-log", "--replay"]);
+        let place = failure::save_log(&name, &format!("{status}\n{log}"));
+        format!("the model's status:\n{status}\nits last steps:\n{steps}\n{place}")
     }
 
     pub fn status(&self) -> Value {

@@ -11,7 +11,7 @@ const NEXT_STEP: &str = "next step: ";
 /// number that selects one call in `step`, or `all`.
 fn selection(step: u32) -> (u32, u32) {
     let asked =
-        std::env::var("TEST_ROTATION").expect("TEST_ROTATION is not set: run the tests with `make test`");
+        std::env::var("TEST_ROTATION").expect("TEST_ROTATION is not set: run the tests with `make test-all`");
     if asked == "all" {
         return (1, 1);
     }

@@ -5,6 +5,7 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use super::driver::Model;
+use super::failure::take_last_seen;
 
 /// Maximum time for a model to settle. It is far more than any load explains.
 const SETTLE: Duration = Duration::from_secs(300);
@@ -27,14 +28,19 @@ pub fn wait_until(what: &str, holds: impl FnMut() -> bool) {
 #[track_caller]
 pub fn wait_within(what: &str, patience: Duration, mut holds: impl FnMut() -> bool) {
     let begun = Instant::now();
+    // An answer from before the wait says nothing about its condition.
+    take_last_seen();
     while !holds() {
-        assert!(begun.elapsed() < patience, "waited {patience:?} for {what}");
+        if begun.elapsed() >= patience {
+            let seen = take_last_seen().unwrap_or_else(|| "nothing from juju-sim".to_owned());
+            panic!("waited {patience:?} for {what}\nlast seen: {seen}");
+        }
         std::thread::sleep((begun.elapsed() / 5).clamp(Duration::from_millis(100), Duration::from_secs(1)));
     }
 }
 
-/// Asserts a duration in the long targets, which set `TEST_TIMED` and run few models at once. In `make test` the load
-/// decides how long anything takes.
+/// Asserts a duration in the long targets, which set `TEST_TIMED` and run few models at once. In the other targets the
+/// load decides how long anything takes.
 #[track_caller]
 pub fn assert_at_most(limit: Duration, took: Duration, what: &str) {
     assert!(
