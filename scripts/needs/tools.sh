@@ -1,0 +1,164 @@
+# shellcheck shell=bash
+# For scripts/setup: the pinned programs and libraries that the longer tests need. All of them stay in .cache.
+
+readonly charmcraft_version=4.5.0
+# conda-forge's package with Kubernetes' API server for x86-64, and its SHA-256.
+readonly kubernetes_package="kubernetes-server ==1.34.3 h6950dcc_0"
+readonly kubernetes_sum=631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907
+# Likewise OpenTofu, for the Terraform module, and the protoc of Ubuntu 20.04, the oldest base on which charmcraft builds.
+readonly tofu_package="opentofu ==1.11.5 ha770c72_0"
+readonly tofu_sum=e960bb0f76a530a78c50a36f9e4cbfc69c64dcf2162382a1d250afa7f8dca27b
+readonly protoc_package="libprotobuf ==3.6.1 hdbcaa40_1001"
+readonly protoc_sum=4e1ff8d74ae5834a3f9f486b31d040a0c6470544b5ff1569ddc84a26963c5034
+# Likewise two S3 servers, for backups.
+readonly minio_package="minio-server ==2025.01.20.14.49.07 hbcca054_1"
+readonly minio_sum=64ec235861580506d91aea596e7459afe2587322567246a35b247318606db43b
+readonly seaweedfs_package="seaweedfs ==4.18 hfc2019e_0"
+readonly seaweedfs_sum=9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288
+# Likewise the test runner, and the check of the dependencies.
+readonly nextest_package="cargo-nextest ==0.9.132 hb17b654_0"
+readonly nextest_sum=a77214b86490ccf69d3f3fe90cdd25fb537d9b55a717b9ba86cc1b7ade0e45a1
+readonly deny_package="cargo-deny ==0.19.0 hb17b654_0"
+readonly deny_sum=2fde7b941f0dbffabd1bbf73bd28bc7f68b122b3aa096fb8da26feca76000ce8
+# The version of PyPI's client for conda channels, so that the machine needs no conda.
+readonly rattler_version=0.28.0
+
+install_python_tools() {
+    local venv="$cache/python"
+    python3 -m venv --clear "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement scripts/requirements.txt ||
+        die "cannot install the tools of scripts/requirements.txt from PyPI: see pip's message above"
+    cp scripts/requirements.txt "$venv/.requirements"
+}
+
+need_python_tools() {
+    need_packages python3-venv
+    [ "$(cat scripts/requirements.txt)" = "$(cat "$cache/python/.requirements" 2>/dev/null)" ] ||
+        plan "the tools of scripts/requirements.txt in .cache/python, from PyPI" install_python_tools
+}
+
+# The libraries of test charms are for the system's Python, which is the one that juju-sim's machines have.
+system_python_version() { /usr/bin/python3 -c 'import platform; print(platform.python_version())' 2>/dev/null || true; }
+
+# Prints what the libraries of a requirements.txt are made from.
+recipe_of() { echo "$(system_python_version) $(sha256sum <"$1")"; }
+
+# install_charm_libraries REQUIREMENTS DIRECTORY
+install_charm_libraries() {
+    local list=$1 home=$2
+    rm -rf "$home"
+    "$cache/python/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-compile \
+        --only-binary=:all: --python-version "$(system_python_version)" --target "$home" --requirement "$list" ||
+        die "cannot install the libraries of $list from PyPI: see pip's message above"
+    # Packing loses the files' times. Bytecode that depends on them would be compiled again on every machine.
+    /usr/bin/python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash "$home"
+    recipe_of "$list" >"$home/.recipe"
+}
+
+need_charm_libraries() {
+    local list home
+    need_python_tools
+    for list in tests/charms/*/requirements.txt; do
+        home="$cache/libraries/$(basename "${list%/*}")"
+        [ "$(cat "$home/.recipe" 2>/dev/null)" = "$(recipe_of "$list")" ] ||
+            plan "the libraries of a test charm in ${home#"$PWD"/}, from PyPI" install_charm_libraries "$list" "$home"
+    done
+}
+
+install_charmcraft() {
+    local venv="$cache/venv"
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' ||
+        die "cannot install charmcraft: it needs Python 3.10 or later, this is $(python3 --version)"
+    python3 -m venv --clear "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check "charmcraft==$charmcraft_version" ||
+        die "cannot install charmcraft $charmcraft_version from PyPI: see pip's message above"
+    echo "$charmcraft_version" >"$venv/.charmcraft"
+}
+
+need_charmcraft() {
+    need_packages python3-venv
+    [ "$(cat "$cache/venv/.charmcraft" 2>/dev/null)" = "$charmcraft_version" ] ||
+        plan "charmcraft $charmcraft_version in .cache/venv, from PyPI" install_charmcraft
+}
+
+# Unpacks a pinned package of conda-forge in $scratch/NAME: fetch_from_conda NAME PACKAGE SHA256
+fetch_from_conda() {
+    local venv="$scratch/rattler"
+    if [ ! -d "$venv" ]; then
+        python3 -m venv "$venv"
+        "$venv/bin/pip" install --quiet --disable-pip-version-check "py-rattler==$rattler_version" ||
+            die "cannot install py-rattler $rattler_version from PyPI: see pip's message above"
+    fi
+    "$venv/bin/python" scripts/conda-package "$2" "$3" "$scratch/$1" ||
+        die "cannot install $2 from conda-forge: see the message above"
+}
+
+# Plans a package of conda-forge in .cache/NAME, unless it is there: need_from_conda NAME PACKAGE SHA256 COMMAND...
+need_from_conda() {
+    local name=$1 package=$2 sum=$3
+    shift 3
+    if [ "$(uname -m)" != x86_64 ]; then
+        say "$name is pinned only for x86-64: the tests that need it are left out here"
+    elif [ "$(cat "$cache/$name/.sum" 2>/dev/null)" != "$sum" ]; then
+        need_packages python3-venv
+        plan "$package in .cache/$name, from conda-forge" "$@"
+    fi
+}
+
+install_api_server() {
+    local home="$cache/kubernetes"
+    fetch_from_conda kubernetes "$kubernetes_package" "$kubernetes_sum"
+    rm -f "$home/.sum"
+    install -D -m 0755 -t "$home" "$scratch/kubernetes/bin/kube-apiserver" "$scratch/kubernetes/bin/kube-controller-manager"
+    "$home/kube-apiserver" --version >/dev/null || die "cannot run the API server that was just installed"
+    echo "$kubernetes_sum" >"$home/.sum"
+}
+
+need_api_server() { need_from_conda kubernetes "$kubernetes_package" "$kubernetes_sum" install_api_server; }
+
+install_program() {
+    local program=$1 package=$2 sum=$3 home="$cache/$1"
+    fetch_from_conda "$program" "$package" "$sum"
+    rm -rf "$home"
+    mv "$scratch/$program" "$home"
+    "$home/bin/$program" "${4:---version}" >/dev/null || die "cannot run the $program that was just installed"
+    echo "$sum" >"$home/.sum"
+}
+
+# A whole package of conda-forge, whose program is then .cache/PROGRAM/bin/PROGRAM:
+# need_program PROGRAM PACKAGE SHA256 [ARGUMENT THAT SHOWS ITS VERSION]
+need_program() { need_from_conda "$1" "$2" "$3" install_program "$@"; }
+
+# The same for a program that every processor needs. Where none is pinned, cargo builds it: need_crate PROGRAM PACKAGE SHA256
+need_crate() {
+    local version=${2#*==}
+    version=${version% *}
+    if [ "$(uname -m)" = x86_64 ]; then
+        need_program "$@"
+    elif [[ $("$cache/$1/bin/$1" --version 2>/dev/null) != *"$version"* ]]; then
+        plan "$1 $version in .cache/$1, built with cargo" cargo install --quiet --locked --root "$cache/$1" --version "$version" "$1"
+    fi
+}
+
+# Only unpacked: installing the package would start a server. Later releases have promtool in a package of its own.
+install_prometheus() {
+    local package
+    read_index "$release" || die "cannot read the index of $distribution $release: \"apt-get update\" shows why"
+    for package in prometheus promtool; do
+        [ ! -e "$scratch/prometheus/usr/bin/$package" ] || continue
+        (cd "$scratch" && apt_in "$release" apt-get download "$package" >/dev/null) ||
+            die "cannot download $package of $release: see apt's message above"
+        dpkg-deb -x "$scratch/$package"_*.deb "$scratch/prometheus"
+    done
+    install -D -m 0755 -t "$cache/prometheus" "$scratch"/prometheus/usr/bin/{prometheus,promtool}
+}
+
+need_prometheus() {
+    if [ -x "$cache/prometheus/prometheus" ] && [ -x "$cache/prometheus/promtool" ]; then
+        return 0
+    elif [ -n "$distribution" ]; then
+        plan "Prometheus in .cache/prometheus, unpacked from a package of $distribution" install_prometheus
+    else
+        lacks "Prometheus: put the programs prometheus and promtool into .cache/prometheus"
+    fi
+}

@@ -1,0 +1,117 @@
+//! The scripts that a newcomer meets first, on machines that differ from ours. Stand-ins on the `PATH` play those machines.
+#![allow(
+    clippy::unwrap_used,
+    clippy::disallowed_methods,
+    reason = "a helper that panics has failed its test"
+)]
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// Like sudo-rs, it keeps no variable that is not named. It gives no rights.
+const SUDO: &str = r#"[ "$1" != -n ] || shift; exec env -i PATH="$PATH" "$@""#;
+const ORDINARY_USER: &str = "echo 1000";
+/// It records its calls, and says that it would upgrade one package.
+const APT_GET: &str = r#"echo "$*" >>"${0%/*}/apt.log"
+case "$*" in *--simulate*) printf 'Inst systemd [1] (2)\nInst new (1)\n' ;; esac"#;
+
+/// A machine on which some programs are replaced by lines of shell.
+struct Machine(TempDir);
+
+/// How a script has ended.
+struct Ended {
+    is_success: bool,
+    /// Both streams.
+    said: String,
+}
+
+impl Machine {
+    fn with(programs: &[(&str, &str)]) -> Machine {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, lines) in programs {
+            // Another process writes the file: one that this process had open could be busy in a child of another test.
+            let write = format!("printf '#!/bin/sh\\n%s\\n' \"$1\" >{name}");
+            let mut shell = Command::new("sh");
+            assert!(shell.args(["-c", &write, "sh", lines]).current_dir(&folder).status().unwrap().success());
+            fs::set_permissions(folder.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        Machine(folder)
+    }
+
+    fn run(&self, line: &str) -> Ended {
+        let path = format!("{}:{}", self.0.path().display(), std::env::var("PATH").unwrap());
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(PROJECT).env("PATH", path);
+        let output = shell.stdin(Stdio::null()).output().unwrap();
+        Ended { is_success: output.status.success(), said: String::from_utf8(output.stdout).unwrap() }
+    }
+
+    /// Runs `scripts/setup lint` in a copy of the scripts that takes this text for the system's `os-release`.
+    fn set_up(&self, os_release: &str) -> Ended {
+        let copy = self.0.path().display();
+        fs::write(self.0.path().join("os-release"), os_release).unwrap();
+        self.run(&format!(
+            "cp -r scripts Cargo.toml {copy} && sed -i 's#/etc/os-release#{copy}/os-release#' {copy}/scripts/needs/* && \
+             {copy}/scripts/setup lint"
+        ))
+    }
+
+    fn calls_of_apt(&self) -> String {
+        fs::read_to_string(self.0.path().join("apt.log")).unwrap_or_default()
+    }
+}
+
+#[test]
+fn every_variable_of_the_makefile_reaches_root_through_a_sudo_that_keeps_none() {
+    let makefile = fs::read_to_string(Path::new(PROJECT).join("Makefile")).unwrap();
+    let exported = makefile.lines().filter_map(|line| line.strip_prefix("export ")?.split(' ').next());
+    let names: Vec<&str> = exported.filter(|name| *name != "LC_ALL").collect();
+    assert!(names.contains(&"JUJU_SIM_SNAPS"), "{names:?}");
+    let given: Vec<String> = names.iter().map(|name| format!("{name}='a b'")).collect();
+
+    let machine = Machine::with(&[("id", ORDINARY_USER), ("sudo", SUDO)]);
+    let ended = machine.run(&format!("{} MY_PASSWORD=x scripts/as-root env", given.join(" ")));
+    for name in names {
+        assert!(ended.said.lines().any(|line| line == format!("{name}=a b")), "{name} is lost");
+    }
+    assert!(!ended.said.contains("MY_PASSWORD"), "sudo would write it to the system's log");
+}
+
+#[test]
+fn a_machine_without_namespaces_is_told_why_in_one_line() {
+    let refusal = "echo 'unshare: unshare failed: Operation not permitted' >&2; exit 1";
+    let machine = Machine::with(&[("sudo", SUDO), ("unshare", refusal)]);
+    let ended = machine.run("scripts/can-run-machines");
+    assert!(!ended.is_success);
+    assert!(ended.said.contains("refused here (unshare: unshare failed"), "{}", ended.said);
+    assert_eq!(ended.said.lines().count(), 1, "{}", ended.said);
+}
+
+#[test]
+fn set_up_says_what_it_installs_and_installs_only_what_is_missing() {
+    let machine = Machine::with(&[("sudo", SUDO), ("apt-get", APT_GET), ("protoc", "exit 1")]);
+    let ended = machine.set_up("ID=linuxmint\nID_LIKE='ubuntu debian'\nUBUNTU_CODENAME=noble\n");
+    assert!(ended.is_success, "{}", ended.said);
+    assert!(ended.said.contains("with apt as root: libprotobuf-dev\n"), "{}", ended.said);
+    assert!(ended.said.contains("apt also upgrades: systemd\n"), "{}", ended.said);
+    assert!(machine.calls_of_apt().ends_with("=600 libprotobuf-dev\n"), "{}", machine.calls_of_apt());
+}
+
+#[test]
+fn on_another_distribution_set_up_goes_on_or_lists_what_is_missing() {
+    let complete = Machine::with(&[("apt-get", APT_GET), ("protoc", "exit 0")]);
+    let ended = complete.set_up("ID=fedora\n");
+    assert!(ended.is_success && ended.said.is_empty(), "{}", ended.said);
+
+    let lacking = Machine::with(&[("apt-get", APT_GET), ("protoc", "exit 1")]);
+    let ended = lacking.set_up("ID=fedora\n");
+    assert!(!ended.is_success);
+    assert!(ended.said.contains("  - protoc's own .proto files"), "{}", ended.said);
+    assert_eq!(lacking.calls_of_apt(), "");
+}
