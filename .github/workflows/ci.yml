@@ -27,8 +27,13 @@ jobs:
         with:
           name: test
       - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: test-logs
+          path: target/test-logs
 
-  # What `make test` leaves out to stay short.
+  # The long targets.
   long:
     strategy:
       fail-fast: false
@@ -58,6 +63,7 @@ jobs:
         with:
           name: deny
       - run: make deny
+      - run: make advisories
 
   pack:
     runs-on: ubuntu-24.04

@@ -1,8 +1,8 @@
 //! Whole models: the packed charm with real etcd and real TLS, on the local Juju.
 //!
 //! A test's module says which target runs it (`.config/nextest.toml`): `long` is for `make faults`, `other_versions`
-//! for `make test-versions`, `full` for `make test-full`, `bench` for `make bench`, and all others are for `make test`.
-//! The comparisons in `machine_calls` are for `make test-full` too.
+//! for `make test-versions`, `full` for `make test-full`, `bench` for `make bench`, `main_job` for `make test`, and all
+//! others are for `make test-all`. The comparisons in `machine_calls` are for `make test-full` too.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -42,6 +42,7 @@ mod kubernetes;
 mod locks;
 mod losing;
 mod machine_calls;
+mod main_job;
 mod maintenance;
 mod migrating;
 mod monitoring;

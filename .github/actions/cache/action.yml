@@ -19,5 +19,5 @@ runs:
           !.cache/image
         key: >-
           ${{ runner.os }}-${{ runner.arch }}-${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*',
-          'rust-toolchain.toml', 'scripts/setup', 'scripts/pack-released', 'scripts/etcd/**', 'scripts/requirements.txt',
+          'rust-toolchain.toml', 'scripts/needs/*', 'scripts/pack-released', 'scripts/etcd/**', 'scripts/requirements.txt',
           'tests/charms/*/requirements.txt') }}
