@@ -196,7 +196,7 @@ fn charm_and_simulator_share_no_code() {
     let read = |path: &str| fs::read_to_string(project().join(path)).unwrap();
     assert!(!read("simulator/Cargo.toml").contains("etcd-charm"), "the simulator depends on the charm");
     let charm = read("Cargo.toml");
-    assert!(!charm.contains("juju-sim ="), "the charm depends on the simulator");
+    assert!(!charm.contains("path = \"simulator\""), "the charm depends on the simulator");
 }
 
 /// The text in backticks.
