@@ -159,6 +159,14 @@ options:
     type: boolean
     default: false
     description: Log at debug level. This costs performance and disk space.
+  etcd_settings:
+    type: string
+    default: ""
+    description: |
+      Further settings by etcd's own names, as YAML or as name=value, with or without dashes in front:
+      max-request-bytes=10MiB max-txn-ops=1024 log-level=warn. Each name is checked against the installed etcd, and
+      against the next version before an upgrade. Settings that the charm chooses itself, or that endanger the data,
+      are refused. Members restart one at a time.
   snap_proxy:
     type: string
     default: ""

@@ -67,13 +67,14 @@ fn killed_between_the_clusters_word_and_the_restart(model: &Model) {
 
 /// Options that etcd reads at its start: changing all at once causes one restart. The option, and the
 /// resulting text in 3.4's configuration.
-const AT_START: [(&str, &str); 13] = [
+const AT_START: [(&str, &str); 14] = [
     ("heartbeat_interval=150", "heartbeat-interval: 150"),
     ("election_timeout=2000", "election-timeout: 2000"),
     ("snapshot_count=50000", "snapshot-count: 50000"),
     ("quota_backend_bytes=4294967296", "quota-backend-bytes: 4294967296"),
     ("auto_compaction_mode=revision", "auto-compaction-mode: revision"),
     ("auto_compaction_retention=5000", "auto-compaction-retention: '5000'"),
+    ("etcd_settings=--max-txn-ops 256", "max-txn-ops: 256"),
     ("enable_v2=true", "enable-v2: true"),
     ("debug=true", "log-level: debug"),
     (

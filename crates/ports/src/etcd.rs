@@ -32,6 +32,7 @@ mod snapshot;
 mod support;
 #[cfg(any(test, feature = "testing"))]
 pub mod test_server;
+pub mod tuning;
 mod url;
 mod users;
 mod version;

@@ -7,6 +7,7 @@ mod backups;
 mod calendar;
 mod compaction;
 mod error;
+pub(crate) mod etcd_settings;
 pub mod moment;
 mod nagios;
 mod release;
@@ -24,6 +25,7 @@ pub use snapd::{SnapdRefresh, is_plain_url};
 
 use serde_json::{Map, Value};
 
+use crate::etcd::tuning::{METRICS_URLS, TLS_MAX_VERSION, Tuning};
 use crate::etcd::{self, Channel, Compaction};
 
 /// Where plain HTTP is served, on 127.0.0.1.
@@ -66,6 +68,8 @@ pub struct Options {
     pub quota_backend_bytes: i64,
     /// `periodic` or `revision`; `None`: no automatic compaction.
     pub auto_compaction: Option<Compaction>,
+    /// Further settings of etcd.
+    pub etcd_settings: Tuning,
     /// Additional names and addresses for this application's certificates.
     pub extra_sans: Vec<String>,
     /// Who signs the certificates.
@@ -144,6 +148,11 @@ impl Reader<'_> {
             self.insecure_http(&[("port", port), ("management_port", management_port)]);
         let (heartbeat_interval_ms, election_timeout_ms) = self.timing();
         let (tls_cipher_suites, tls_min_version) = self.tls();
+        let mut ports = vec![("port", port), ("management_port", management_port)];
+        ports.extend(
+            bind_with_insecure_http.then_some(("the port of bind_with_insecure_http", INSECURE_PORT)),
+        );
+        let etcd_settings = self.etcd_settings(&ports, tls_min_version.as_deref());
         let channel = self.channel();
         Options {
             release: self.release(),
@@ -162,6 +171,7 @@ impl Reader<'_> {
             debug: self.boolean("debug", false),
             quota_backend_bytes: self.quota(),
             auto_compaction: self.auto_compaction(),
+            etcd_settings,
             extra_sans: self.parsed("extra_sans", sans::read),
             certificate_authority: self.word(
                 "certificate_authority",
@@ -428,6 +438,26 @@ impl Reader<'_> {
         let read =
             compaction::read(&self.text("auto_compaction_mode"), &self.text("auto_compaction_retention"));
         read.map_err(|error| self.errors.push(error)).unwrap_or_default()
+    }
+
+    /// `ports`: those that other options have taken.
+    fn etcd_settings(&mut self, ports: &[(&str, u16)], tls_min_version: Option<&str>) -> Tuning {
+        const OPTION: &str = "etcd_settings";
+        let settings = self.parsed(OPTION, etcd_settings::read);
+        let urls = etcd_settings::metrics_urls(&settings);
+        for (other, port) in ports {
+            if urls.iter().any(|url| etcd::port_of(url) == Some(*port)) {
+                self.refuse(
+                    OPTION,
+                    format!("{METRICS_URLS} uses {port}, which is also {other}; choose another port"),
+                );
+            }
+        }
+        let tls_max_version = settings.get(TLS_MAX_VERSION).and_then(|version| version.as_str());
+        if tls_max_version.is_some() && tls_max_version < tls_min_version {
+            self.refuse(OPTION, format!("{TLS_MAX_VERSION} is below tls_min_version; remove one of them"));
+        }
+        settings
     }
 
     fn snapd_refresh(&mut self) -> SnapdRefresh {

@@ -92,6 +92,14 @@ pub const OPTIONS: &[Row] = &[
         &["snap_proxy_url=10.0.0.9"],
         "snap_proxy_url: it does not say whether to use http or https; accepted: http://HOST:PORT or https://HOST:PORT",
     ),
+    (
+        &["etcd_settings=max-request-byte=10MiB"],
+        "etcd_settings: etcd has no setting \"max-request-byte\": did you mean max-request-bytes?",
+    ),
+    (
+        &["etcd_settings=unsafe-no-fsync=true"],
+        "etcd_settings: unsafe-no-fsync is refused, since a power cut would lose acknowledged writes: remove it",
+    ),
     (&["enable_v2=maybe"], "enable_v2: \"maybe\"; accepted: auto, true, false"),
     (
         &["bin-source=/srv/etcd.tar.gz"],

@@ -44,6 +44,12 @@ impl Version {
         self.minor_version() >= Minor { major: 3, minor: 5 }
     }
 
+    /// The largest `max-request-bytes` that is safe, if it has such a limit. Some early patches write any entry to
+    /// their log, but do not start again on one of 10 MiB. Source: `maxWALEntrySizeLimit` in etcd's `wal` package.
+    pub fn request_bytes_max(&self) -> Option<u64> {
+        matches!((self.major, self.minor, self.patch), (3, 4, 8..=20) | (3, 5, ..=4)).then_some(9 << 20)
+    }
+
     /// Older versions ignore `tls-min-version`.
     pub fn knows_tls_min_version(&self) -> bool {
         *self >= Version { major: 3, minor: 4, patch: 25 }

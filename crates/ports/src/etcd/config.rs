@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
+use super::tuning::{FEATURE_GATES, Tunable, Tuning};
 use super::version::Version;
 use crate::yaml::{self, Mapping, Value};
 
@@ -64,6 +65,8 @@ pub struct Settings {
     pub enable_v2: bool,
     /// Log level debug.
     pub debug: bool,
+    /// The operator's further settings. They replace the charm's own choices, but only add to its feature gates.
+    pub tuning: Tuning,
     /// Files for serving clients; client certificates are required.
     pub client_tls: ClientTls,
     /// Files for other members, both as server and as client.
@@ -164,7 +167,7 @@ impl Settings {
             ("enable-grpc-gateway", Some(true.into())),
             ("enable-v2", has_v2.then(|| self.enable_v2.into())),
             ("experimental-initial-corrupt-check", has_v2.then(|| true.into())),
-            ("feature-gates", (!has_v2).then(|| "InitialCorruptCheck=true".into())),
+            (FEATURE_GATES, (!has_v2).then(|| self.feature_gates().into())),
             // Tells idle watches the current revision. Otherwise they are behind every compaction to the newest one,
             // and Kubernetes reloads all its caches at the next restart of a member.
             ("experimental-watch-progress-notify-interval", has_v2.then(|| PROGRESS_NS.into())),
@@ -182,9 +185,21 @@ impl Settings {
             ("log-level", text(if self.debug { "debug" } else { "info" })),
             ("force-new-cluster", self.force_new_cluster.then(|| true.into())),
         ];
-        let keys: Mapping = keys.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect();
+        let mut keys: Mapping =
+            keys.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect();
+        for (name, value) in self.tuning.iter().filter(|(name, _)| **name != FEATURE_GATES) {
+            if let Some(key) = Tunable::named(name).and_then(|tunable| tunable.key(version)) {
+                keys.insert(key.into(), value.clone());
+            }
+        }
         // Text and numbers can always be written as YAML, and etcd does not start on an empty file.
         format!("{HEADER}{}", yaml::to_string(&keys).unwrap_or_default())
+    }
+
+    /// Of two entries for one gate, etcd takes the last.
+    fn feature_gates(&self) -> String {
+        let chosen = self.tuning.get(FEATURE_GATES).and_then(Value::as_str);
+        chosen.into_iter().chain(["InitialCorruptCheck=true"]).collect::<Vec<_>>().join(",")
     }
 }
 

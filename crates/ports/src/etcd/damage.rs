@@ -25,14 +25,19 @@ const KNOWN: [(&[&str], &str); 10] = [
 /// to 3.7.
 const REMOVED: &str = "the member has been permanently removed from the cluster";
 
-/// What systemd says when a server has ended, or before it restarts one.
-const ENDED: [&str; 2] = [".service: Main process exited", ".service: Scheduled restart job"];
+/// What systemd says when a server has ended, and before it restarts one.
+const EXITED: &str = ".service: Main process exited";
+const RESTARTS: &str = ".service: Scheduled restart job";
 
 /// The log from the beginning of the last start that has ended: the next one may need minutes to get as far.
-/// A start whose beginning is missing counts too.
+/// A start whose beginning is missing counts too. With `log-level: warn` etcd logs none, and only systemd's words
+/// about the start before show where this one begins.
 fn last_start(log: &str) -> &str {
-    let end = ENDED.iter().filter_map(|words| log.rfind(words)).max().unwrap_or(log.len());
-    log[..end].rfind(START).map_or(log, |start| &log[start..])
+    let exit = log.rfind(EXITED);
+    let end = exit.max(log.rfind(RESTARTS)).unwrap_or(log.len());
+    let earlier_exit = exit.and_then(|exit| log[..exit].rfind(EXITED));
+    let start = log[..end].rfind(START).max(log[..end].rfind(RESTARTS)).max(earlier_exit);
+    &log[start.unwrap_or(0)..]
 }
 
 /// Whether the server ended after its last start because its cluster had removed the member.
@@ -52,6 +57,16 @@ mod tests {
     use super::*;
 
     const STARTS: &str = r#"{"level":"info","caller":"embed/etcd.go:311","msg":"starting an etcd server"}"#;
+
+    #[test]
+    fn without_first_messages_an_earlier_start_still_does_not_count() {
+        let (exited, restarts) = (format!("etcd{EXITED}\n"), format!("etcd{RESTARTS}\n"));
+        for end in [exited.clone(), restarts.clone(), format!("{exited}{restarts}")] {
+            let damaged = format!("panic: freepages: \n{end}");
+            assert!(damage(&damaged).is_some(), "{end}");
+            assert_eq!(damage(&format!("{damaged}no space left on device\n{end}")), None, "{end}");
+        }
+    }
 
     #[test]
     fn damage_is_recognized_by_its_messages() {

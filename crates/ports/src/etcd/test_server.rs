@@ -165,6 +165,7 @@ pub fn settings(name: &str, pki: &Pki) -> Settings {
         tls_min_version: Some("TLS1.2".to_owned()),
         enable_v2: false,
         debug: false,
+        tuning: super::tuning::Tuning::new(),
         client_tls: pki.tls(),
         peer_tls: pki.tls(),
         revoked: None,

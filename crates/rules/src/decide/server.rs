@@ -2,6 +2,8 @@
 
 pub(crate) mod addresses;
 pub(crate) mod defragmentation;
+pub(crate) mod metrics;
 pub mod ports;
 pub(crate) mod service;
 pub(crate) mod starting;
+pub(crate) mod tuning;

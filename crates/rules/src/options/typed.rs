@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
+pub(super) const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
 /// What editors and web pages add to copied text: a byte order mark, and a space without width.
-const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];
+pub(super) const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];
 
 /// Without the blanks and quotes around it.
 pub fn bare(text: &str) -> &str {

@@ -61,6 +61,26 @@ reasons! {
         meaning: "etcd before 3.4.25 lacks this setting; it serves TLS 1.2 and 1.3 with the charm's list of \
             cipher suites",
         remedy: "[upgrade etcd](../how-to/upgrade-etcd.md), or set the value given in the status";
+    SettingTooNew {
+        version: Version = "3.4.23", name: &'static str = "feature-gates", first: Version = "3.6.0"
+    }
+        Blocked: "etcd_settings: etcd {version} lacks {name}, which needs {first} or later: upgrade etcd, or \
+            remove it",
+        meaning: "this etcd would ignore that setting. It runs with all the others",
+        remedy: "[upgrade etcd](../how-to/upgrade-etcd.md), or remove the setting";
+    SettingGone {
+        version: Version = "3.7.3", name: &'static str = "experimental-enable-lease-checkpoint",
+        remedy: String = "replace it with feature-gates=LeaseCheckpoint=true"
+    }
+        Blocked: "etcd_settings: etcd {version} no longer has {name}: {remedy}",
+        meaning: "this etcd would ignore that setting. It runs with all the others",
+        remedy: "follow the status: [etcd's settings](etcd-settings.md)";
+    RequestsTooLarge { version: Version = "3.5.4", most: u64 = "9437184" }
+        Blocked: "etcd_settings: etcd {version} would not start again after a request of 10 MiB: upgrade \
+            etcd, or set max-request-bytes to at most {most}",
+        meaning: "etcd 3.4.8 to 3.4.20 and 3.5.0 to 3.5.4 cannot read such an entry of their own log, so the \
+            setting is not used",
+        remedy: "[upgrade etcd](../how-to/upgrade-etcd.md), or set a lower value";
     RejectedBySnapd { why: String }
         Blocked: "snapd_refresh, snap_proxy, snap_proxy_url: {why}; correct the option, or check snapd (snap \
             changes)",

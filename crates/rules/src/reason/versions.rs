@@ -148,6 +148,13 @@ reasons! {
         meaning: "an earlier upgrade from 3.4 has left this behind; 3.5 ignores it, but 3.6 would eject that \
             member",
         remedy: "follow the status. Set the previous version first: until then no new unit can join";
+    LosesSetting {
+        minor: Minor = "3.7", name: &'static str = "experimental-enable-lease-checkpoint",
+        remedy: String = "replace it with feature-gates=LeaseCheckpoint=true"
+    }
+        Blocked: "etcd {minor} no longer has {name}: in etcd_settings, {remedy}",
+        meaning: "the new version would silently ignore that setting",
+        remedy: "change [the setting](etcd-settings.md); the upgrade then begins by itself";
     SnapUnknown { why: String }
         Blocked: "{why}: see snap list etcd on this unit",
         meaning: "snapd does not say which channel the snap follows",

@@ -33,6 +33,7 @@ fn settings() -> Settings {
         tls_min_version: None,
         enable_v2: false,
         debug: false,
+        tuning: Tuning::new(),
         client_tls: tls("server"),
         peer_tls: tls("peer"),
         revoked: None,

@@ -3,7 +3,7 @@
 
 use super::monitor;
 use super::monitoring::origin;
-use crate::decide::server::service;
+use crate::decide::server::metrics;
 use crate::decide::wording;
 use crate::relations::Changes;
 use crate::relations::cos_agent::{self, Watched};
@@ -11,7 +11,7 @@ use crate::world::World;
 
 /// The changes to this unit's databag on `cos-agent`; `None` leaves what is there.
 pub(super) fn wanted(w: &World) -> Option<Changes> {
-    let url = monitor::configured_url(w).or_else(|| service::metrics_url(w, w.options.as_ref().ok()?))?;
+    let url = metrics::url(w)?;
     let target = url.strip_prefix("http://")?;
     let charm_port = monitor::ports(w)?.local;
     let (origin, model_name) = (origin(w), &w.model_name);

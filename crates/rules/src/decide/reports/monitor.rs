@@ -4,9 +4,8 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use crate::decide::daemon::Wanted;
-use crate::decide::server::{addresses, service};
+use crate::decide::server::{addresses, metrics};
 use crate::decide::{Next, backups};
-use crate::etcd::port_of;
 use crate::reason::Warning;
 use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
@@ -26,18 +25,11 @@ pub(super) struct Ports {
 /// must still be published.
 pub(super) fn ports(w: &World) -> Option<Ports> {
     let Ok(options) = &w.options else {
-        let port = port_of(&configured_url(w)?)?;
+        let port = metrics::configured_port(w)?;
         return Some(Ports { local: port.checked_add(1)?, remote: port.checked_add(2)? });
     };
-    let mut free = service::free_ports(w, options)?.skip(1);
+    let mut free = metrics::later_ports(w, options)?;
     Some(Ports { local: free.next()?, remote: free.next()? })
-}
-
-/// The URL at which etcd serves its metrics by its configuration file, so an option that the server has not followed
-/// yet changes nothing.
-pub(super) fn configured_url(w: &World) -> Option<String> {
-    let urls = &w.host.valid_config()?.listen_metrics_urls;
-    urls.iter().find(|url| url.starts_with("http://127.0.0.1:")).cloned()
 }
 
 /// Starts, changes or removes the monitor service. While a relation or the options cannot be read, the service keeps
@@ -61,9 +53,8 @@ fn is_related(w: &World, endpoint: Endpoint) -> bool {
 
 /// The text of the service's systemd unit file, with the arguments for whoever is related.
 fn unit(w: &World) -> Option<String> {
-    let Ports { local, remote } = ports(w)?;
-    let mut arguments =
-        format!("local=127.0.0.1:{local} etcd={}", service::metrics_url(w, w.options.as_ref().ok()?)?);
+    let Ports { local, remote } = ports(w).filter(|_| w.options.is_ok())?;
+    let mut arguments = format!("local=127.0.0.1:{local} etcd={}", metrics::url(w)?);
     if backups::are_expected(w) {
         arguments += " backups";
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::server::service;
+use crate::decide::server::metrics;
 use crate::decide::{Next, backups};
 use crate::options::Options;
 use crate::paths::backups::{FOR_NAGIOS, REPORTS};
@@ -53,7 +53,7 @@ fn files(w: &World, options: &Options, agent: &Related) -> BTreeMap<String, Stri
         files.insert(format!("{NRPE_PLUGINS}/{name}"), text.to_owned());
         let command = check.command();
         if takes_commands {
-            let line = format!("command[{command}]={NRPE_PLUGINS}/{name} {}\n", arguments(w, options, check));
+            let line = format!("command[{command}]={NRPE_PLUGINS}/{name} {}\n", arguments(w, check));
             files.insert(format!("{NRPE_COMMANDS}/{command}.cfg"), format!("{HEADER}{line}"));
         }
         if takes_services {
@@ -66,11 +66,11 @@ fn files(w: &World, options: &Options, agent: &Related) -> BTreeMap<String, Stri
 
 const HEADER: &str = "# Written by the etcd charm; changes are overwritten.\n";
 
-fn arguments(w: &World, options: &Options, check: Check) -> String {
+fn arguments(w: &World, check: Check) -> String {
     match check {
         Check::Service => w.host.service_name().to_owned(),
         // Without an address there is no server yet either, and the check says so.
-        Check::Alarms => service::metrics_url(w, options).unwrap_or_default(),
+        Check::Alarms => metrics::url(w).unwrap_or_default(),
         Check::Certificates => {
             ["ca", "server", "client"].map(|name| format!("{COMMON}/{name}.crt")).join(" ")
         }

@@ -7,7 +7,7 @@ use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{addresses, defragmentation, service};
+use crate::decide::server::{addresses, defragmentation, service, tuning};
 use crate::decide::versions::{attached_snap, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use crate::decide::{Next, Waiting, access, backups, certificates};
@@ -184,6 +184,7 @@ pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
         .or_else(|| service::why_quota_stays(w, options))
         .or_else(|| attached_snap::snap_blocker(w))
         .or_else(|| upgrade::upgrade_blocker(w))
+        .or_else(|| tuning::why_setting_waits(w, options))
         .or_else(|| snapd::snapd_blocker(w))
         .or_else(|| storage::storage_blocker(w).map(Reason::from))
         .or_else(|| storage::move_home_blocker(w))

@@ -7,7 +7,7 @@
 //! restart.
 
 use super::ports::{self, Ports, peer_url};
-use super::{addresses, starting};
+use super::{addresses, metrics, starting, tuning};
 use crate::decide::versions::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
@@ -17,9 +17,6 @@ use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
-
-/// The port that etcd's documentation uses for metrics.
-const METRICS_PORT: u16 = 2381;
 
 /// This unit's client URL, once it has an address and its options can be read.
 pub(crate) fn client_url(w: &World) -> Option<String> {
@@ -136,7 +133,6 @@ fn own_settings(w: &World) -> Option<(Settings, Version)> {
 /// `state` and `members` matter only for an empty data directory.
 fn settings(w: &World, options: &Options, state: ClusterState, members: Members) -> Option<Settings> {
     let (peer_url, version) = (peer_url(w)?, w.installed_version()?);
-    let metrics_url = metrics_url(w, options)?;
     let Ports { client, peer } = ports::ports(w, options)?;
     let (client_bind, peer_bind) = (addresses::client_bind(w), addresses::peer_bind(w));
     let mut listen_client_urls: Vec<String> =
@@ -157,7 +153,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
             .filter_map(|port| listen(options, &peer_bind, port).into_iter().next())
             .collect(),
         initial_advertise_peer_urls: vec![peer_url],
-        listen_metrics_urls: vec![metrics_url],
+        listen_metrics_urls: metrics::listeners(w, options)?,
         initial_cluster: members,
         initial_cluster_token: w.peers.cluster.token.clone().unwrap_or_default(),
         initial_cluster_state: state,
@@ -173,6 +169,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         tls_min_version: options.tls_min_version.clone(),
         enable_v2: serves_v2(w, options),
         debug: options.debug,
+        tuning: tuning::wanted(options, &version),
         client_tls,
         peer_tls,
         revoked: w.host.tls.port_trust.files_are_used().then(|| REVOKED.to_owned()),
@@ -252,34 +249,11 @@ fn listen(options: &Options, bind: &Option<String>, port: u16) -> Vec<String> {
     }
 }
 
-/// Metrics and health for this machine only, without credentials.
-pub(crate) fn metrics_url(w: &World, options: &Options) -> Option<String> {
-    Some(format!("http://127.0.0.1:{}", free_ports(w, options)?.next()?))
-}
-
-/// The ports from 2381 on that neither clients nor members use or are about to use.
-pub(crate) fn free_ports(w: &World, options: &Options) -> Option<impl Iterator<Item = u16> + use<>> {
-    let Ports { client, peer } = ports::ports(w, options)?;
-    let taken = [client, peer, vec![options.port, options.management_port]].concat();
-    Some((METRICS_PORT..).filter(move |port| !taken.contains(port)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::decide::reports::status::why_option_waits;
     use crate::world::{ConfigFile, RestartDue};
-
-    #[test]
-    fn the_metrics_port_avoids_the_chosen_ports() {
-        use crate::decide::rig::worlds::{settled, three};
-        let w = settled(0, &three());
-        for (port, management_port, expected) in [(2379, 2380, 2381), (2381, 2380, 2382), (2382, 2381, 2383)]
-        {
-            let options = Options { port, management_port, ..w.options.clone().unwrap() };
-            assert_eq!(free_ports(&w, &options).unwrap().next(), Some(expected));
-        }
-    }
 
     #[test]
     fn without_an_option_the_snapshot_count_is_etcds_own() {

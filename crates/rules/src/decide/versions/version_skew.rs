@@ -4,6 +4,7 @@
 
 use super::goal;
 use crate::decide::Next;
+use crate::decide::server::tuning;
 use crate::etcd::{Channel, KEEPS_MEMBERS, Minor, OldRecords, Track, Version, WITHOUT_V2};
 use crate::juju::UnitName;
 use crate::reason::{MembershipReason, Obstacle, Reason};
@@ -41,6 +42,9 @@ pub(crate) fn why_never(w: &World, minor: Minor) -> Option<Obstacle> {
     }
     if let Some(behind) = who_is_behind(w, minor) {
         return Some(Obstacle::MemberBehind { behind, installed: installed.minor_version() });
+    }
+    if let Some(why) = tuning::lost_by(w, minor) {
+        return Some(why);
     }
     if minor < WITHOUT_V2 {
         return None;

@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::juju::Databag;
 use crate::relations::nrpe::is_own_file;
 use crate::step::StepKind;
+use crate::world::ConfigFile;
 
 /// A settled unit whose machine has an agent that says `said`.
 fn watched(said: &[(&str, &str)]) -> World {
@@ -49,7 +50,7 @@ fn checks_follow_the_options_and_the_machine() {
     let Ok(options) = &mut w.options else { panic!() };
     options.nagios.context = "lab".into();
     options.nagios.service_groups = "stores".into();
-    options.port = 2381;
+    w.host.server.config = Some(ConfigFile::new(w.host.config_text().unwrap().replace(":2381", ":2382")));
     let files = written(&w);
     let service = &files["/var/lib/nagios/export/service__lab-etcd-0_check_etcd-alarms.cfg"];
     assert!(service.contains("servicegroups stores\n"), "{service}");

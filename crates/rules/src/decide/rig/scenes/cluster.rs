@@ -22,7 +22,7 @@ use crate::world::{
 /// The cluster from before a restore, or another application's.
 pub(crate) const ANOTHER: ClusterId = ClusterId(0xd2);
 const VERSIONS: [&str; 5] = ["3.4.23", "3.4.30", "3.5.16", "3.5.30", "3.6.1"];
-const OPTIONS: [&str; 14] = [
+const OPTIONS: [&str; 15] = [
     "{}",
     r#"{"port": 0}"#,
     r#"{"port": 3379}"#,
@@ -35,6 +35,7 @@ const OPTIONS: [&str; 14] = [
     r#"{"enable_v2": "true"}"#,
     r#"{"heartbeat_interval": 150}"#,
     r#"{"quota_backend_bytes": 4294967296}"#,
+    r#"{"etcd_settings": "max-txn-ops=256 feature-gates=CompactHashCheck=true listen-metrics-urls=http://[::]:9379"}"#,
     r#"{"bind_with_insecure_http": true}"#,
     r#"{"channel": "nonsense", "election_timeout": 1}"#,
 ];

@@ -1,0 +1,89 @@
+//! Holds the tables of settings to the real programs.
+
+use std::process::Command;
+
+use super::*;
+use crate::etcd::Settings;
+use crate::etcd::test_server::{Binaries, Pki, Server, binaries, on_every_version, settings};
+
+/// Go's type for this key of the file; `None` if etcd ignores the key. No setting takes a list of lists, and etcd
+/// names the type that it expected. A file that it can read fails later, for the cluster's state.
+fn type_of(key: &str, binaries: &Binaries) -> Option<String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("{key}: [[]]\ninitial-cluster-state: none\n")).unwrap();
+    let output = Command::new(&binaries.etcd).arg("--config-file").arg(file.path()).output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if said.contains("unexpected clusterState") {
+        return None;
+    }
+    let (_, rest) = said.split_once(" of type ").unwrap_or_else(|| panic!("{key}: {said}"));
+    Some(rest.chars().take_while(|c| c.is_alphanumeric() || *c == '.').collect())
+}
+
+#[test]
+fn each_version_reads_exactly_the_keys_that_the_charm_writes_for_it() {
+    on_every_version(async |binaries| {
+        let version = &binaries.version;
+        for tunable in TUNABLES {
+            let Some(key) = tunable.key(version) else {
+                for key in tunable.keys.iter().filter_map(|(since, _)| tunable.key(since)) {
+                    assert_eq!(type_of(&key, &binaries), None, "{version} has {key}");
+                }
+                continue;
+            };
+            let types: &[&str] = match tunable.kind {
+                Flag | Gate(_) => &["bool"],
+                Number(..) | Bytes(..) => &["int", "uint", "uint32", "uint64"],
+                Time => &["time.Duration"],
+                Word(_) | Text | Pairs => &["string"],
+            };
+            let found = type_of(&key, &binaries).unwrap_or_else(|| panic!("{version} ignores {key}"));
+            assert!(types.contains(&found.as_str()), "{key} is a {found} in {version}");
+        }
+    });
+}
+
+#[test]
+fn every_flag_of_etcd_is_either_offered_or_reserved() {
+    for binaries in binaries() {
+        let output = Command::new(&binaries.etcd).arg("--help").output().unwrap();
+        let help = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let flags = help.lines().filter_map(|line| line.strip_prefix("  --")?.split([' ', '=']).next());
+        let flags: Vec<&str> = flags.collect();
+        assert!(flags.len() > 70, "{help}");
+        let is_unsorted = |flag: &&str| Tunable::named(flag).is_some() == reserved(flag).is_some();
+        let unsorted: Vec<&str> = flags.into_iter().filter(is_unsorted).collect();
+        assert_eq!(unsorted, [""; 0], "{}", binaries.version);
+    }
+}
+
+/// A value that is not etcd's default.
+fn example(tunable: &Tunable) -> Option<Value> {
+    Some(match (tunable.name, tunable.kind) {
+        // The rules choose the first, and the second would send traces.
+        (METRICS_URLS | "enable-distributed-tracing", _) => return None,
+        ("auth-token", _) => "simple".into(),
+        (FEATURE_GATES, _) => "SetMemberLocalAddr=false".into(),
+        (LOG_LEVEL, _) => "debug".into(),
+        (_, Flag | Gate(_)) => true.into(),
+        (_, Number(least, _)) => (least + 7).into(),
+        (_, Bytes(_, most)) => most.into(),
+        (_, Time) => 7_000_000_000_u64.into(),
+        (_, Word(words)) => words[0].into(),
+        (_, Text | Pairs) => "http://localhost:1".into(),
+    })
+}
+
+#[test]
+fn each_version_serves_with_all_settings_at_once() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let tuning = TUNABLES.iter().filter_map(|one| Some((one.name, example(one)?))).collect();
+        let wanted = Settings { tuning, election_timeout_ms: 1000, ..settings("first", &pki) };
+        let server = Server::start(&binaries, wanted, &pki).serving().await;
+        server.client.put(b"large", &vec![7; 2 << 20]).await.unwrap();
+        let started = server.started_with();
+        assert_eq!(started["corrupt-check-time-interval"], "7s", "{started}");
+        assert_eq!(started["initial-corrupt-check"], true, "{started}");
+    });
+}
