@@ -6,6 +6,7 @@
 //! - every acknowledged write still exists, in one cluster, except for what an operator has replaced or given
 //!   up;
 //! - at no moment did two histories accept writes, nor did a revision get other data (`clients`);
+//! - a configuration that etcd rejects takes no member down for good, and only one is restarted for it (`rejection`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
 //!   statuses say.
@@ -21,6 +22,7 @@ mod observing;
 mod operator;
 mod raft;
 mod recovery;
+mod rejection;
 mod restore;
 mod scripts;
 mod set_back;
@@ -70,6 +72,8 @@ pub(crate) enum Op {
     /// Once all units have settled, a machine returns to its copy.
     SetBack(usize, Extent),
     ChangeOption,
+    /// The option gets a value that only etcd's start rejects, or a good one again.
+    SpoilOption(bool),
     SaveSnapshot,
     Restore(usize),
     RecoverQuorum(usize),
@@ -134,6 +138,7 @@ fn happen(model: &mut Model, op: Op) {
         Op::AddUnit if all.len() < 6 => model.add_unit(),
         Op::AddUnit => {}
         Op::ChangeOption => model.heartbeat_ms += 10,
+        Op::SpoilOption(is_spoiled) => model.spoil_option(is_spoiled),
         Op::SaveSnapshot => model.save_snapshot(),
         Op::RollOut => model.roll_out(),
         Op::Pass(seconds) => model.now_s += seconds,
@@ -194,6 +199,7 @@ fn settle(model: &mut Model) {
             model.switch_on(unit);
         }
     }
+    model.bear_spoiled_option();
     for round in 0..HOOKS_MAX {
         if round >= PATIENCE && model.follow_advice() {
             continue;
@@ -232,6 +238,9 @@ fn healthy(model: &Model) -> Reason {
 /// The first promise that was broken, if any.
 fn verdict(model: &Model) -> Result<(), String> {
     if let Some(fault) = &model.clients.fault {
+        return Err(fault.clone());
+    }
+    if let Some(fault) = &model.trials.fault {
         return Err(fault.clone());
     }
     if model.units.is_empty() {

@@ -3,6 +3,7 @@
 use super::model::Model;
 use super::observing::{another_voter, peers};
 use super::raft::{Entry, Machine};
+use super::rejection::REJECTED;
 use crate::decide::rig::worlds::written;
 use crate::etcd::{MemberId, read_config};
 use crate::state::installation::Installation;
@@ -28,6 +29,7 @@ type Outcome = Result<(), StepError>;
 pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World) -> Outcome {
     match step {
         Step::WriteConfig { settings, version, restart } => {
+            model.watch_write(number, w);
             let unit = model.units.get_mut(&number).ok_or_else(gone)?;
             if *restart {
                 unit.host.server.restart_due = Some(RestartDue::default());
@@ -43,6 +45,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::RestartService => {
             check_others(w, RestartKind::Plain)?;
             assert_eq!(model.servers.down_beside(number), 0, "two members restart at once");
+            model.watch_restart(number);
             model.servers.stop(number);
             start(model, number)
         }
@@ -175,6 +178,9 @@ fn start(model: &mut Model, number: Machine) -> Outcome {
     }
     if is_full {
         return Err(StepError::Failed("no space left on device".into()));
+    }
+    if model.units[&number].is_misconfigured() {
+        return Err(StepError::Failed(REJECTED.into()));
     }
     let file = read_config(&text).map_err(|error| StepError::Failed(error.to_string()))?;
     let first = |urls: Vec<String>| urls.into_iter().next().unwrap_or_default();

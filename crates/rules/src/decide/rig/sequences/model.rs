@@ -6,6 +6,7 @@ use super::clients::Clients;
 use super::deed::Deed;
 use super::disk::Disk;
 use super::raft::{Line, Machine, Servers};
+use super::rejection::Trials;
 use crate::decide::reports::publication::Publication;
 use crate::decide::rig::worlds::{HEARTBEAT_MS, ready};
 use crate::event::Event;
@@ -86,6 +87,7 @@ pub(super) struct Model {
     pub images: BTreeMap<Machine, Image>,
     /// The histories that began because the only voter of a copy was set back to it.
     pub branches: BTreeSet<Line>,
+    pub trials: Trials,
     added: Machine,
 }
 
@@ -105,6 +107,7 @@ impl Model {
             word: None,
             images: BTreeMap::new(),
             branches: BTreeSet::new(),
+            trials: Trials::default(),
             added: 0,
         }
     }
@@ -210,8 +213,8 @@ impl Model {
         }
     }
 
-    /// Starts the server on its data, as its configuration says. Returns false if there is no data or the
-    /// disk is full.
+    /// Starts the server on its data, as its configuration says. Returns false if there is no data, the
+    /// disk is full, or etcd rejects the configuration.
     pub fn bring_up(&mut self, number: Machine) -> bool {
         let Some(unit) = self.units.get_mut(&number) else { return false };
         if let Reading::Known(Some(snap)) = &unit.host.software.snap {
@@ -221,6 +224,9 @@ impl Model {
         let server = self.servers.all.entry(number).or_default();
         server.is_alone = config.contains("force-new-cluster: true");
         server.is_enabled = true;
+        if !server.runs && unit.is_misconfigured() {
+            return false;
+        }
         if unit.is_slow && !unit.is_full && !server.runs && server.disk.is_some() {
             (server.is_starting, server.was_removed) = (true, false);
             return true;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::model::{Life, Model, Run, Unit, name};
 use super::raft::{Disk, Machine, Server};
+use super::rejection::REJECTED;
 use crate::decide::rig::worlds::{self, first_hook, peer_of};
 use crate::etcd::{Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission};
 use crate::host::Offer;
@@ -89,6 +90,7 @@ fn host(model: &Model, unit: &Unit) -> Host {
         Some(one) if one.runs || one.is_starting => Service::Running,
         Some(one) if one.was_removed => Service::Failing("the member has been permanently removed".into()),
         Some(one) if one.is_enabled && unit.is_full => Service::Failing("no space left on device".into()),
+        Some(one) if one.is_enabled && unit.is_misconfigured() => Service::Failing(REJECTED.into()),
         _ => Service::Stopped,
     };
     let disk = server.and_then(|one| one.disk.as_ref());
