@@ -4,6 +4,7 @@
 mod format_1;
 mod single_keys;
 mod truth;
+mod way_back;
 
 use std::path::Path;
 use std::time::Duration;
