@@ -364,6 +364,12 @@ recover-quorum:
         Units that are lost for good, such as etcd/1,etcd/2, or whose data you give up. They are not compared.
         Required if the units that do not answer could have a quorum among themselves.
   additionalProperties: false
+retry-change:
+  description: |
+    Try again the configuration or the release (bin-source) that this unit has rolled back, once you have fixed the
+    cause. Its member restarts; if it serves, the other units follow. The status names the unit to run this on.
+  params: {}
+  additionalProperties: false
 remove-old-data:
   description: |
     Delete the copies of earlier data on this unit (of a removed, restored, replaced or moved member), the snapshots

@@ -4,6 +4,7 @@
 mod access;
 mod authority;
 mod backups;
+mod config_change;
 mod defragment;
 mod download;
 mod error;
@@ -21,7 +22,9 @@ mod rollback;
 mod snap;
 mod storage;
 mod upgrade;
+mod warning;
 
+pub use config_change::reopen;
 pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
 pub use error::StepError;
 pub use fence::set as set_fence;
@@ -37,6 +40,7 @@ use anyhow::Result;
 use crate::data::restoring::swap;
 use crate::juju::Tools;
 use crate::paths::LOGS;
+use crate::relations::refusal::Subject;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::upgrade::{Change, PendingUpgrade};
@@ -116,8 +120,15 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
         Step::Defragment => defragment::own_member(world).await,
         Step::WriteConfig { settings, version, restart } => {
-            Ok(files::write_config(settings, version, *restart, world)?)
+            Ok(config_change::write(settings, version, *restart, world)?)
         }
+        Step::JudgeChange(change) => Ok(config_change::note(change)?),
+        Step::RollBackConfig { settings, version } => {
+            config_change::roll_back(settings, version, world).await
+        }
+        Step::EndChange { cancels_restart } => Ok(config_change::end(*cancels_restart, world).await?),
+        Step::WarnOfConfig => warning::give(Subject::Configuration, world).await,
+        Step::WarnOfRelease => warning::give(Subject::Release, world).await,
         Step::StartService => snap::start_service(world).await,
         Step::RestartService => restart::rolling_restart(world).await,
         Step::SwitchChannel(channel) => Ok(upgrade::follow(channel).await?),
@@ -127,7 +138,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::InstallAttached(wanted) => upgrade::roll_out(wanted, world, tools).await,
         Step::CutLog { entries } => upgrade::cut_log(*entries, world).await,
         Step::ResumeUpgrade(pending) => resume(pending, world).await,
-        Step::ForgetRefusedUpgrade => Ok(StateFile::UpgradeRefused.remove()?),
+        Step::ForgetRefusedUpgrade => Ok(release::forget_refusal(world).await?),
         Step::StopService => Ok(snap::stop_service().await?),
         Step::AddLearner { peer_url } => membership::add_learner(world, peer_url).await,
         Step::Promote(member) => membership::promote(world, *member).await,

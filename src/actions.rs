@@ -25,6 +25,7 @@ mod remove_old_data;
 mod report;
 mod restore;
 mod restore_keys;
+mod retry_change;
 mod snap_upgrade;
 mod snapshot;
 mod upgrade;
@@ -67,6 +68,7 @@ pub(crate) enum Action {
     RemoveOldData(remove_old_data::Parameters),
     Restore(restore::Parameters),
     RestoreKeys(restore_keys::Parameters),
+    RetryChange,
     RevokeClient(clients::Revoke),
     SnapUpgrade(snap_upgrade::Parameters),
     Snapshot(snapshot::Parameters),
@@ -91,7 +93,7 @@ impl Action {
         match self {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
             | RevokeClient(_) => Follows::Hook,
-            PackageClientCredentials(_) | Restore(_) => Follows::OwnHook,
+            PackageClientCredentials(_) | Restore(_) | RetryChange => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) => Follows::Nothing,
@@ -143,6 +145,7 @@ impl Action {
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
+            Action::RetryChange => retry_change::run(call, &world?.world).await,
             Action::RevokeClient(given) => {
                 clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)
                     .await

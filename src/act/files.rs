@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 
 use crate::clock;
-use crate::etcd::{MemberId, Settings, Version};
+use crate::etcd::{MemberId, read_config};
 use crate::host::{self, TrustStore, files, record};
 use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
@@ -39,7 +39,7 @@ pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Res
     put("client.crt", &credentials.client_certificate, 0o644)
 }
 
-/// The mark is written before the file, as in [`write_config`].
+/// The mark is written before the file, so that no crash can lose it.
 pub(super) fn write_trusted(authorities: &str, restart: bool, world: &World) -> Result<()> {
     if restart {
         mark_restart(world)?;
@@ -149,21 +149,6 @@ pub(super) async fn replace_damaged(member: MemberId, place: &Place) -> Result<(
     move_data_aside(SetAside::Damaged, place)
 }
 
-/// The mark for the due restart is written before the file, so that no crash can lose it. It holds the
-/// address at which the server answers until then.
-pub(super) fn write_config(
-    settings: &Settings,
-    version: &Version,
-    restart: bool,
-    world: &World,
-) -> Result<()> {
-    if restart {
-        check_new_ports(settings, world)?;
-        mark_restart(world)?;
-    }
-    write_settings(&settings.render(version))
-}
-
 /// etcd's configuration, which contains the cluster's token.
 pub(crate) fn write_settings(text: &str) -> Result<()> {
     record::write_file(format!("{COMMON}/etcd.conf.yml"), text, 0o600)
@@ -171,7 +156,7 @@ pub(crate) fn write_settings(text: &str) -> Result<()> {
 
 /// A server whose new port is taken by another program would not start again. Ports in the running server's
 /// file are its own.
-fn check_new_ports(settings: &Settings, world: &World) -> Result<()> {
+pub(super) fn check_new_ports(text: &str, world: &World) -> Result<()> {
     let reads_its_file =
         world.host.server.restart_due.is_none() && world.host.server.service == Service::Running;
     let Some(old) = world.host.whole_config().filter(|_| reads_its_file) else { return Ok(()) };
@@ -180,18 +165,28 @@ fn check_new_ports(settings: &Settings, world: &World) -> Result<()> {
         urls.into_iter().flatten().filter_map(address).collect()
     };
     let own = listens([&old.listen_client_urls, &old.listen_peer_urls, &old.listen_metrics_urls]);
-    let wanted =
-        listens([&settings.listen_client_urls, &settings.listen_peer_urls, &settings.listen_metrics_urls]);
+    let file = read_config(text)?;
+    let wanted = listens([&file.listen_client_urls, &file.listen_peer_urls, &file.listen_metrics_urls]);
     for new in wanted.iter().filter(|new| !own.iter().any(|old| old.port() == new.port())) {
         if let Err(error) = TcpListener::bind(new) {
-            bail!("cannot listen on {new}: {error}; set another port, or stop the program that uses it");
+            let is_for_metrics = file.listen_metrics_urls.iter().any(|url| address(url) == Some(*new));
+            let option = if is_for_metrics { " with listen-metrics-urls in etcd_settings" } else { "" };
+            bail!(
+                "cannot listen on {new}: {error}; set another port{option}, or stop the program that uses it"
+            );
         }
     }
     Ok(())
 }
 
-/// The running server is outdated until its restart; see [`write_config`].
+/// The running server needs a restart for something other than its configuration.
 pub(super) fn mark_restart(world: &World) -> Result<()> {
+    super::config_change::share_restart(world)?;
+    mark_outdated(world)
+}
+
+/// The mark holds the address at which the server answers until its restart.
+pub(super) fn mark_outdated(world: &World) -> Result<()> {
     if world.host.server.restart_due.is_some() {
         return Ok(());
     }

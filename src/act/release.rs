@@ -4,12 +4,14 @@ use std::iter;
 
 use anyhow::{Context as _, Result};
 
-use super::{StepError, download, files, replace_etcd, restart, upgrade};
+use super::{StepError, download, files, replace_etcd, restart, upgrade, warning};
 use crate::etcd::Version;
 use crate::host::{self, Installed, Release, Releases};
 use crate::juju::{Proxies, Status, Tools};
 use crate::options::WantedRelease;
 use crate::paths::{RESTART_RULES, STORAGE_RULES};
+use crate::relations::refusal::Subject;
+use crate::state::StateFile;
 use crate::state::installation::Installation;
 use crate::state::upgrade::{Change, PendingUpgrade};
 use crate::step::StepKind;
@@ -57,6 +59,7 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
             let minor = version.minor_version();
             upgrade::check_adopted(minor, world).await?;
             restart::under_restart_lock(world, async || {
+                warning::heed(Subject::Release, world).await?;
                 upgrade::leave_for(minor, is_first_on(world, minor), world).await?;
                 let target = Installation::Release(new.clone());
                 let pending = PendingUpgrade { change, ..PendingUpgrade::new(&target, old.clone(), None) };
@@ -78,6 +81,12 @@ pub(super) async fn switch(new: &Release, world: &World) -> Result<(), StepError
     let keep: Vec<&Release> = iter::once(new).chain(&world.host.software.releases.current).collect();
     releases.keep_only(&keep).context("cannot remove older releases")?;
     Ok(())
+}
+
+/// Forgets the upgrade that was rolled back, which may have been to a release.
+pub(super) async fn forget_refusal(world: &World) -> Result<()> {
+    warning::withdraw(Subject::Release, world).await;
+    StateFile::UpgradeRefused.remove()
 }
 
 /// What is installed now, and what installing a release replaces.

@@ -5,10 +5,12 @@
 
 use super::first_answer::{KeepsExiting, first_answer};
 use super::membership::{another, move_leadership, own};
-use super::{StepError, restart_lock};
+use super::{StepError, restart_lock, warning};
 use crate::etcd::{self, Taken};
+use crate::relations::refusal::Subject;
 use crate::state::StateFile;
 use crate::state::upgrade::PendingUpgrade;
+use crate::world::changes::tries_config;
 use crate::world::quota_restart::why_not_without_lock;
 use crate::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
@@ -20,6 +22,9 @@ use crate::{host, observe};
 /// leadership, restart, wait until this member serves again. A single member just restarts.
 pub(super) async fn rolling_restart(world: &World) -> Result<(), StepError> {
     rolling(world, RestartKind::Plain, async || {
+        if tries_config(world) {
+            warning::heed(Subject::Configuration, world).await?;
+        }
         host::etcd_service().restart().await?;
         // It reads its files as soon as it starts. On a slow disk it may serve only after the wait, and must then
         // not be restarted again.
@@ -70,8 +75,11 @@ async fn rolling(
         Ok(()) => restart().await,
         Err(trouble) => Err(trouble),
     };
-    // snapd may still be at work. The lock of an unfinished switch is left to `give_back_left_lock`.
-    if lock.is_some() && !matches!(PendingUpgrade::read(), Ok(Some(_))) {
+    // Two locks are left to `give_back_left_lock`: that of an unfinished switch, since snapd may still be at work, and
+    // that of a failed change, since the next steps warn the others of it.
+    let is_tried = kind == RestartKind::Plain || world.options.as_ref().is_ok_and(|it| it.release.is_some());
+    let may_warn = is_tried && matches!(outcome, Err(StepError::Failed(_)));
+    if lock.is_some() && !may_warn && !matches!(PendingUpgrade::read(), Ok(Some(_))) {
         restart_lock::release(world).await;
     }
     outcome
@@ -117,10 +125,16 @@ async fn hand_over(world: &World) -> Result<(), StepError> {
     }
 }
 
-/// Waits until this unit's server, which has just been started, serves in its cluster.
-pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
+/// Waits until this unit's server, which has just been started, serves in its cluster. The error is [`KeepsExiting`] if
+/// waiting longer would not help.
+pub(super) async fn await_service(world: &World) -> anyhow::Result<()> {
     let serves = async || Ok(own(world).await?.prove_quorum().await?);
-    let Err(error) = first_answer(observe::time_to_read(&world.host.disk.place), serves).await else {
+    first_answer(observe::time_to_read(&world.host.disk.place), serves).await.map(drop)
+}
+
+/// The same, with an error for the operator. No restart is due afterwards.
+pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
+    let Err(error) = await_service(world).await else {
         return Ok(StateFile::RestartDue.remove()?);
     };
     Err(StepError::Failed(match error.downcast::<KeepsExiting>() {

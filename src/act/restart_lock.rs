@@ -88,7 +88,7 @@ pub async fn give_back_left_lock(world: &World) {
     }
 }
 
-async fn voter(world: &World) -> Result<Client, etcd::Error> {
+pub(super) async fn voter(world: &World) -> Result<Client, etcd::Error> {
     let credentials = world.host.client_credentials().ok_or(etcd::Error::NobodyServes(Vec::new()))?;
     Servers::voters(world).any_voter(&credentials).await
 }

@@ -103,7 +103,7 @@ pub(super) async fn move_data(
         tools.status_set(&status).await.context("cannot set the status")?;
         host::etcd_service().stop().await.context("cannot stop etcd's service")?;
         let copied = copy(from.clone(), to).await;
-        let moved = copied.and_then(|()| files::write_config(settings, version, false, world));
+        let moved = copied.and_then(|()| files::write_settings(&settings.render(version)));
         // Before the start, which takes a while: no later hook would know of the old place.
         if moved.is_ok() {
             leave(from, to);

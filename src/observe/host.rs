@@ -1,6 +1,8 @@
 //! What is on this machine: the snap, its service, the charm's files and etcd's data directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -10,6 +12,7 @@ use super::{access, certificates, daemons, inherited, kept, place, service, snap
 use crate::host::record::text;
 use crate::host::{self, files};
 use crate::json;
+use crate::options::METRICS_PORT;
 use crate::paths::{self, COMMON, DATA, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES, RESTART_RULES};
 use crate::relations::certificates::Pair;
 use crate::relations::nrpe;
@@ -57,6 +60,8 @@ pub(super) async fn look() -> Result<Host> {
             service,
             lifetime: Lifetime { reading_s: service::time_to_read(&place).as_secs(), ..lifetime },
             drop_in: text(host::etcd_service().dropin_path(RESTART_RULES))?,
+            change: private(StateFile::ConfigChange)?,
+            taken_ports: taken_ports(config.is_some())?,
             config,
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
             damage,
@@ -91,6 +96,20 @@ pub(super) async fn look() -> Result<Host> {
         host.disk.data = Data::Unreadable(format!("etcd.conf.yml has lost {key}"));
     }
     Ok(host)
+}
+
+/// Before etcd has a configuration, the ports are tried up to the first free one. Afterwards the record counts, so that
+/// the metrics do not move when another program comes or goes.
+fn taken_ports(is_set_up: bool) -> Result<BTreeSet<u16>> {
+    const TRIED_MAX: usize = 16;
+    if is_set_up {
+        return Ok(StateFile::TakenPorts.lines()?.iter().filter_map(|line| line.parse().ok()).collect());
+    }
+    let is_taken = |port: &u16| {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, *port))
+            .is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    };
+    Ok((METRICS_PORT..).take(TRIED_MAX).take_while(is_taken).collect())
 }
 
 fn tls() -> Result<Tls> {

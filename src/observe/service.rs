@@ -40,6 +40,7 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
     lifetime.restarts = state.restarts;
     lifetime.is_retried = is_up || state.active == Active::Activating;
     if is_up {
+        lifetime.started_us = state.active_since_us;
         lifetime.up_s = clock::monotonic_us().saturating_sub(state.active_since_us) / 1_000_000;
     }
     let log = if is_given_up(&state) || lifetime.is_short() { Some(log().await) } else { None };

@@ -43,6 +43,7 @@ const NO_STORE: End =
 const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
+const NO_ROLLBACK: End = Failed("no unit has rolled back a configuration or a release; ");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");
 
 const NOTHING_INSTALLED: Rows = &[
@@ -85,6 +86,7 @@ const NOTHING_INSTALLED: Rows = &[
     (&["recover-quorum"], NO_DATA),
     (&["recover-quorum", "confirm=true"], NO_DATA),
     (&["remove-old-data", "confirm=true"], Well),
+    (&["retry-change"], NO_ROLLBACK),
     (&["debug"], Well),
 ];
 
@@ -119,6 +121,7 @@ const STOPPED: Rows = &[
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
     (&["remove-old-data", "confirm=true"], Well),
+    (&["retry-change"], NO_ROLLBACK),
     (&["debug"], Well),
 ];
 
@@ -162,6 +165,7 @@ const DISK_FULL: Rows = &[
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
     (&["remove-old-data", "confirm=true"], Well),
+    (&["retry-change"], NO_ROLLBACK),
     (&["debug"], Failed("cannot write /home/ubuntu/etcd-debug-")),
 ];
 

@@ -45,8 +45,8 @@ pub use channel::{Channel, ChannelError, Risk, Track};
 pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
 pub use client::{Client, Credentials, Permission};
 pub use config::{
-    ClientTls, ClusterState, Compaction, ConfigError, OnDisk, Settings, quota_bytes, read_config,
-    same_at_run_time,
+    ClientTls, ClusterState, Compaction, ConfigError, EarlierFile, OnDisk, Settings, Topic, changed_settings,
+    quota_bytes, read_config, same_at_run_time,
 };
 pub use damage::{damage, was_removed};
 #[cfg(any(test, feature = "testing"))]

@@ -32,7 +32,7 @@ use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{etcd_users, healing, leaving, membership, set_back};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
-use self::server::{defragmentation, service};
+use self::server::{defragmentation, fallback, service, warnings};
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
 use crate::event::{Event, LeavingHook};
 use crate::paths::STORAGE;
@@ -155,6 +155,8 @@ fn serve(w: &World) -> Option<Next> {
     let keeps_users =
         (w.own_voter().is_some() || w.own_record().was_member()) && restoring::under_way(w).is_none();
     set_back::next(w)
+        .or_else(|| fallback::next(w))
+        .or_else(|| warnings::next(w))
         .or_else(|| users::next(w, &grants::current(w)).filter(|_| keeps_users))
         .or_else(|| service::mend(w))
         .or_else(|| etcd_users::next(w))

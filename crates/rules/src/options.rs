@@ -30,6 +30,8 @@ use crate::etcd::{self, Channel, Compaction};
 
 /// Where plain HTTP is served, on 127.0.0.1.
 pub const INSECURE_PORT: u16 = 4001;
+/// The port that etcd's documentation uses for metrics.
+pub const METRICS_PORT: u16 = 2381;
 /// etcd maps its whole quota into memory when it starts, and exits if the address space is too small.
 const QUOTA_BYTES_MAX: i64 = 1 << 44;
 

@@ -20,6 +20,7 @@ pub mod port_trust;
 pub mod prometheus;
 pub mod proxy;
 pub mod recovery_mark;
+pub mod refusal;
 pub mod requests;
 pub mod rollout;
 pub mod s3;

@@ -3,14 +3,15 @@
 //! written by this charm.
 //!
 //! Each kind of record that tells a later run how to continue has its own file here: an [`upgrade`], a
-//! [`restore`], a [`recovery`] of the quorum, and a member that was replaced because its data was damaged
-//! ([`healed`]).
+//! [`config_change`], a [`restore`], a [`recovery`] of the quorum, and a member that was replaced because its data was
+//! damaged ([`healed`]).
 //!
 //! Records of earlier revisions are moved here once, before anything else, and only if they are plain files
 //! owned by root. A record that names data or a revision is checked each time it is read, and links are never
 //! followed.
 #![allow(clippy::disallowed_methods, reason = "records read and write their own files, but never for a rule")]
 
+pub mod config_change;
 mod file;
 pub mod healed;
 pub mod installation;

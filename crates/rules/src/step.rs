@@ -16,6 +16,7 @@ use crate::options::WantedRelease;
 use crate::relations::authority::Client;
 use crate::relations::port_trust::Trust;
 use crate::relations::rollout::AttachedRollout;
+use crate::state::config_change::ConfigChange;
 use crate::state::installation::Installation;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
@@ -235,6 +236,29 @@ pub enum Step {
         /// The running server needs a restart before it uses the file.
         restart: bool,
     },
+    /// Record that etcd has rejected its new configuration, or that this no longer counts.
+    #[display("{}", _0.outcome)]
+    JudgeChange(Box<ConfigChange>),
+    /// Put back the configuration that last worked, and restart the server, which keeps exiting.
+    #[display("Putting back etcd's earlier configuration")]
+    RollBackConfig {
+        /// The settings, with the earlier file.
+        settings: Box<Settings>,
+        /// The version of the server.
+        version: Version,
+    },
+    /// Remove the record of a change of the configuration that is over.
+    #[display("Clearing the record of the changed configuration")]
+    EndChange {
+        /// It was taken back before the restart, which nothing else needs.
+        cancels_restart: bool,
+    },
+    /// Keep the other units from trying the rejected configuration until Juju has told them.
+    #[display("Warning the other units of the rejected configuration")]
+    WarnOfConfig,
+    /// The same for a release that was rolled back.
+    #[display("Warning the other units of the failed release")]
+    WarnOfRelease,
     /// Start and enable etcd's service.
     #[display("Starting etcd")]
     StartService,

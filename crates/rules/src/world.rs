@@ -7,6 +7,7 @@ mod attempts;
 mod authority;
 pub mod backups;
 mod certificates;
+pub mod changes;
 pub mod ciphers;
 mod clients;
 mod config_file;

@@ -5,9 +5,13 @@
 //! between versions, and between file and flags (compaction, gateway, pre-vote), so everything that matters
 //! is always written.
 
+mod earlier;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
+
+pub use earlier::{EarlierFile, Topic, changed_settings};
 
 use super::tuning::{FEATURE_GATES, Tunable, Tuning};
 use super::version::Version;
@@ -76,6 +80,8 @@ pub struct Settings {
     /// Start as the only member of a new cluster, with the existing data. Remove it after one successful
     /// start: every restart with it removes the other members again.
     pub force_new_cluster: bool,
+    /// The file that stays in use instead of these settings, since etcd has rejected them.
+    pub earlier: Option<EarlierFile>,
 }
 
 /// Files of one TLS listener, absolute paths.
@@ -129,6 +135,15 @@ impl Settings {
     /// The file for a server of this version, starting with a comment. The same settings always give the same
     /// text.
     pub fn render(&self, version: &Version) -> String {
+        let wanted = self.wanted_file(version);
+        match &self.earlier {
+            Some(earlier) => earlier.adapted_to(&wanted),
+            None => wanted,
+        }
+    }
+
+    /// The file that the server would get if no earlier one stayed in use.
+    pub fn wanted_file(&self, version: &Version) -> String {
         let has_v2 = version.has_v2_store();
         let min_version = self.tls_min_version.as_deref().filter(|_| version.knows_tls_min_version());
         // etcd refuses to start if a list is combined with TLS 1.3 only.

@@ -170,6 +170,7 @@ pub fn settings(name: &str, pki: &Pki) -> Settings {
         peer_tls: pki.tls(),
         revoked: None,
         force_new_cluster: false,
+        earlier: None,
     }
 }
 

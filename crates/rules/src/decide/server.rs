@@ -1,9 +1,12 @@
 //! This unit's server: its configuration, its starts, and where it listens.
 
 pub(crate) mod addresses;
+pub(crate) mod blame;
 pub(crate) mod defragmentation;
+pub(crate) mod fallback;
 pub(crate) mod metrics;
 pub mod ports;
 pub(crate) mod service;
 pub(crate) mod starting;
 pub(crate) mod tuning;
+pub(crate) mod warnings;

@@ -2,6 +2,7 @@
 
 use super::table::reasons;
 use crate::etcd::Version;
+use crate::juju::UnitName;
 
 reasons! {
     /// Why an option has no effect yet.
@@ -17,6 +18,16 @@ reasons! {
             as before. With `cannot listen on …; set another port, …`, another program uses the port",
         remedy: "free disk space, set another port, stop that program, or fix whatever else the status \
             names; every hook retries";
+    Rejected {
+        what: String = "etcd_settings (auth-token)", why: String = "discovery failed: auth: invalid auth options",
+        unit: UnitName = "etcd/0"
+    }
+        Blocked: "{what}: etcd did not start with this change on {unit}, so the earlier configuration stays: \
+            {why}; correct the option, or fix the cause and run juju run {unit} retry-change",
+        meaning: "etcd kept exiting on its new configuration, with the message in the status. That member serves \
+            with its earlier one again, and no member takes up further changes of the configuration. If several \
+            options have changed and etcd names none of them, all are listed",
+        remedy: "[correct the option, or try again](../how-to/change-options.md#if-etcd-rejects-a-change)";
     AwaitsRestart { refusal: String }
         Waiting: "Waiting to restart etcd: {refusal}",
         meaning: "with `etcd/1 holds the lock etcd-charm/restart`, that unit is restarting, upgrading, \

@@ -103,6 +103,11 @@ reasons! {
         Blocked: "bin-source: {why}: {previous}, or set a later one",
         meaning: "the release was tried and did not become healthy",
         remedy: "[follow the status](../how-to/use-an-upstream-release.md)";
+    ReleaseFailedElsewhere { why: String, unit: UnitName = "etcd/0" }
+        Blocked: "bin-source: not tried here, since it failed on {unit}: {why}; set another release, or fix the \
+            cause and run juju run {unit} retry-change",
+        meaning: "the first unit that rolls a release back ends its roll-out; this member runs as before",
+        remedy: "[follow the status](../how-to/upgrade-etcd.md#what-happens)";
     Refused { named: String = "channel 3.6/stable", why: Obstacle }
         Blocked: "{named}: {why}",
         meaning: "etcd keeps running; the following sections say why it is not upgraded",

@@ -11,6 +11,7 @@ use super::Changes;
 use crate::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
 use crate::juju::{Databag, UnitName};
 use crate::relations::recovery_mark::RecoveryMark;
+use crate::relations::refusal::{Refusal, Subject};
 use crate::relations::rollout::{AttachedRollout, Rollout};
 
 /// What one unit publishes in its own databag. Everything is missing until the unit is a member.
@@ -55,6 +56,10 @@ pub struct UnitRecord {
     pub inherited: BTreeSet<String>,
     /// `availability-zone`: that of its machine.
     pub zone: Option<String>,
+    /// `refused-configuration`: the change of the configuration that its etcd has rejected.
+    pub refused_config: Option<Refusal>,
+    /// `refused-release`: the release that it has rolled back.
+    pub refused_release: Option<Refusal>,
 }
 
 /// The key for the recovery of the quorum, in a unit's and in the application's databag.
@@ -86,6 +91,8 @@ impl UnitRecord {
         UnitRecord {
             address: text("db-ingress-address"),
             zone: text("availability-zone"),
+            refused_config: Refusal::read(bag, Subject::Configuration),
+            refused_release: Refusal::read(bag, Subject::Release),
             peer_url: text("peer-url"),
             client_url: text("client-url"),
             member: text("member-id").and_then(|id| id.parse().ok()),
@@ -125,6 +132,8 @@ impl UnitRecord {
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
             ("availability-zone".to_owned(), self.zone.clone()),
+            (Subject::Configuration.key(), self.refused_config.as_ref().and_then(Refusal::write)),
+            (Subject::Release.key(), self.refused_release.as_ref().and_then(Refusal::write)),
             ("peer-url".to_owned(), self.peer_url.clone()),
             ("client-url".to_owned(), self.client_url.clone()),
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
@@ -246,6 +255,8 @@ mod tests {
             quota: Some(8 << 30),
             serves_v2: true,
             zone: Some("zone-a".into()),
+            refused_config: Some(Refusal::new("debug", "it ended")),
+            refused_release: Some(Refusal::new("3.5.33", "it \"ended\"")),
             prepared_for: "3.6".parse().ok(),
             mark: "1 etcd/0".parse().ok(),
             log: "3 4711".parse().ok(),
@@ -261,7 +272,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 18);
+        assert_eq!(written.len(), 20);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -37,6 +37,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::Upgrade,
         StateFile::UpgradeRefused,
         StateFile::Dispensable,
+        StateFile::ConfigChange,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
 }
@@ -68,6 +69,11 @@ pub enum StateFile {
     UsedVolumes,
     /// The running server has not read its configuration yet: where it still answers.
     RestartDue,
+    /// A change of etcd's configuration that the server has not accepted yet, and the file that last worked.
+    #[strum(serialize = "config-change.json")]
+    ConfigChange,
+    /// The ports for metrics that other programs had when etcd was set up here, one per line.
+    TakenPorts,
     /// A run of this unit has taken the restart lock and not released it yet.
     RestartLock,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
@@ -166,8 +172,14 @@ mod tests {
     #[test]
     fn a_machines_next_unit_inherits_only_what_concerns_the_machine() {
         let home = tempfile::tempdir().unwrap();
-        let of_unit =
-            ["recovery.json", "restore.json", "upgrade.json", "upgrade-refused", "dispensable.json"];
+        let of_unit = [
+            "recovery.json",
+            "restore.json",
+            "upgrade.json",
+            "upgrade-refused",
+            "dispensable.json",
+            "config-change.json",
+        ];
         let of_machine = ["healed.json", "owner", "snapd-options"];
         for name in of_unit.iter().chain(&of_machine) {
             std::fs::write(home.path().join(name), "text").unwrap();

@@ -10,6 +10,7 @@ use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
+use crate::state::config_change::ConfigChange;
 use crate::state::healed::Healed;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
@@ -17,7 +18,7 @@ use crate::state::snapd_options::SnapdRecord;
 use crate::state::store_check::StoreCheck;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::tls::Certificate;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// This machine, by topic.
 #[derive(Debug, Clone)]
@@ -75,6 +76,10 @@ pub struct Server {
     pub config: Option<ConfigFile>,
     /// Set while a restart is due.
     pub restart_due: Option<RestartDue>,
+    /// A change of that file that the server has not accepted yet.
+    pub change: Option<ConfigChange>,
+    /// The usual ports for metrics that other programs had when etcd was set up here.
+    pub taken_ports: BTreeSet<u16>,
     /// What a failing server has found damaged in its data.
     pub damage: Option<&'static str>,
     /// A server that keeps exiting says that its cluster has removed it.

@@ -32,6 +32,8 @@ pub struct Lifetime {
     pub restarts: u32,
     /// How long it has been up, in seconds; 0 if it is not.
     pub up_s: u64,
+    /// When it was started, in microseconds since the boot; 0 if it is not up. It tells one server from the next.
+    pub started_us: u64,
     /// How long it may take to read its database, in seconds.
     pub reading_s: u64,
     /// Its last log message; only read if it exits repeatedly or has been silent for a while.

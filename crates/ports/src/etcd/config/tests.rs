@@ -38,6 +38,7 @@ fn settings() -> Settings {
         peer_tls: tls("peer"),
         revoked: None,
         force_new_cluster: false,
+        earlier: None,
     }
 }
 

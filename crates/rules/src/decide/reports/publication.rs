@@ -15,8 +15,8 @@ use crate::decide::certificates::{ca_rotation, created_pairs, related_authority}
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
 use crate::decide::members::leaving;
-use crate::decide::server::{ports, service};
-use crate::decide::versions::{upgrade_window, v2_cleanup};
+use crate::decide::server::{fallback, ports, service};
+use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use crate::juju::{RelationId, UnitName};
 use crate::relations::authority::REQUEST;
@@ -201,6 +201,8 @@ fn own_record(w: &World) -> UnitRecord {
             sees_quorum: false,
             is_data_lost: loss::is_own(w) || is_set_back(w),
             inherited: w.inherited_relations(),
+            refused_config: fallback::own_refusal(w).cloned(),
+            refused_release: release::own_refusal(w),
             ..record
         };
     };
@@ -222,6 +224,8 @@ fn own_record(w: &World) -> UnitRecord {
         removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
         zone: w.zone.clone(),
+        refused_config: fallback::own_refusal(w).cloned(),
+        refused_release: release::own_refusal(w),
         inherited: w.inherited_relations(),
     }
 }

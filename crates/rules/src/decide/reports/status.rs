@@ -7,7 +7,7 @@ use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{addresses, defragmentation, service, tuning};
+use crate::decide::server::{addresses, defragmentation, fallback, service, tuning};
 use crate::decide::versions::{attached_snap, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use crate::decide::{Next, Waiting, access, backups, certificates};
@@ -177,7 +177,8 @@ fn healthy(w: &World) -> Reason {
 /// What the operator has set but a running member cannot follow.
 pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
     let options = w.options.as_ref().ok()?;
-    release::release_blocker(w, options)
+    fallback::why_config_stays(w)
+        .or_else(|| release::release_blocker(w, options))
         .or_else(|| service::why_too_old_for_tls(w, options))
         .or_else(|| service::why_not_v2(w, options))
         .or_else(|| service::why_ciphers_stay(w, options))

@@ -7,6 +7,7 @@ pub(crate) mod actions;
 mod data;
 mod members;
 mod owner;
+mod rollbacks;
 mod verdict;
 mod words;
 
@@ -74,12 +75,24 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::InstallAttached(wanted) => data::check_version(w, wanted.version.minor_version()),
         Step::SwitchRelease(release) => match release.version.parse::<Version>() {
             Ok(version) if w.host.disk.data == Data::Present => {
+                rollbacks::check_release(w, release)?;
                 data::check_version(w, version.minor_version())
             }
             _ => data::check_restart(w),
         },
         Step::RemoveSnap => data::check_snap_removal(w),
-        Step::WriteConfig { settings, .. } => data::check_config(w, settings),
+        Step::WriteConfig { settings, version, .. } => {
+            data::check_config(w, settings)?;
+            rollbacks::check_file(w, settings, version)
+        }
+        Step::RollBackConfig { settings, version } => {
+            data::check_config(w, settings)?;
+            data::check_restart(w)?;
+            rollbacks::check_exits(w)?;
+            rollbacks::check_file(w, settings, version)
+        }
+        Step::JudgeChange(change) => rollbacks::check_judgement(w, change),
+        Step::EndChange { cancels_restart } => rollbacks::check_end(w, *cancels_restart),
         Step::MoveData { from, to, settings, .. } => data::check_move(w, (from, to), settings),
         Step::MoveDataAside { why, place } => data::check_set_aside(w, *why, place),
         Step::ReplaceDamaged { member, place, .. } => {
@@ -160,6 +173,8 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::RemoveMonitor
         | Step::WriteRevoked(_)
         | Step::CutLog { .. }
+        | Step::WarnOfConfig
+        | Step::WarnOfRelease
         | Step::ForgetRefusedUpgrade => Ok(()),
     }
 }

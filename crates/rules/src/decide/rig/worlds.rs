@@ -122,6 +122,8 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
             drop_in: None,
             config: None,
             restart_due: None,
+            change: None,
+            taken_ports: Default::default(),
             damage: None,
             is_removed: false,
         },
@@ -332,6 +334,11 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
             host.software.snapd_says = SnapdSays::nothing("it was changed since");
         }
         Step::WriteRevoked(serials) => host.tls.port_trust.revoked = Some(serials.clone()),
+        Step::JudgeChange(change) => host.server.change = Some((**change).clone()),
+        Step::EndChange { cancels_restart } => {
+            host.server.change = None;
+            host.server.restart_due.take_if(|_| *cancels_restart);
+        }
         Step::ForgetDraft => host.tls.draft = None,
         Step::ForgetRefusedUpgrade => host.software.upgrade_refused = None,
         _ => return false,

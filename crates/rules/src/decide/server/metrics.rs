@@ -3,11 +3,8 @@
 
 use super::ports::{self, Ports};
 use crate::etcd::{host_of, port_of};
-use crate::options::{INSECURE_PORT, Options, etcd_settings};
+use crate::options::{INSECURE_PORT, METRICS_PORT, Options, etcd_settings};
 use crate::world::World;
-
-/// The port that etcd's documentation uses for metrics.
-const USUAL_PORT: u16 = 2381;
 
 /// The operator's listeners, and one for this machine if none of them serves it.
 pub(super) fn listeners(w: &World, options: &Options) -> Option<Vec<String>> {
@@ -36,7 +33,7 @@ pub(crate) fn later_ports(w: &World, options: &Options) -> Option<impl Iterator<
 }
 
 fn local_port(w: &World, options: &Options) -> Option<u16> {
-    local_port_in(&chosen(options)).or_else(|| free_ports(w, options, USUAL_PORT)?.next())
+    local_port_in(&chosen(options)).or_else(|| free_ports(w, options, METRICS_PORT)?.next())
 }
 
 fn chosen(options: &Options) -> Vec<String> {
@@ -46,6 +43,7 @@ fn chosen(options: &Options) -> Vec<String> {
 fn free_ports(w: &World, options: &Options, first: u16) -> Option<impl Iterator<Item = u16> + use<>> {
     let Ports { client, peer } = ports::ports(w, options)?;
     let mut taken = [client, peer, vec![options.port, options.management_port, INSECURE_PORT]].concat();
+    taken.extend(&w.host.server.taken_ports);
     taken.extend(chosen(options).iter().filter_map(|url| port_of(url)));
     Some((first..=u16::MAX).filter(move |port| !taken.contains(port)))
 }
@@ -77,6 +75,13 @@ mod tests {
     }
 
     #[test]
+    fn the_metrics_port_avoids_what_other_programs_had_first() {
+        let mut w = settled(0, &three());
+        w.host.server.taken_ports = [2381, 2382].into();
+        assert_eq!(local_port(&w, w.options.as_ref().unwrap()), Some(2383));
+    }
+
+    #[test]
     fn this_machine_can_read_the_metrics_wherever_the_operator_puts_them() {
         let cases = [
             ("http://0.0.0.0:2381", "", 2381, 2382),
@@ -87,7 +92,7 @@ mod tests {
         for (urls, added, port, later) in cases {
             let mut w = settled(0, &three());
             w.options.as_mut().unwrap().etcd_settings.insert(METRICS_URLS, urls.into());
-            assert_eq!(url(&w), Some(local_url(USUAL_PORT)), "the server has not followed yet");
+            assert_eq!(url(&w), Some(local_url(METRICS_PORT)), "the server has not followed yet");
             converge_files(&mut w);
             assert_eq!(
                 w.host.valid_config().unwrap().listen_metrics_urls.join(","),

@@ -117,6 +117,10 @@ pub(crate) fn next(w: &World, options: &Options) -> Option<Next> {
             false => OptionReason::PortUsedByClients { port }.into(),
         }));
     }
+    // etcd may have rejected the file with the new port.
+    if !ports_of(&w.host.valid_config()?.listen_peer_urls).contains(&port) {
+        return None;
+    }
     let Some(why) = w.attempts.failed(StepKind::MovePeerUrl) else {
         return Some(Next::Do(Step::MovePeerUrl { member, peer_url: wanted }));
     };

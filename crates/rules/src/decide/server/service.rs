@@ -7,7 +7,7 @@
 //! restart.
 
 use super::ports::{self, Ports, peer_url};
-use super::{addresses, metrics, starting, tuning};
+use super::{addresses, fallback, metrics, starting, tuning};
 use crate::decide::versions::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
@@ -70,7 +70,10 @@ fn write_or_start(w: &World, state: ClusterState, members: Members) -> Next {
         return Next::done(MembershipReason::NoAddress);
     };
     if w.host.config_text() == Some(&settings.render(&version)) {
-        return starting::start(w);
+        return fallback::reject(w).unwrap_or_else(|| starting::start(w));
+    }
+    if let Some(next) = fallback::roll_back(w, &settings, &version) {
+        return next;
     }
     Next::Do(Step::WriteConfig { settings: Box::new(settings), version, restart: false })
 }
@@ -118,6 +121,14 @@ pub(crate) fn own_file(w: &World) -> Option<String> {
     own_settings(w).map(|(settings, version)| settings.render(&version))
 }
 
+/// Whether this member's file has what the options ask for.
+pub(super) fn follows_options(w: &World) -> bool {
+    let (Some((settings, version)), Some(file)) = (own_settings(w), w.host.config_text()) else {
+        return false;
+    };
+    crate::etcd::same_at_run_time(file, &settings.wanted_file(&version))
+}
+
 /// This member's settings, but with all of its data in `data_dir`.
 pub(crate) fn settings_in(w: &World, data_dir: &'static str) -> Option<(Settings, Version)> {
     let (settings, version) = own_settings(w)?;
@@ -142,7 +153,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         listen_client_urls.push(format!("http://127.0.0.1:{INSECURE_PORT}"));
     }
     let (client_tls, peer_tls) = tls(w, &version);
-    Some(Settings {
+    let wanted = Settings {
         name: w.member_name(),
         data_dir: w.host.disk.place.data.clone(),
         wal_dir: w.host.disk.place.log.clone(),
@@ -174,7 +185,9 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         peer_tls,
         revoked: w.host.tls.port_trust.files_are_used().then(|| REVOKED.to_owned()),
         force_new_cluster: false,
-    })
+        earlier: None,
+    };
+    Some(Settings { earlier: fallback::earlier_file(w, &wanted), ..wanted })
 }
 
 /// The files for the client port and for the peer port.

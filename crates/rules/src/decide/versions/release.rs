@@ -1,6 +1,7 @@
 //! Upstream releases that run instead of the snap: downloaded while the old one runs, then switched to, one
 //! unit and one minor version at a time. A release replaces the snap in the same way, and the snap is removed
-//! once the release serves. There is no way back to the snap.
+//! once the release serves. There is no way back to the snap. Once a unit has rolled a release back, no member
+//! that serves switches to it.
 
 use std::path::Path;
 
@@ -12,7 +13,10 @@ use crate::etcd::{UNSUPPORTED_ARCH, architecture, port_of};
 use crate::options::{Options, WantedRelease};
 use crate::paths::{self, RELEASE};
 use crate::reason::{Reason, VersionReason};
+use crate::relations::refusal::Refusal;
+use crate::state::installation::Installation;
 use crate::step::{Step, StepKind};
+use crate::world::changes::{Refused, release_refused_elsewhere};
 use crate::world::{Data, Place, Service, World, versions};
 
 /// The charm owns the service of releases, and therefore its unit file. Writing it also fits its sandbox to
@@ -74,7 +78,19 @@ pub(crate) fn replace_failed_release(w: &World) -> Option<Next> {
 /// A running voter follows the options.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_voter()?;
-    follow(w).or_else(|| remove_snap(w))
+    follow(w).filter(|_| refused_elsewhere(w).is_none()).or_else(|| remove_snap(w))
+}
+
+/// The operator's release, if this unit has rolled it back.
+pub fn own_refusal(w: &World) -> Option<Refusal> {
+    let why = refused_release(w)?;
+    Some(Refusal::new(&w.host.software.upgrade_refused.as_ref()?.target.to_string(), why))
+}
+
+/// The same on another unit.
+fn refused_elsewhere(w: &World) -> Option<Refused<'_>> {
+    let wanted = ready_release(w, other_release(w)?)?;
+    release_refused_elsewhere(w, &Installation::Release(wanted.clone()).to_string())
 }
 
 /// Removes the snap once the release that has replaced it serves. This restarts etcd, so a new configuration
@@ -150,6 +166,11 @@ fn failure(w: &World) -> Option<Reason> {
         };
         return Some(VersionReason::ReleaseRolledBack { why: why.to_owned(), previous }.into());
     }
+    if let Some(Refused { by, refusal }) = refused_elsewhere(w).filter(|_| w.own_voter().is_some()) {
+        return Some(
+            VersionReason::ReleaseFailedElsewhere { why: refusal.why.clone(), unit: by.clone() }.into(),
+        );
+    }
     let steps = [StepKind::PrepareRelease, StepKind::WriteReleaseUnit, StepKind::SwitchRelease];
     wording::given_up(w, "bin-source", &steps)
 }
@@ -180,6 +201,8 @@ mod tests {
         if let Some(Next::Do(Step::WriteReleaseUnit(text))) = unit_file(&w) {
             w.host.software.releases.unit = Some(text);
         }
+        // Another test covers the warning, which would come before everything else.
+        w.attempts.done.insert(StepKind::WarnOfRelease);
         let options = json!({"bin-source": "/srv/etcd.tar.gz", "source-sum": sum});
         w.options = Options::parse(options.as_object().unwrap());
         w
@@ -364,6 +387,29 @@ mod tests {
         w.juju.options = wants(SUM, &[]).juju.options;
         w.host.software.releases.current = Some(Release::new("3.4.23", SUM));
         assert!(forgets(&w), "another one is wanted");
+    }
+
+    #[test]
+    fn the_first_failure_ends_the_roll_out() {
+        let new = Release::new("3.5.16", OTHER);
+        let mut first = wants(OTHER, std::slice::from_ref(&new));
+        first.host.software.upgrade_refused = Some(RefusedUpgrade::parse(&format!("{new}\nit ended\n")));
+        first.attempts.done.clear();
+        assert_eq!(next(&first), Next::Do(Step::WarnOfRelease));
+
+        let told = |wanted: &Release| {
+            let mut w = wants(OTHER, std::slice::from_ref(wanted));
+            w.peers.units.get_mut(&"etcd/2".parse().unwrap()).unwrap().record.refused_release =
+                own_refusal(&first);
+            converge_files(&mut w);
+            next(&w)
+        };
+        let status = done(told(&new)).to_string();
+        assert!(
+            status.starts_with("blocked bin-source: not tried here, since it failed on etcd/2: it ended; ")
+        );
+        let later = Release::new("3.5.33", OTHER);
+        assert_eq!(told(&later), Next::Do(Step::SwitchRelease(later)));
     }
 
     #[test]

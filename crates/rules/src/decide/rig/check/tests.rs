@@ -323,3 +323,31 @@ fn an_operator_is_told_what_to_do_in_one_line() {
         assert!(refusal(&w, &next).contains("without saying what to do"));
     }
 }
+
+#[test]
+fn a_rejection_needs_an_exit_and_undoes_nothing_else() {
+    use crate::etcd::EarlierFile;
+    use crate::relations::port_trust::Anchor;
+    use crate::relations::refusal::Refusal;
+    use crate::state::config_change::Outcome;
+
+    let mut w = settled(0, &three());
+    let text = w.host.config_text().unwrap().to_owned();
+    let change = crate::world::changes::begun_by(&w, "name: other").unwrap();
+    w.host.server.change = Some(change.clone());
+    let rejected =
+        change.with(Outcome::Rejected { inputs: String::new(), refusal: Refusal::new("debug", "no") });
+    assert!(refused(&w, Step::JudgeChange(Box::new(rejected.clone()))).contains("has rejected nothing"));
+    w.host.server.change = Some(rejected);
+    assert!(refused(&w, Step::EndChange { cancels_restart: true }).contains("still needed"));
+    assert!(refusal(&w, &file(&w, |settings| settings.earlier = None)).contains("has rejected this"));
+
+    let with = |w: &World, text: String| {
+        refusal(w, &file(w, |settings| settings.earlier = Some(EarlierFile { text, outdated: vec![] })))
+    };
+    assert_eq!(with(&w, text.clone()), "");
+    assert!(with(&w, text.replace("0.0.0.0:2380", "0.0.0.0:3380")).contains("does not listen where"));
+    w.host.tls.port_trust.record.trust = Anchor::SERVER_CA.into();
+    w.host.tls.port_trust.record.revoked.insert("7".into());
+    assert!(with(&w, text).contains("undoes a revocation"));
+}

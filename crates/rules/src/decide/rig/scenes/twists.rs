@@ -17,6 +17,8 @@ use crate::relations::Endpoint;
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::{Pair, Request};
 use crate::relations::csr::CsrReplies;
+use crate::relations::refusal::Refusal;
+use crate::state::config_change::{ConfigChange, Outcome};
 use crate::state::healed::Healed;
 use crate::state::snapd_options::HTTP;
 use crate::state::store_check::StoreCheck;
@@ -55,7 +57,12 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 34] = [
+pub(super) const TOLD: [Twist; 35] = [
+    twist("the other units have rejected a configuration", |w| {
+        for peer in w.juju.peers.units.values_mut() {
+            peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
+        }
+    }),
     twist("backups go to a directory, and their key is in a secret", |w| {
         if let Ok(options) = &mut w.juju.options {
             options.backups.directory = Some("/srv/backups".into());
@@ -172,7 +179,13 @@ pub(super) const TOLD: [Twist; 34] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 41] = [
+pub(super) const FOUND: [Twist; 44] = [
+    twist("another program had the port for metrics", |w| w.host.server.taken_ports = [2381].into()),
+    twist("a configuration is being tried", |w| change_config(w, Outcome::Open)),
+    twist("a configuration was rejected", |w| {
+        let inputs = crate::decide::server::blame::inputs(w).unwrap_or_default();
+        change_config(w, Outcome::Rejected { inputs, refusal: Refusal::new("debug", "it ended") });
+    }),
     twist("the snap is not mounted", |w| not_usable(w, Unready::NotMounted("230".into()))),
     twist("the snap is disabled", |w| not_usable(w, Unready::NotInUse)),
     twist("nothing to install from", |w| w.host.software.source = None),
@@ -344,6 +357,13 @@ fn not_usable(w: &mut World, why: Unready) {
         w.host.software.snap = Reading::Unknown("no revision can be used".into());
         w.host.software.unready = Some(why);
     }
+}
+
+/// The file that last worked had another heartbeat, and another port for members.
+fn change_config(w: &mut World, outcome: Outcome) {
+    let Some(file) = w.host.whole_config().and(w.host.config_text()) else { return };
+    let earlier = file.replace("heartbeat-interval: ", "heartbeat-interval: 1").replace(":2380", ":3380");
+    w.host.server.change = Some(ConfigChange { earlier, started_us: 0, is_only_cause: true, outcome });
 }
 
 /// Its configuration names this place.

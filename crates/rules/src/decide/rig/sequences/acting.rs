@@ -6,10 +6,12 @@ use super::raft::{Entry, Machine};
 use super::rejection::REJECTED;
 use crate::decide::rig::worlds::written;
 use crate::etcd::{MemberId, read_config};
+use crate::state::config_change::ConfigChange;
 use crate::state::installation::Installation;
 use crate::state::restore::{Journal, Phase};
 use crate::state::upgrade::PendingUpgrade;
 use crate::step::{Removal, Step};
+use crate::world::changes::{begun_by, tries_config};
 use crate::world::orphans::may_retire;
 use crate::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, why_not_restart,
@@ -31,11 +33,31 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::WriteConfig { settings, version, restart } => {
             model.watch_write(number, w);
             let unit = model.units.get_mut(&number).ok_or_else(gone)?;
+            let text = settings.render(version);
+            if let Some(change) = begun_by(w, &text) {
+                unit.host.server.change = Some(change);
+            }
             if *restart {
                 unit.host.server.restart_due = Some(RestartDue::default());
             }
-            unit.host.server.config = Some(ConfigFile::new(settings.render(version)));
+            unit.host.server.config = Some(ConfigFile::new(text));
             Ok(())
+        }
+        Step::RollBackConfig { settings, version } => {
+            model.set_config(number, |_| Some(settings.render(version)));
+            start(model, number).inspect_err(|_| {
+                let postponed = w.host.server.change.as_ref().map(ConfigChange::postponed);
+                model.units.entry(number).and_modify(|unit| unit.host.server.change = postponed);
+            })
+        }
+        Step::WarnOfConfig => {
+            cluster(model, number, w)?;
+            model.warner.get_or_insert(number);
+            Ok(())
+        }
+        Step::EndChange { .. } => {
+            model.warner.take_if(|warner| *warner == number);
+            on_machine(model, number, step, w)
         }
         Step::StartService => start(model, number),
         Step::StopService => {
@@ -45,9 +67,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::RestartService => {
             check_others(w, RestartKind::Plain)?;
             assert_eq!(model.servers.down_beside(number), 0, "two members restart at once");
+            check_turn(model, number, w)?;
             model.watch_restart(number);
             model.servers.stop(number);
-            start(model, number)
+            start(model, number).inspect_err(|_| model.left_lock = Some(number))
         }
         Step::MoveDataAside { .. } => {
             let server = model.servers.all.entry(number).or_default();
@@ -201,6 +224,18 @@ fn check_others(w: &World, errand: RestartKind) -> Outcome {
         Dependents::Unknown(why) => Err(StepError::Retry(why)),
         Dependents::Others => why_not_restart(w).map_or(Ok(()), |why| Err(StepError::Retry(why))),
     }
+}
+
+/// A unit whose restart has failed keeps the lock until it has no more steps, and then its warning holds.
+fn check_turn(model: &Model, number: Machine, w: &World) -> Outcome {
+    let is_another = |holder: &Machine| *holder != number && model.units.contains_key(holder);
+    if model.left_lock.as_ref().is_some_and(is_another) {
+        return Err(StepError::Retry("another unit holds the lock".into()));
+    }
+    if tries_config(w) && model.warner.as_ref().is_some_and(is_another) {
+        return Err(StepError::Failed("another unit has rolled this configuration back".into()));
+    }
+    Ok(())
 }
 
 /// etcd promotes a learner once it has caught up; here that is as soon as it runs.

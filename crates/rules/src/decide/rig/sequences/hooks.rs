@@ -69,7 +69,11 @@ impl Model {
         if let Some(members) = w.members() {
             run.attempts.listen(members);
         }
-        let pace = match next(&w) {
+        let decided = next(&w);
+        if !matches!(decided, Next::Do(_)) && w.members().is_some() {
+            self.left_lock.take_if(|holder| *holder == number);
+        }
+        let pace = match decided {
             Next::Done(status) => self.end(&w, &run, status),
             Next::Wait(waiting)
                 if run.has_waited(self.now_s, &waiting.to_string(), waiting.patience_ms() / 1000) =>

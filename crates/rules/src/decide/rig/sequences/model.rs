@@ -87,6 +87,10 @@ pub(super) struct Model {
     pub images: BTreeMap<Machine, Image>,
     /// The histories that began because the only voter of a copy was set back to it.
     pub branches: BTreeSet<Line>,
+    /// The unit that still has the restart lock after a failed restart.
+    pub left_lock: Option<Machine>,
+    /// The unit whose warning of a rejected configuration is in etcd.
+    pub warner: Option<Machine>,
     pub trials: Trials,
     added: Machine,
 }
@@ -107,6 +111,8 @@ impl Model {
             word: None,
             images: BTreeMap::new(),
             branches: BTreeSet::new(),
+            left_lock: None,
+            warner: None,
             trials: Trials::default(),
             added: 0,
         }
@@ -219,6 +225,9 @@ impl Model {
         let Some(unit) = self.units.get_mut(&number) else { return false };
         if let Reading::Known(Some(snap)) = &unit.host.software.snap {
             unit.version.clone_from(&snap.version);
+        }
+        if self.servers.all.get(&number).is_none_or(|server| !server.runs && !server.is_starting) {
+            unit.host.server.lifetime.started_us += 1;
         }
         let config = unit.host.config_text().unwrap_or_default();
         let server = self.servers.all.entry(number).or_default();

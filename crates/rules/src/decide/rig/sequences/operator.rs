@@ -7,6 +7,7 @@ use super::observing::world;
 use super::raft::{Entry, Line, Machine};
 use crate::juju::UnitName;
 use crate::relations::cluster::{ClusterRecord, ROLLOUT, UnitRecord};
+use crate::state::config_change::Outcome;
 use crate::world::{ConfigFile, World};
 
 impl Model {
@@ -152,6 +153,15 @@ impl Model {
         if let Some(number) = outdated.filter(is_held_up).map(|unit| unit.number).next() {
             self.forget(number);
             return true;
+        }
+        // A disk that is full just for one start looks like a rejection.
+        for unit in self.units.values_mut() {
+            let retry = format!("juju run {} retry-change", name(unit.number));
+            if let Some(change) = &mut unit.host.server.change
+                && told.iter().any(|(_, words)| words.contains(&retry))
+            {
+                *change = change.with(Outcome::Open);
+            }
         }
         if told.iter().any(|(_, words)| words.contains("grant-role")) {
             self.lock_out(false);

@@ -1,0 +1,143 @@
+//! The last working configuration returns if etcd keeps exiting on a new one. Invariants:
+//!
+//! - Only a server that exits has rejected anything. One that is slow, or lacks its quorum, keeps its file.
+//! - While one unit's refusal stands, every member keeps the file that it has served with.
+//! - That file never brings back an address, a member's identity or a trust that has ended.
+//!
+//! ```text
+//! the earlier file serves
+//!       │ config-change.json written, then the new file; restart
+//!       ▼
+//!     Open ──── the server answers ────► the new file serves
+//!       │ it keeps exiting                    ▲
+//!       ▼                                     │ other inputs, or the action retry-change: Open again
+//!   Rejected ── the earlier file serves; blocked
+//!       │ it exits on that too
+//!       ▼
+//!   Postponed ─ once it answers, the change begins again
+//! ```
+
+use super::{blame, service};
+use crate::decide::Next;
+use crate::etcd::{EarlierFile, Settings, Topic, Version, host_of, port_of, read_config, same_at_run_time};
+use crate::paths::port_trust::MEMBER;
+use crate::reason::{OptionReason, Reason};
+use crate::relations::port_trust::{Anchor, generation};
+use crate::relations::refusal::Refusal;
+use crate::state::config_change::{ConfigChange, Outcome};
+use crate::step::{Step, StepKind};
+use crate::world::changes::{Refused, config_refused_elsewhere, usable_file};
+use crate::world::{Data, Service, World};
+
+/// Ends a change that is over, and reopens one whose inputs have changed.
+pub(crate) fn next(w: &World) -> Option<Next> {
+    let change = w.host.server.change.as_ref()?;
+    let step = match &change.outcome {
+        Outcome::Open => end(w, change)?,
+        Outcome::Postponed { .. } if w.own_status().is_some() => Step::EndChange { cancels_restart: false },
+        Outcome::Rejected { inputs, .. } | Outcome::Postponed { inputs } => {
+            blame::inputs(w).filter(|now| now != inputs)?;
+            Step::JudgeChange(Box::new(change.with(Outcome::Open)))
+        }
+    };
+    Next::unless_failed(w, step)
+}
+
+/// A server that was started since has read the new file. The earlier server needs none if the change was taken back.
+fn end(w: &World, change: &ConfigChange) -> Option<Step> {
+    w.own_status()?;
+    if w.host.server.lifetime.started_us != change.started_us {
+        return Some(Step::EndChange { cancels_restart: false });
+    }
+    let is_taken_back = same_at_run_time(w.host.config_text()?, &change.earlier);
+    is_taken_back.then_some(Step::EndChange { cancels_restart: change.is_only_cause })
+}
+
+/// Gives up the change if the server keeps exiting on the file that the options ask for, and nothing else explains it.
+pub(super) fn reject(w: &World) -> Option<Next> {
+    let server = &w.host.server;
+    let change = server.change.as_ref().filter(|change| change.outcome == Outcome::Open)?;
+    let Service::Failing(words) = &server.service else { return None };
+    let new = usable_file(w).filter(|new| !same_at_run_time(new, &change.earlier))?;
+    let has_other_cause = server.damage.is_some()
+        || server.is_removed
+        || server.lifetime.is_sandbox_refused
+        || w.host.half_done().is_some();
+    // systemd's count of exits is still that of the file before.
+    let is_untried = w.attempts.done(StepKind::WriteConfig)
+        && !w.attempts.done(StepKind::StartService)
+        && w.attempts.failed(StepKind::RestartService).is_none();
+    if has_other_cause || is_untried || config_refused_elsewhere(w).is_some() {
+        return None;
+    }
+    let what = blame::suspects(w.options.as_ref().ok()?, &change.earlier, new, words);
+    let outcome = Outcome::Rejected { inputs: blame::inputs(w)?, refusal: Refusal::new(&what, words) };
+    Next::unless_failed(w, Step::JudgeChange(Box::new(change.with(outcome))))
+}
+
+/// For a server that does not have the file of these settings: puts it back at once if the server exits on another.
+pub(super) fn roll_back(w: &World, settings: &Settings, version: &Version) -> Option<Next> {
+    own_refusal(w)
+        .filter(|_| settings.earlier.is_some() && matches!(w.host.server.service, Service::Failing(_)))?;
+    Next::unless_failed(
+        w,
+        Step::RollBackConfig { settings: Box::new(settings.clone()), version: version.clone() },
+    )
+}
+
+/// The file that this member keeps instead of the `wanted` settings, if it has to.
+pub(super) fn earlier_file(w: &World, wanted: &Settings) -> Option<EarlierFile> {
+    let change = w.host.server.change.as_ref();
+    let is_given_up = change.is_some_and(|change| change.outcome != Outcome::Open);
+    if w.host.disk.data != Data::Present || (!is_given_up && config_refused_elsewhere(w).is_none()) {
+        return None;
+    }
+    let text = change.map(|change| change.earlier.as_str()).or_else(|| usable_file(w))?;
+    let file = read_config(text).ok()?;
+    let peer_port = port_of(wanted.initial_advertise_peer_urls.first()?);
+    let has_peer_port = file.listen_peer_urls.iter().any(|url| port_of(url) == peer_port);
+    let is_here = |url: &String| {
+        let host = host_of(url);
+        ["0.0.0.0", "::", "127.0.0.1", "localhost"].contains(&host)
+            || w.addresses.all.contains(host)
+            || wanted.advertise_client_urls.iter().any(|own| host_of(own) == host)
+    };
+    let mut outdated = Vec::new();
+    if !file.listen_client_urls.iter().chain(&file.advertise_client_urls).all(is_here) {
+        outdated.push(Topic::ClientAddresses);
+    }
+    if !has_peer_port || !file.listen_peer_urls.iter().all(is_here) {
+        outdated.push(Topic::PeerAddresses);
+    }
+    if text.contains(MEMBER) || depends_on_port_trust(w) {
+        outdated.push(Topic::Trust);
+    }
+    Some(EarlierFile { text: text.to_owned(), outdated })
+}
+
+/// Whether a file that knows only the server CA would admit somebody who has lost access, or lock this unit out.
+fn depends_on_port_trust(w: &World) -> bool {
+    let port_trust = &w.host.tls.port_trust;
+    !port_trust.record.revoked.is_empty()
+        || !Anchor::SERVER_CA.iter().all(|port| port_trust.admits(port))
+        || port_trust.member.as_ref().is_some_and(|own| generation(own).is_some())
+}
+
+/// The change that this unit's etcd has rejected.
+pub(crate) fn own_refusal(w: &World) -> Option<&Refusal> {
+    w.host.server.change.as_ref()?.refusal()
+}
+
+/// The status of a member that does not follow the options because etcd has rejected them, here or on another unit.
+pub(crate) fn why_config_stays(w: &World) -> Option<Reason> {
+    let own = own_refusal(w).map(|refusal| Refused { by: &w.unit, refusal });
+    let Refused { by, refusal } =
+        own.or_else(|| config_refused_elsewhere(w).filter(|_| !service::follows_options(w)))?;
+    Some(
+        OptionReason::Rejected { what: refusal.what.clone(), why: refusal.why.clone(), unit: by.clone() }
+            .into(),
+    )
+}
+
+#[cfg(test)]
+mod tests;
