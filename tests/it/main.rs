@@ -53,6 +53,7 @@ mod pages;
 mod patches;
 mod quorum;
 mod reference;
+mod rejections;
 mod replacing;
 mod restoring;
 mod scaling;

@@ -135,11 +135,13 @@ fn a_release_runs_instead_of_the_snap() {
     model.assert_no_hook_failed();
 }
 
-/// Over HTTP, one minor version up, one member after the other, while a client writes.
+/// Over HTTP, one minor version up, one member after the other, while a client writes. Only one member tries a release
+/// that does not start.
 #[test]
 fn releases_are_switched_one_member_at_a_time() {
     let folder = folder();
     let made = [("3.4", "old"), ("3.5", "new")].map(|(track, note)| release(track, note, folder.path()));
+    let broken = broken_release(folder.path());
     let model = Model::with_quick_retries(OLD);
     model.deploy_easyrsa();
     model.wait_idle("easyrsa");
@@ -148,11 +150,18 @@ fn releases_are_switched_one_member_at_a_time() {
     let status = model.status();
     let address = status["applications"]["easyrsa"]["units"]["easyrsa/0"]["public-address"].as_str().unwrap();
     let [old, new] = made.map(|one| options(&format!("http://{address}:8000"), &one));
+    let broken = options(&format!("http://{address}:8000"), &broken);
     deploy(&model, 3, &old);
     model.settle(3);
     model.deploy_consumer("consumer");
     model.wait_all_idle();
     let writer = Writer::start(&model, "consumer/0");
+    let pids = || model.units("etcd").iter().map(|unit| pid(&model, unit)).collect::<Vec<_>>();
+    let before = pids();
+    set(&model, &broken);
+    model.wait_all_blocked("the new etcd did not become healthy and was rolled back");
+    let tried = pids().iter().zip(&before).filter(|(now, before)| now != before).count();
+    assert_eq!(tried, 1, "the first failure ends the roll-out");
     set(&model, &new);
     wait_until("the new release on all units", || {
         model.units("etcd").iter().all(|unit| running(&model, unit).contains("etcd Version: 3.5."))

@@ -1,0 +1,74 @@
+//! Changes that pass the charm's checks, and on which etcd does not start.
+
+use crate::sim::{Model, RESTART_MS, Writer, wait_until};
+use crate::taking_over::{take_over, with_earlier_charm};
+use crate::{OLD, PRESENT};
+
+/// etcd reads this key only when it starts.
+const TOKENS: &str = "etcd_settings=auth-token=jwt,priv-key=/var/snap/etcd/common/jwt.key,sign-method=HS256";
+
+fn pids(model: &Model) -> Vec<String> {
+    model.units("etcd").iter().map(|unit| model.server_pid(unit)).collect()
+}
+
+#[test]
+fn a_setting_that_etcd_rejects_restarts_one_member_and_leaves_all_serving() {
+    let model = Model::with_cluster(PRESENT, 3);
+    let writer = Writer::deploy(&model);
+    model.wait_all_idle();
+    let (units, before) = (model.units("etcd"), pids(&model));
+    let files = || units.iter().map(|unit| model.etcd_config(unit)).collect::<Vec<_>>();
+    let earlier = files();
+
+    model.configure(TOKENS);
+    model.wait_all_blocked("etcd_settings (auth-token): etcd did not start with this change on etcd/");
+    let after = pids(&model);
+    let restarted: Vec<usize> = (0..3).filter(|at| before[*at] != after[*at]).collect();
+    let [first] = restarted[..] else { panic!("restarted: {restarted:?}") };
+    let (first, other) = (&units[first], &units[(first + 1) % 3]);
+    let command = format!("juju run {first} retry-change");
+    for unit in &units {
+        let shown = model.shown(unit);
+        assert!(shown.contains("invalid auth options") && shown.contains(&command), "{shown}");
+        model.etcdctl(unit, "put still serving");
+    }
+    model.configure("nagios_context=other").check_all().wait_all_idle();
+    assert_eq!((pids(&model), files()), (after, earlier), "nobody tries it again");
+
+    assert!(model.failing_action(other, &["retry-change"]).contains(&command));
+    assert!(model.failing_action(first, &["retry-change"]).contains("rolled back again"));
+    for unit in &units {
+        model.shell(unit, "echo secret > /var/snap/etcd/common/jwt.key");
+    }
+    model.run_action(first, &["retry-change"]);
+    model.settle(3);
+    assert!(files().iter().all(|file| file.contains("auth-token: jwt")));
+    assert_eq!(model.etcdctl(first, "get --prefix etcd-charm/refused"), "");
+    writer.stop(RESTART_MS);
+    model.assert_no_hook_failed();
+}
+
+/// As the etcd of kubeadm does.
+fn take_the_metrics_port(model: &Model, unit: &str) {
+    model.shell(unit, "setsid python3 -m http.server 2381 -b 127.0.0.1 -d /srv >/dev/null 2>&1 </dev/null &");
+    wait_until("the other program", || !model.shell(unit, "ss -Hltn sport = :2381").is_empty());
+}
+
+#[test]
+fn a_taken_metrics_port_keeps_neither_a_refreshed_member_nor_a_new_one_down() {
+    let model = with_earlier_charm(OLD, 1);
+    take_the_metrics_port(&model, "etcd/0");
+    take_the_metrics_port(&model, "easyrsa/0");
+    model.deploy_another_etcd("new", &["--to", "0", "--config", "certificate_authority=internal"]);
+    take_over(&model);
+    model.wait_all_blocked("etcd_settings (listen-metrics-urls): etcd did not start with this change");
+    assert!(model.shown("etcd/0").contains("127.0.0.1:2381: bind: address already in use"));
+    assert!(model.etcd_config("etcd/0").contains("proxy: 'off'"), "the Python charm's file is back");
+    model.etcdctl("etcd/0", "put still serving");
+
+    model.configure("etcd_settings=listen-metrics-urls=http://127.0.0.1:9379").settle(1);
+    model.shell("etcd/0", "curl -fs http://127.0.0.1:9379/health");
+    model.wait_active("new");
+    model.shell("new/0", "curl -fs http://127.0.0.1:2382/health");
+    model.assert_no_hook_failed();
+}
