@@ -267,7 +267,7 @@ upgrade:
     snap was attached. Run it on the leader. The units upgrade one at a time while the others serve; a unit whose new
     etcd does not serve is rolled back. Automatic refreshes are held (with snapd 2.58 or later), so patches arrive only
     this way, or in the window of the option upgrade_window. For another minor version set the option channel. This
-    action does not apply to upstream releases: set bin-source and source-sum instead.
+    action does not apply to upstream releases: set bin-source instead.
   params:
     check:
       type: boolean
@@ -277,7 +277,7 @@ upgrade:
 downgrade:
   description: |
     Prepare a cluster on etcd 3.6 or later for the previous minor version. Run it on the leader. It saves a snapshot
-    first and restarts nothing. The units switch, one at a time, once you set channel, or bin-source and source-sum, to
+    first and restarts nothing. The units switch, one at a time, once you set channel or bin-source to
     that version. With an attached snap, attach one of that version instead, and run install on one unit at a time.
   params:
     check:

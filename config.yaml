@@ -183,14 +183,16 @@ options:
     type: string
     default: ""
     description: |
-      URL (or path on the machine) of an upstream release tarball to run instead of the snap, with its own systemd
-      service. Needs source-sum. A running cluster switches one unit at a time, and cannot go back to the snap.
+      An upstream release of etcd to run instead of the snap, with its own systemd service: a version such as 3.6.16,
+      which each unit downloads from GitHub for its architecture, or the URL or path of a tarball, which needs
+      source-sum. A running cluster switches one unit at a time, and cannot go back to the snap.
   source-sum:
     type: string
     default: ""
     description: |
       Checksum of the bin-source file, SHA-256 (64 hexadecimal digits) or SHA-1 (40), alone or as a line of
-      sha256sum's output. The release is installed only if it matches.
+      sha256sum's output. The release is installed only if it matches. If bin-source is a version and this is empty,
+      the checksum comes from that release's SHA256SUMS.
   nagios_context:
     type: string
     default: juju

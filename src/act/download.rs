@@ -31,14 +31,23 @@ const CONTENT_BYTES_MAX: u64 = 2 << 30;
 const USUAL_BYTES: u64 = 128 << 20;
 /// Time limit for a download.
 const DOWNLOAD: Duration = Duration::from_secs(15 * 60);
+/// Where upstream publishes its releases, each in a directory `vVERSION`.
+pub const UPSTREAM: &str = "https://github.com/etcd-io/etcd/releases/download";
+/// Upstream's list of checksums has a dozen lines.
+const SUMS_BYTES_MAX: u64 = 64 << 10;
 /// Where a release is prepared.
 const INCOMING: &str = ".incoming";
 
-/// Downloads and unpacks a release, without changing anything that runs.
+/// Downloads and unpacks a release, without changing anything that runs. `upstream`: [`UPSTREAM`].
 ///
 /// # Errors It cannot be downloaded, does not match the checksum, is not a release of etcd, or its programs
 /// do not run here. In that case nothing is left behind.
-pub async fn prepare(wanted: &WantedRelease, proxies: &Proxies, releases: &Releases) -> Result<Release> {
+pub async fn prepare(
+    wanted: &WantedRelease,
+    upstream: &str,
+    proxies: &Proxies,
+    releases: &Releases,
+) -> Result<Release> {
     let home = releases.home();
     let cannot_use = || format!("cannot use {}", home.display());
     files::make_missing_dir(home, 0o755).with_context(cannot_use)?;
@@ -46,26 +55,80 @@ pub async fn prepare(wanted: &WantedRelease, proxies: &Proxies, releases: &Relea
     disk::check(home, USUAL_BYTES + SPARE_BYTES, "free some space")?;
     let (archive, programs) = (incoming.path().join("archive"), incoming.path().join("programs"));
     files::make_dir(&programs, 0o755).with_context(cannot_use)?;
-    let source = &wanted.source;
-    match source {
+    let Tarball { source, sum } = locate(wanted, upstream, proxies, incoming.path()).await?;
+    match &source {
         ReleaseSource::File(path) => copy(path, &archive).with_context(|| format!("cannot copy {source}")),
         ReleaseSource::Url(url) => {
             download(url, proxies, &archive).await.with_context(|| format!("cannot download {source}"))
         }
     }?;
-    check(&archive, &wanted.sum)?;
-    if let Checksum::Sha1(_) = wanted.sum {
+    check(&archive, &sum, wanted)?;
+    if let Checksum::Sha1(_) = sum {
         tracing::warn!("source-sum is a SHA-1 sum, which can be forged: set the file's SHA-256 instead");
     }
     unpack(&archive, &programs).with_context(|| format!("cannot use {source} as a release of etcd"))?;
     let version = version(&programs.join("etcd")).await?;
-    let release = Release::new(&version.to_string(), wanted.sum.digits());
-    match files::publish(&programs, releases.path(&release)) {
-        Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
-            Err(error).with_context(|| format!("cannot move the release to {}", home.display()))
-        }
-        _ => Ok(release),
+    if let WantedRelease::Upstream { version: named, .. } = wanted {
+        ensure!(version == *named, "{source} contains etcd {version}");
     }
+    let release = Release::new(&version.to_string(), sum.digits());
+    if let Err(error) = files::publish(&programs, releases.path(&release))
+        && error.kind() != std::io::ErrorKind::AlreadyExists
+    {
+        return Err(error).with_context(|| format!("cannot move the release to {}", home.display()));
+    }
+    if let WantedRelease::Upstream { sum: None, .. } = wanted {
+        releases.mark_as_upstreams(&release).with_context(cannot_use)?;
+    }
+    Ok(release)
+}
+
+/// Where a tarball is, and the checksum that it must have.
+struct Tarball {
+    source: ReleaseSource,
+    sum: Checksum,
+}
+
+/// Asks upstream for the checksum if the operator has set none. `scratch`: a private directory.
+async fn locate(
+    wanted: &WantedRelease,
+    upstream: &str,
+    proxies: &Proxies,
+    scratch: &Path,
+) -> Result<Tarball> {
+    let (version, sum) = match wanted.clone() {
+        WantedRelease::Tarball { source, sum } => return Ok(Tarball { source, sum }),
+        WantedRelease::Upstream { version, sum } => (version, sum),
+    };
+    let folder = format!("{upstream}/v{version}");
+    let name = format!("etcd-v{version}-linux-{}.tar.gz", architecture());
+    let sum = match sum {
+        Some(sum) => sum,
+        None => published_sum(&format!("{folder}/SHA256SUMS"), &name, proxies, &scratch.join("sums")).await?,
+    };
+    Ok(Tarball { source: ReleaseSource::Url(format!("{folder}/{name}")), sum })
+}
+
+/// The checksum of the file `name` in the list at `url`, which is in the format of `sha256sum`.
+async fn published_sum(url: &str, name: &str, proxies: &Proxies, into: &Path) -> Result<Checksum> {
+    if let Err(error) = download(url, proxies, into).await {
+        let is_missing = error.to_string().contains("error: 404");
+        let hint =
+            if is_missing { "check the version" } else { "set the model's proxies, or a tarball's path" };
+        bail!("cannot download {url}: {error:#}; {hint}");
+    }
+    let mut list = Vec::new();
+    let read = File::open(into).and_then(|file| file.take(SUMS_BYTES_MAX).read_to_end(&mut list));
+    read.context("cannot read the checksums back")?;
+    for line in String::from_utf8_lossy(&list).lines() {
+        if let Some((digits, file)) = line.split_once(' ')
+            && file.trim().trim_start_matches('*') == name
+            && let Some(sum @ Checksum::Sha256(_)) = Checksum::parse(digits)
+        {
+            return Ok(sum);
+        }
+    }
+    bail!("{url} does not list {name}; set another version, or a tarball with its source-sum")
 }
 
 /// Copies the file first: what is checked must be what is unpacked.
@@ -140,13 +203,14 @@ async fn too_large(file: &Path) {
     }
 }
 
-fn check(archive: &Path, wanted: &Checksum) -> Result<()> {
-    let found = checksum(archive, wanted)?;
-    ensure!(
-        found == *wanted,
-        "source-sum: the file has {found}, not {}; use the checksum from its publisher",
-        wanted.digits()
-    );
+fn check(archive: &Path, sum: &Checksum, wanted: &WantedRelease) -> Result<()> {
+    let found = checksum(archive, sum)?;
+    let (origin, remedy) = match wanted {
+        WantedRelease::Tarball { .. } => ("source-sum", "use the checksum from its publisher"),
+        WantedRelease::Upstream { sum: Some(_), .. } => ("source-sum", "reset source-sum to use upstream's"),
+        WantedRelease::Upstream { sum: None, .. } => ("SHA256SUMS", "check the proxies on the way"),
+    };
+    ensure!(found == *sum, "{origin}: the file has {found}, not {}; {remedy}", sum.digits());
     Ok(())
 }
 

@@ -25,10 +25,10 @@ pub(super) async fn prepare(
     tools: &Tools,
 ) -> Result<(), StepError> {
     if world.installed_version().is_none() {
-        let status = Status::maintenance(format!("Installing etcd from {}", wanted.source));
+        let status = Status::maintenance(format!("Installing etcd from {wanted}"));
         tools.status_set(&status).await.context("cannot set the status")?;
     }
-    download::prepare(wanted, proxies, &Releases::system()).await?;
+    download::prepare(wanted, download::UPSTREAM, proxies, &Releases::system()).await?;
     Ok(())
 }
 

@@ -88,7 +88,7 @@ fn refuses(to: Minor) -> String {
 /// What makes the units switch.
 fn next(world: &World, to: Minor) -> String {
     if world.host.software.releases.current.is_some() {
-        return format!("set bin-source and source-sum to a release of {to}");
+        return format!("set bin-source to a release of {to}");
     }
     format!(
         "set channel={}, or attach a snap of {to} and run install on one unit at a time",

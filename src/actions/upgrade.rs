@@ -132,7 +132,7 @@ async fn to_offer(world: &World, tools: &Tools) -> Result<Request> {
 fn followed(world: &World) -> Result<(&Channel, &Installed)> {
     if let Some(release) = &world.host.software.releases.current {
         bail!(
-            "this unit runs etcd {} from bin-source: set bin-source and source-sum to another release, and all units follow",
+            "this unit runs etcd {} from bin-source: set bin-source to another release, and all units follow",
             release.version
         );
     }

@@ -144,9 +144,11 @@ fn member(place: &Place) -> Result<OwnMember> {
 fn releases() -> Result<Releases> {
     let releases = host::Releases::system();
     let home = releases.home().display();
+    let ready = releases.all().with_context(|| format!("cannot list {home}"))?;
     Ok(Releases {
         current: releases.current().with_context(|| format!("cannot tell which release in {home} runs"))?,
-        ready: releases.all().with_context(|| format!("cannot list {home}"))?,
+        upstream: ready.iter().filter(|release| releases.is_upstreams(release)).cloned().collect(),
+        ready,
         unit: text(host::release_service().path())?,
     })
 }

@@ -15,10 +15,20 @@ use crate::{OLD, PRESENT};
 use crate::{migrating, sources, taking_over};
 
 /// The pages' `juju` is juju-sim here, the store is this checkout, and the cloud's disks are small files.
-/// Upstream's releases are files on this host, which the machines can read.
+/// Upstream's releases are files on this host, which the machines can read; `sources` tests the download.
 const JUJU: &str = "#!/bin/bash
 set -- \"${@/#data=ebs,16G/data=loop,1G}\"
-set -- \"${@/#bin-source=https:\\/\\/github.com\\/etcd-io\\/etcd\\/releases\\/download\\/*\\//bin-source=$UPSTREAM/}\"
+words=()
+for word; do
+    if [[ $word =~ ^bin-source=([0-9.]+)$ ]]; then
+        read -r sum name < <(grep -F \"etcd-v${BASH_REMATCH[1]}-\" \"$UPSTREAM/SHA256SUMS\") || exit
+        words+=(\"bin-source=$UPSTREAM/$name\")
+        [ \"$1\" = deploy ] && words+=(--config)
+        word=source-sum=$sum
+    fi
+    words+=(\"$word\")
+done
+set -- \"${words[@]}\"
 case \"$1 $2\" in
 'deploy easyrsa') shift 2; set -- deploy \"$TEST_CHARMS/easyrsa.charm\" --config signer=builtin \"$@\" ;;
 'deploy nrpe') shift 2; set -- deploy \"$TEST_CHARMS/nrpe.charm\" nrpe \"$@\" ;;
@@ -29,11 +39,8 @@ esac
 exec \"$JUJU_SIM\" \"$@\"
 ";
 
-/// Prints upstream's checksums from the same place.
-const CURL: &str = "#!/bin/sh\nfor address; do :; done\nexec cat \"$UPSTREAM/${address##*/}\"\n";
-
-/// Releases that pages use, and the channels that have the same version here.
-const RELEASES: [(&str, &str); 2] = [("v3.5.33", "3.5/candidate"), ("v3.6.16", "3.6/stable")];
+/// Releases as pages name them, and the channels that have the same version here.
+const RELEASES: [(&str, &str); 2] = [("=3.5.33", "3.5/candidate"), ("=3.6.16", "3.6/stable")];
 
 /// What `make` would build first already exists.
 const MAKE: &str =
@@ -227,7 +234,7 @@ impl Reader {
         };
         let home = tempfile::tempdir().unwrap();
         fs::create_dir(home.path().join("bin")).unwrap();
-        for (name, text) in [("juju", JUJU), ("juju-sim", JUJU), ("make", MAKE), ("curl", CURL)] {
+        for (name, text) in [("juju", JUJU), ("juju-sim", JUJU), ("make", MAKE)] {
             let script = home.path().join("bin").join(name);
             fs::write(&script, text).unwrap();
             fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();

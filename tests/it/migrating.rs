@@ -16,7 +16,7 @@ pub fn with_package(kind: Kind) -> Model {
     let model = Model::with_quick_retries(kind);
     model.deploy_easyrsa();
     // Invalid options keep the charm from installing anything until the package is there.
-    model.deploy_etcd_with(1, &["--config", "bin-source=none"]);
+    model.deploy_etcd_with(1, &["--config", "bin-source=/none"]);
     model.wait_all_blocked("source-sum: needed with bin-source");
     let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
     model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
@@ -174,7 +174,7 @@ fn package_etcdctl(model: &Model, unit: &str, words: &str) -> Option<String> {
 fn with_package_cluster() -> Model {
     let model = Model::with_quick_retries(Kind { juju: PRESENT.juju, ..OLD });
     model.deploy_easyrsa();
-    model.deploy_etcd_with(3, &["--config", "bin-source=none"]);
+    model.deploy_etcd_with(3, &["--config", "bin-source=/none"]);
     model.integrate("etcd", "easyrsa");
     model.wait_all_blocked("source-sum: needed with bin-source");
     let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();

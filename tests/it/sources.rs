@@ -246,3 +246,44 @@ fn the_attached_snap_replaces_the_installed_one() {
     assert!(refused().contains("older than the installed 3.5"), "{}", refused());
     model.assert_no_hook_failed();
 }
+
+/// Makes the unit's own machine answer for upstream's site, with the files below its `/srv/site`.
+const PLAY_UPSTREAM: &str = r#"set -e; cd /srv
+    echo '127.0.0.1 github.com' >> /etc/hosts
+    getent ahostsv4 github.com | grep -q '^127.0.0.1 '
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=github.com \
+        -addext subjectAltName=DNS:github.com -keyout site.key -out site.crt 2>/dev/null
+    cp site.crt /usr/local/share/ca-certificates/; update-ca-certificates >/dev/null
+    folder=site/etcd-io/etcd/releases/download/v3.5.33
+    mkdir -p $folder; mv SHA256SUMS etcd-v* $folder; cd site
+    setsid python3 -c 'import http.server as http, ssl
+server = http.HTTPServer(("127.0.0.1", 443), http.SimpleHTTPRequestHandler)
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain("../site.crt", "../site.key")
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.serve_forever()' >/dev/null 2>&1 </dev/null &"#;
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_version_alone_installs_upstreams_release() {
+    let folder = folder();
+    let (_, sum) = upstream("3.5/candidate", folder.path());
+    let model = Model::with_cluster(PRESENT, 1);
+    bring(&model, folder.path(), "etcd/0");
+    model.shell("etcd/0", PLAY_UPSTREAM);
+    wait_until("upstream's site", || !model.shell("etcd/0", "ss -Hltn sport = :443").is_empty());
+    model.etcdctl("etcd/0", "put kept here");
+
+    model.configure("bin-source=3.5.99");
+    model.wait_all_blocked("/v3.5.99/SHA256SUMS: curl: (22) ");
+    model.configure("bin-source=3.5.33").settle(1);
+    assert_eq!(running(&model, "etcd/0").trim(), "etcd Version: 3.5.33");
+    assert!(model.etcdctl("etcd/0", "get kept").contains("here"));
+
+    let before = pid(&model, "etcd/0");
+    model.shell("etcd/0", "rm -r /srv/site/etcd-io");
+    model.check_all().settle(1);
+    model.configure(&format!("source-sum={sum}")).settle(1);
+    assert_eq!(pid(&model, "etcd/0"), before, "the same release needs neither a download nor a restart");
+    model.assert_no_hook_failed();
+}

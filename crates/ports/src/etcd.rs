@@ -65,7 +65,7 @@ pub use member::{Alarm, AlarmKind, ClusterId, IdError, Member, MemberId, MemberS
 pub use own::own_urls;
 pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
-pub use support::{concern, leaks_prefixes};
+pub use support::{concern, leaks_prefixes, successor};
 pub use url::{host_of, port_of, tls_listener, url};
 pub use users::{ROOT, UserChange, Users, is_root};
 pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};

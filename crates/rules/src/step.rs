@@ -33,7 +33,7 @@ pub enum Step {
     #[display("Installing etcd from {_0}")]
     InstallSnap(Source),
     /// Download an upstream release to this machine, without changing what runs.
-    #[display("Fetching etcd from {}", wanted.source)]
+    #[display("Fetching etcd from {wanted}")]
     PrepareRelease {
         /// Which.
         wanted: Box<WantedRelease>,

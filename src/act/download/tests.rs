@@ -52,9 +52,9 @@ async fn prepared(entries: &[Entry<'_>], sum: Option<Checksum>) -> (Result<Relea
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("etcd.tar.gz");
     let found = tarball(&path, entries);
-    let wanted = WantedRelease { source: ReleaseSource::File(path), sum: sum.unwrap_or(found) };
+    let wanted = WantedRelease::Tarball { source: ReleaseSource::File(path), sum: sum.unwrap_or(found) };
     let releases = Releases::at(home.path().join("releases"));
-    let outcome = prepare(&wanted, &Proxies::default(), &releases).await;
+    let outcome = prepare(&wanted, "", &Proxies::default(), &releases).await;
     (outcome.map_err(|error| format!("{error:#}")), files::list(releases.home()).unwrap())
 }
 
@@ -72,8 +72,8 @@ async fn a_release_is_complete_and_named_by_version_and_checksum() {
     let sha1 = checksum(&path, &Checksum::Sha1(String::new())).unwrap();
     let releases = Releases::at(home.path().join("releases"));
     for sum in [sum.clone(), sum, sha1] {
-        let wanted = WantedRelease { source: ReleaseSource::File(path.clone()), sum: sum.clone() };
-        let release = prepare(&wanted, &Proxies::default(), &releases).await.unwrap();
+        let wanted = WantedRelease::Tarball { source: ReleaseSource::File(path.clone()), sum: sum.clone() };
+        let release = prepare(&wanted, "", &Proxies::default(), &releases).await.unwrap();
         assert!(release.version == "3.5.16" && release.is_from(sum.digits()), "{release:?}");
         let directory = releases.path(&release);
         assert_eq!(super::files::list(&directory).unwrap(), ["etcd", "etcdctl", "etcdutl"]);
@@ -127,8 +127,8 @@ async fn an_unreadable_file_is_reported_by_name() {
             "cannot download http://127.0.0.1:1/e.tgz: ",
         ),
     ] {
-        let wanted = WantedRelease { source, sum: sum.clone() };
-        let error = format!("{:#}", prepare(&wanted, &Proxies::default(), &releases).await.unwrap_err());
+        let wanted = WantedRelease::Tarball { source, sum: sum.clone() };
+        let error = format!("{:#}", prepare(&wanted, "", &Proxies::default(), &releases).await.unwrap_err());
         assert!(error.contains(why) && !error.contains("secret"), "{error}");
     }
 }
@@ -145,8 +145,8 @@ async fn a_sha1_sum_is_accepted_with_a_warning() {
     let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let _guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(log.clone()));
     for (sum, warnings) in [(sha256, 0), (sha1, 1)] {
-        let wanted = WantedRelease { source: ReleaseSource::File(path.clone()), sum };
-        prepare(&wanted, &Proxies::default(), &releases).await.unwrap();
+        let wanted = WantedRelease::Tarball { source: ReleaseSource::File(path.clone()), sum };
+        prepare(&wanted, "", &Proxies::default(), &releases).await.unwrap();
         log.flush(&juju.tools()).await;
         let calls = juju.calls();
         assert_eq!(calls.iter().filter(|call| call.contains("SHA-1 sum")).count(), warnings, "{calls:?}");
@@ -211,4 +211,62 @@ async fn a_download_over_tls_is_not_redirected_to_plain_http() {
     let refused = run.env("CURL_CA_BUNDLE", trusted).output().await.unwrap_err().to_string();
     assert!(refused.contains("Protocol \"http\""), "{refused}");
     assert_eq!(asked.join().unwrap(), "GET /e.tgz HTTP/1.1");
+}
+
+/// Answers requests for the files in a directory, until the test ends. Returns its URL.
+fn serve_files(folder: &Path) -> String {
+    let (listener, folder) = (TcpListener::bind("127.0.0.1:0").unwrap(), folder.to_owned());
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let request: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let file = std::fs::read(folder.join(&request[0].split(' ').nth(1).unwrap()[1..]));
+            let status = if file.is_ok() { "200 OK" } else { "404 Not Found" };
+            let body = file.unwrap_or_default();
+            let head = format!("HTTP/1.0 {status}\r\nContent-Length: {}\r\n\r\n", body.len());
+            stream.write_all(&[head.as_bytes(), &body].concat()).unwrap();
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn a_version_is_installed_only_with_upstreams_checksum_or_the_operators() {
+    let home = tempfile::tempdir().unwrap();
+    let (upstream, releases) = (serve_files(home.path()), Releases::at(home.path().join("releases")));
+    let name = |version: &str| format!("etcd-v{version}-linux-{}.tar.gz", architecture());
+    let publish = |version: &str| {
+        let folder = home.path().join(format!("v{version}"));
+        std::fs::create_dir(&folder).unwrap();
+        tarball(&folder.join(name(version)), &[("etcd", FILE, ETCD), ("etcdctl", FILE, "")])
+    };
+    let list = |version: &str, text: String| {
+        std::fs::write(home.path().join(format!("v{version}/SHA256SUMS")), text).unwrap();
+    };
+    let fetch = async |version: &str, sum: Option<Checksum>| {
+        let wanted = WantedRelease::Upstream { version: version.parse().unwrap(), sum };
+        prepare(&wanted, &upstream, &Proxies::default(), &releases)
+            .await
+            .map_err(|error| format!("{error:#}"))
+    };
+    let refusal = async |version, sum| fetch(version, sum).await.unwrap_err();
+
+    assert!(refusal("3.5.16", None).await.ends_with("; check the version"));
+    let (sum, wrong) = (publish("3.5.16"), "0".repeat(64));
+    let others = format!("{wrong}  etcd-v3.5.16-darwin-amd64.zip\n{wrong}  {}.asc\n", name("3.5.16"));
+    list("3.5.16", others.clone());
+    assert!(refusal("3.5.16", None).await.contains("/v3.5.16/SHA256SUMS does not list etcd-v3.5.16-linux-"));
+    list("3.5.16", format!("{wrong}  {}\n", name("3.5.16")));
+    assert!(refusal("3.5.16", None).await.starts_with("SHA256SUMS: the file has SHA-256 "));
+    let stale = Checksum::parse(&wrong);
+    assert!(refusal("3.5.16", stale).await.ends_with("; reset source-sum to use upstream's"));
+    assert!(refusal("3.5.17", Some(publish("3.5.17"))).await.ends_with("contains etcd 3.5.16"));
+    assert_eq!(files::list(releases.home()).unwrap(), [""; 0]);
+
+    let release = fetch("3.5.16", Some(sum.clone())).await.unwrap();
+    assert!(!releases.is_upstreams(&release), "upstream was not asked");
+    list("3.5.16", format!("{others}{}  {}\n", sum.digits(), name("3.5.16")));
+    assert_eq!(fetch("3.5.16", None).await.unwrap(), release);
+    assert!(releases.is_upstreams(&release));
 }

@@ -105,14 +105,21 @@ pub const OPTIONS: &[Row] = &[
         &["bin-source=/srv/etcd.tar.gz"],
         "source-sum: needed with bin-source; accepted: the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)",
     ),
-    (&["source-sum=abc"], "bin-source: needed with source-sum; accepted: the URL or path of a tarball"),
+    (
+        &["source-sum=abc"],
+        "bin-source: needed with source-sum; accepted: a version, or the URL or path of a tarball",
+    ),
     (
         &["bin-source=/srv/etcd.tar.gz", "source-sum=abc"],
         "source-sum: \"abc\"; accepted: the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)",
     ),
     (
         &["bin-source=etcd.tar.gz", "source-sum=abc"],
-        "bin-source: not the address of a tarball; accepted: http://…, https://…, file:///… or an absolute path",
+        "bin-source: neither a version nor a tarball's address; accepted: a version such as 3.6.16, http://…, https://…, file:///… or an absolute path",
+    ),
+    (
+        &["bin-source=3.6"],
+        "bin-source: 3.6 names no patch; accepted: a version such as 3.6.16, http://…, https://…, file:///… or an absolute path",
     ),
     (
         &["channel=nonsense"],

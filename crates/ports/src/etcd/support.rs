@@ -20,6 +20,12 @@ pub fn leaks_prefixes(version: &Version) -> bool {
     *version < MENDED[0] || MENDED.iter().any(is_before)
 }
 
+/// The nearest version to which a server with a [`concern`] can go: a mended patch of its own minor version, or else
+/// of the next. `None` before 3.4, from where it takes several steps.
+pub fn successor(version: &Version) -> Option<&'static Version> {
+    MENDED.iter().find(|mended| version < mended && mended.minor_version() <= version.minor_version().next())
+}
+
 /// The problem and what to upgrade to; `None` if there is none. `now_s`: Unix time, in seconds.
 pub fn concern(version: &Version, now_s: u64) -> Option<String> {
     if (version.major, version.minor) < (3, 4) {

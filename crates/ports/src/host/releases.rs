@@ -14,6 +14,9 @@ use super::{Installed, directory, files};
 const HOME: &str = "/opt/etcd-releases";
 /// The link to the release that runs.
 const CURRENT: &str = "current";
+/// An empty file in a release's directory: upstream has published its checksum. Another build may report the same
+/// version.
+const UPSTREAMS: &str = "from-upstream";
 /// How many digits of the checksum distinguish releases of the same version.
 const DIGITS: usize = 12;
 
@@ -99,6 +102,17 @@ impl Releases {
     /// All complete releases.
     pub fn all(&self) -> Result<Vec<Release>> {
         Ok(files::list(&self.home)?.iter().filter_map(|name| Release::read(name)).collect())
+    }
+
+    /// Records that upstream has published this release's checksum.
+    pub fn mark_as_upstreams(&self, release: &Release) -> Result<()> {
+        std::fs::File::create(self.path(release).join(UPSTREAMS))?;
+        std::fs::File::open(self.path(release))?.sync_all()
+    }
+
+    /// Whether that was recorded.
+    pub fn is_upstreams(&self, release: &Release) -> bool {
+        self.path(release).join(UPSTREAMS).exists()
     }
 
     /// Selects the release for the next start.

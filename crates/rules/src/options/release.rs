@@ -5,14 +5,27 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::{OptionError, typed};
+use crate::etcd::{Minor, Version};
 
-/// A release tarball and its checksum.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WantedRelease {
-    /// Where it is.
-    pub source: ReleaseSource,
-    /// Its expected checksum.
-    pub sum: Checksum,
+/// The operator's release.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+pub enum WantedRelease {
+    /// Upstream's, for the machine's architecture.
+    #[display("upstream's release {version}")]
+    Upstream {
+        /// Its version.
+        version: Version,
+        /// Its expected checksum; `None`: the one that upstream publishes beside it.
+        sum: Option<Checksum>,
+    },
+    /// Any tarball.
+    #[display("{source}")]
+    Tarball {
+        /// Where it is.
+        source: ReleaseSource,
+        /// Its expected checksum.
+        sum: Checksum,
+    },
 }
 
 /// Where a release tarball is.
@@ -43,7 +56,8 @@ impl Checksum {
         }
     }
 
-    fn parse(text: &str) -> Option<Checksum> {
+    /// From its digits, in either case.
+    pub fn parse(text: &str) -> Option<Checksum> {
         let digits = text.to_ascii_lowercase();
         let hexadecimal = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
         match digits.len() {
@@ -77,21 +91,37 @@ impl fmt::Debug for ReleaseSource {
     }
 }
 
-/// The two options only work together.
+/// Only a version can do without a checksum.
 pub(super) fn read(source: &str, sum: &str) -> Result<Option<WantedRelease>, OptionError> {
     const SUMS: &str = "the file's SHA-256 (64 hexadecimal digits) or SHA-1 (40)";
-    const SOURCES: &str = "http://…, https://…, file:///… or an absolute path";
-    let (option, problem) = match (location(&typed::url(source)), checksum(sum)) {
-        _ if source.is_empty() && sum.is_empty() => return Ok(None),
-        _ if source.is_empty() => {
-            ("bin-source", "needed with source-sum; accepted: the URL or path of a tarball".to_owned())
-        }
-        _ if sum.is_empty() => ("source-sum", format!("needed with bin-source; accepted: {SUMS}")),
-        (Some(source), Ok(sum)) => return Ok(Some(WantedRelease { source, sum })),
-        (None, _) => ("bin-source", format!("not the address of a tarball; accepted: {SOURCES}")),
-        (Some(_), Err(fault)) => ("source-sum", format!("{fault}; accepted: {SUMS}")),
+    const SOURCES: &str = "a version such as 3.6.16, http://…, https://…, file:///… or an absolute path";
+    let refuse = |option, problem| OptionError { option, problem };
+    let checked =
+        || checksum(sum).map_err(|fault| refuse("source-sum", format!("{fault}; accepted: {SUMS}")));
+    if source.is_empty() {
+        let problem = "needed with source-sum; accepted: a version, or the URL or path of a tarball";
+        return if sum.is_empty() { Ok(None) } else { Err(refuse("bin-source", problem.to_owned())) };
+    }
+    let number =
+        source.trim_start_matches("etcd").trim_start_matches([' ', '-']).trim_start_matches(['v', 'V']);
+    // A version's own parser ignores endings such as `-rc.1`, which name another release.
+    if let Some(version) = number.parse::<Version>().ok().filter(|version| version.to_string() == number) {
+        let sum = if sum.is_empty() { None } else { Some(checked()?) };
+        return Ok(Some(WantedRelease::Upstream { version, sum }));
+    }
+    if let Ok(minor) = number.parse::<Minor>() {
+        return Err(refuse("bin-source", format!("{minor} names no patch; accepted: {SOURCES}")));
+    }
+    let Some(source) = location(&typed::url(source)) else {
+        return Err(refuse(
+            "bin-source",
+            format!("neither a version nor a tarball's address; accepted: {SOURCES}"),
+        ));
     };
-    Err(OptionError { option, problem })
+    if sum.is_empty() {
+        return Err(refuse("source-sum", format!("needed with bin-source; accepted: {SUMS}")));
+    }
+    Ok(Some(WantedRelease::Tarball { source, sum: checked()? }))
 }
 
 /// The one checksum in the text, which may be a line from `sha256sum` or `openssl dgst`, or `sha256:…`.
@@ -124,18 +154,38 @@ mod tests {
 
     const SUM: &str = "ABCDEF0123456789abcdef0123456789abcdef0123456789abcdef0123456789";
 
+    fn tarball(source: ReleaseSource, sum: Checksum) -> Result<Option<WantedRelease>, OptionError> {
+        Ok(Some(WantedRelease::Tarball { source, sum }))
+    }
+
+    fn sha256() -> Checksum {
+        Checksum::Sha256(SUM.to_lowercase())
+    }
+
     #[test]
     fn every_form_of_url_and_checksum_is_accepted() {
-        let read = |source: &str, sum: &str| read(source, sum).unwrap().unwrap();
-        let file = ReleaseSource::File("/srv/etcd.tar.gz".into());
         for text in ["/srv/etcd.tar.gz", "file:/srv/etcd.tar.gz", "file:///srv/etcd.tar.gz"] {
-            assert_eq!(read(text, SUM).source, file, "{text}");
+            assert_eq!(read(text, SUM), tarball(ReleaseSource::File("/srv/etcd.tar.gz".into()), sha256()));
         }
         let url = "https://host/etcd-v3.5.16-linux-amd64.tar.gz";
-        assert_eq!(read(url, SUM).source, ReleaseSource::Url(url.into()));
-        assert_eq!(read(url, SUM).sum, Checksum::Sha256(SUM.to_lowercase()));
-        assert_eq!(read(url, &SUM[..40]).sum, Checksum::Sha1(SUM[..40].to_lowercase()));
-        assert_eq!(super::read("", ""), Ok(None));
+        assert_eq!(read(url, SUM), tarball(ReleaseSource::Url(url.into()), sha256()));
+        let sha1 = Checksum::Sha1(SUM[..40].to_lowercase());
+        assert_eq!(read(url, &SUM[..40]), tarball(ReleaseSource::Url(url.into()), sha1));
+        assert_eq!(read("", ""), Ok(None));
+    }
+
+    #[test]
+    fn a_version_means_upstreams_release_and_needs_no_checksum() {
+        let upstream = |sum| Ok(Some(WantedRelease::Upstream { version: "3.6.16".parse().unwrap(), sum }));
+        for text in ["3.6.16", "v3.6.16", "V3.6.16", "etcd-v3.6.16", "etcd 3.6.16"] {
+            assert_eq!(read(text, ""), upstream(None), "{text}");
+        }
+        assert_eq!(read("3.6.16", SUM), upstream(Some(sha256())));
+        assert_eq!(read("3.6.16", "abc").unwrap_err().option, "source-sum");
+        assert!(read("v3.6", "").unwrap_err().to_string().starts_with("bin-source: 3.6 names no patch; "));
+        for text in ["3.7.0-rc.1", "3.6.x", "latest", "3.6/stable", "etcd-v3.6.16-linux-amd64.tar.gz"] {
+            assert!(read(text, "").unwrap_err().to_string().starts_with("bin-source: neither "), "{text}");
+        }
     }
 
     #[test]
@@ -145,7 +195,7 @@ mod tests {
         assert!(refused("", SUM).starts_with("bin-source: needed with source-sum; accepted: "));
         for source in ["etcd.tar.gz", "ftp://x/y", "http://", "https:///x", "http://a b/", "file:x"] {
             assert!(
-                refused(source, SUM).starts_with("bin-source: not the address of a tarball; "),
+                refused(source, SUM).starts_with("bin-source: neither a version nor a tarball's address; "),
                 "{source}"
             );
         }
@@ -164,9 +214,8 @@ mod tests {
     #[test]
     fn a_checksum_is_found_in_the_output_of_other_tools() {
         for form in ["{}  etcd.tar.gz", "{} *etcd.tar.gz", "sha256:{}", "SHA2-256(etcd.tar.gz)= {}"] {
-            let wanted = read("HTTPS://host/A", &form.replace("{}", SUM)).unwrap().unwrap();
-            assert_eq!(wanted.sum, Checksum::Sha256(SUM.to_lowercase()), "{form}");
-            assert_eq!(wanted.source, ReleaseSource::Url("https://host/A".into()));
+            let wanted = read("HTTPS://host/A", &form.replace("{}", SUM));
+            assert_eq!(wanted, tarball(ReleaseSource::Url("https://host/A".into()), sha256()), "{form}");
         }
         assert_eq!(checksum(&format!("{SUM}  a\n{SUM}  b")).unwrap_err(), "it has 2 checksums");
         assert_eq!(checksum(&SUM.repeat(2)).unwrap_err(), "it has 128 digits");

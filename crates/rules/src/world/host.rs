@@ -307,6 +307,8 @@ pub struct Releases {
     pub current: Option<Release>,
     /// All that are ready to run.
     pub ready: Vec<Release>,
+    /// Those of them whose checksum upstream has published.
+    pub upstream: Vec<Release>,
     /// The unit file of their service.
     pub unit: Option<String>,
 }

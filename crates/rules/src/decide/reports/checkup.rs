@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::decide::versions::goal;
 use crate::decide::{backups, wording};
-use crate::etcd::{self, quota_bytes};
+use crate::etcd::{self, Channel, quota_bytes};
+use crate::options::WantedRelease;
 use crate::relations::Endpoint;
 use crate::relations::port_trust::Anchor;
 use crate::world::backups::Location;
@@ -60,9 +60,19 @@ fn unknown(w: &World) -> Advice {
 fn version(w: &World) -> Advice {
     let Some(oldest) = w.etcd.versions.values().min() else { return unknown(w) };
     let concern = etcd::concern(oldest, w.now_s)?;
-    let has_release = goal::wants_release(w);
-    let options = if has_release { "bin-source=URL source-sum=SHA256" } else { "channel=TRACK/stable" };
-    Some(format!("{concern}: juju config {} {options}", w.unit.application()))
+    let command = format!("juju config {}", w.unit.application());
+    let Some(next) = etcd::successor(oldest) else {
+        return Some(format!(
+            "{concern}: {command} channel={}",
+            Channel::stable(oldest.minor_version().next())
+        ));
+    };
+    // Many snap stores have no supported version, so the advice is a release.
+    Some(match w.options.as_ref().ok().and_then(|options| options.release.as_ref()) {
+        None => format!("{concern}; a release replaces the snap for good: {command} bin-source={next}"),
+        Some(WantedRelease::Upstream { sum: None, .. }) => format!("{concern}: {command} bin-source={next}"),
+        Some(_) => format!("{concern}: {command} bin-source={next} source-sum="),
+    })
 }
 
 fn voters(w: &World) -> Advice {
@@ -177,6 +187,8 @@ fn room(w: &World) -> Advice {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::decide::rig::worlds::{member, settled};
 
@@ -205,6 +217,21 @@ mod tests {
         assert!(
             advice(&["a", "", "c"], "zones", 1).starts_with("unknown, since Juju names no zone for etcd/1")
         );
+    }
+
+    #[test]
+    fn an_outdated_etcd_is_told_a_version_that_it_can_go_to() {
+        let told = |running: &str, options: serde_json::Value| {
+            let mut w = settled(0, &[member(0, false)]);
+            w.etcd.versions = [(etcd::MemberId(100), running.parse().unwrap())].into();
+            w.options = crate::options::Options::parse(options.as_object().unwrap());
+            version(&w).unwrap().rsplit_once(": juju config etcd ").unwrap().1.to_owned()
+        };
+        assert_eq!(told("3.3.27", json!({})), "channel=3.4/stable");
+        assert_eq!(told("3.4.23", json!({})), "bin-source=3.5.33");
+        assert_eq!(told("3.6.4", json!({"bin-source": "3.6.4"})), "bin-source=3.6.14");
+        let tarball = json!({"bin-source": "/etcd.tar.gz", "source-sum": "0".repeat(64)});
+        assert_eq!(told("3.5.16", tarball), "bin-source=3.5.33 source-sum=");
     }
 
     #[test]

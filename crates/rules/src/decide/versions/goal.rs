@@ -85,7 +85,7 @@ pub(crate) fn wants_release(w: &World) -> bool {
 pub(crate) fn other_release(w: &World) -> Option<&WantedRelease> {
     let wanted = w.options.as_ref().ok()?.release.as_ref()?;
     let current = w.host.software.releases.current.as_ref();
-    (!current.is_some_and(|current| current.is_from(wanted.sum.digits()))).then_some(wanted)
+    (!current.is_some_and(|current| is_wanted(w, current, wanted))).then_some(wanted)
 }
 
 /// The version of that release, which is known only once it has been downloaded.
@@ -94,7 +94,17 @@ pub(crate) fn other_version(w: &World) -> Option<Version> {
 }
 
 pub(crate) fn ready_release<'a>(w: &'a World, wanted: &WantedRelease) -> Option<&'a Release> {
-    w.host.software.releases.ready.iter().find(|release| release.is_from(wanted.sum.digits()))
+    w.host.software.releases.ready.iter().find(|release| is_wanted(w, release, wanted))
+}
+
+fn is_wanted(w: &World, release: &Release, wanted: &WantedRelease) -> bool {
+    match wanted {
+        WantedRelease::Tarball { sum, .. } => release.is_from(sum.digits()),
+        // The checksum may be left over from the release before.
+        WantedRelease::Upstream { version, .. } if release.version != version.to_string() => false,
+        WantedRelease::Upstream { sum: Some(sum), .. } => release.is_from(sum.digits()),
+        WantedRelease::Upstream { sum: None, .. } => w.host.software.releases.upstream.contains(release),
+    }
 }
 
 /// Why the wanted release was rolled back, or why it is installed but does not serve.

@@ -252,6 +252,31 @@ mod tests {
     }
 
     #[test]
+    fn a_version_is_downloaded_unless_upstreams_own_build_of_it_is_here() {
+        let with = |version: &str, sum: &str| {
+            let mut w = wants(SUM, &[]);
+            w.options =
+                Options::parse(json!({"bin-source": version, "source-sum": sum}).as_object().unwrap());
+            w
+        };
+        let downloads = |w: &World| matches!(follow(w), Some(Next::Do(Step::PrepareRelease { .. })));
+        let mut w = with("3.4.23", "");
+        assert!(downloads(&w), "the installed one may be anybody's build");
+        w.host.software.releases.upstream = w.host.software.releases.ready.clone();
+        assert_eq!(follow(&w), None);
+        assert_eq!(follow(&with("3.4.23", SUM)), None);
+        assert!(
+            downloads(&with("3.5.33", SUM)),
+            "the checksum of the installed one must not hide the change"
+        );
+
+        let (mut w, new) = (with("3.5.33", ""), Release::new("3.5.33", OTHER));
+        w.host.software.releases.ready.push(new.clone());
+        w.host.software.releases.upstream.push(new.clone());
+        assert_eq!(next(&w), Next::Do(Step::SwitchRelease(new)));
+    }
+
+    #[test]
     fn a_server_that_keeps_exiting_gets_a_patch_but_begins_no_upgrade() {
         for (version, others, switches) in
             [("3.4.37", "3.4.23", true), ("3.5.33", "3.4.23", false), ("3.5.33", "3.5.33", true)]

@@ -197,6 +197,7 @@ impl Machine {
         if matches!(self.installation, Setup::Release | Setup::Replaced) {
             let release = Release::new("3.4.23", "abcdef0123456789abcdef0123456789abcdef01");
             w.host.software.releases.ready = vec![release.clone()];
+            w.host.software.releases.upstream = vec![release.clone()];
             w.host.software.releases.current = Some(release);
         }
         if self.installation == Setup::Store {
