@@ -127,7 +127,8 @@ options:
     description: |
       Database size in bytes at which etcd raises the NOSPACE alarm and stops accepting writes. 0 uses etcd's
       default, 2 GiB. etcd advises against more than 8 GiB (8589934592). A value below 1 MiB or above 16 TiB, or one
-      lowered to less than the database's size plus a tenth, is refused, and the old quota stays.
+      lowered to less than the database's size plus a tenth, is refused, and the old quota stays. While this is 0, a quota
+      that was set by hand under the Python charm holds.
   auto_compaction_mode:
     type: string
     default: ""

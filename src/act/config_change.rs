@@ -10,8 +10,8 @@ use crate::host;
 use crate::relations::refusal::Subject;
 use crate::state::StateFile;
 use crate::state::config_change::{ConfigChange, Outcome};
-use crate::world::World;
 use crate::world::changes::begun_by;
+use crate::world::{World, by_hand};
 
 /// The mark for the due restart is written before the file, so that no crash can lose it.
 pub(super) fn write(settings: &Settings, version: &Version, restart: bool, world: &World) -> Result<()> {
@@ -29,6 +29,13 @@ pub(super) fn write(settings: &Settings, version: &Version, restart: bool, world
     }
     if restart {
         files::mark_outdated(world)?;
+    }
+    // Before the write, since nothing is left of them afterwards.
+    for setting in by_hand::dropped(world.host.config_text().unwrap_or_default(), &text) {
+        tracing::warn!(
+            setting,
+            "a setting that was made by hand no longer applies; see the option etcd_settings"
+        );
     }
     files::write_settings(&text)
 }

@@ -63,6 +63,28 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
+/// The Python charm has no options for etcd's limits, so operators edit its file.
+#[test]
+fn limits_that_were_set_by_hand_hold_until_an_option_replaces_them() {
+    let model = with_earlier_charm(OLD, 1);
+    let edits = "quota-backend-bytes: 8589934592\nmax-request-bytes: 8388608\nunsafe-no-fsync: true";
+    model.shell("etcd/0", &format!("echo '{edits}' >> {COMMON}/etcd.conf.yml"));
+    take_over(&model);
+    wait_until("the takeover", || is_taken(&model, "etcd/0"));
+    model.settle(1);
+    assert!(model.log().contains("unsafe-no-fsync: true"), "what is dropped is named");
+    model.add_units(1).settle(2);
+    let large = "yes | head -c 1900000 | bash -lc 'etcdctl --command-timeout 30s put large' 2>&1 || true";
+    for unit in model.units("etcd") {
+        assert_eq!(model.shell(&unit, large).trim(), "OK", "{unit}");
+        let file = model.etcd_config(&unit);
+        assert!(file.contains("\nquota-backend-bytes: 8589934592\n") && !file.contains("fsync"), "{file}");
+    }
+    model.configure("etcd_settings=max-request-bytes=1.5MiB").settle(2);
+    assert!(model.shell("etcd/1", large).contains("request is too large"));
+    model.assert_no_hook_failed();
+}
+
 /// An earlier revision of this charm kept its own files where etcd may write.
 #[test]
 fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {

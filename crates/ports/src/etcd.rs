@@ -46,7 +46,7 @@ pub use cipher_suites::{CipherSuiteError, check_cipher_suites};
 pub use client::{Client, Credentials, Permission};
 pub use config::{
     ClientTls, ClusterState, Compaction, ConfigError, EarlierFile, OnDisk, Settings, Topic, changed_settings,
-    quota_bytes, read_config, same_at_run_time,
+    is_own_config, quota_bytes, read_config, same_at_run_time, set_by_hand,
 };
 pub use damage::{damage, was_removed};
 #[cfg(any(test, feature = "testing"))]

@@ -6,6 +6,7 @@
 mod attempts;
 mod authority;
 pub mod backups;
+pub mod by_hand;
 mod certificates;
 pub mod changes;
 pub mod ciphers;

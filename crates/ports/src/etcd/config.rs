@@ -18,6 +18,8 @@ use super::version::Version;
 use crate::yaml::{self, Mapping, Value};
 
 const HEADER: &str = "# Written by the charm; changes are overwritten.\n";
+/// Begins the comment with [`Settings::set_by_hand`].
+const BY_HAND: &str = "# Kept from the earlier charm's file until an option replaces them: ";
 /// Five seconds, as kubeadm sets it.
 const PROGRESS_NS: u64 = 5_000_000_000;
 
@@ -71,6 +73,8 @@ pub struct Settings {
     pub debug: bool,
     /// The operator's further settings. They replace the charm's own choices, but only add to its feature gates.
     pub tuning: Tuning,
+    /// One line about the settings that no option has chosen. It is written as a comment.
+    pub set_by_hand: Option<String>,
     /// Files for serving clients; client certificates are required.
     pub client_tls: ClientTls,
     /// Files for other members, both as server and as client.
@@ -207,8 +211,9 @@ impl Settings {
                 keys.insert(key.into(), value.clone());
             }
         }
+        let by_hand = self.set_by_hand.as_ref().map(|line| format!("{BY_HAND}{line}\n")).unwrap_or_default();
         // Text and numbers can always be written as YAML, and etcd does not start on an empty file.
-        format!("{HEADER}{}", yaml::to_string(&keys).unwrap_or_default())
+        format!("{HEADER}{by_hand}{}", yaml::to_string(&keys).unwrap_or_default())
     }
 
     /// Of two entries for one gate, etcd takes the last.
@@ -279,6 +284,16 @@ pub fn quota_bytes(set: i64) -> u64 {
 /// Reads a configuration file, including the earlier charm's.
 pub fn read_config(text: &str) -> Result<OnDisk, ConfigError> {
     Ok(yaml::from_str::<Option<OnDisk>>(text)?.unwrap_or_default())
+}
+
+/// Whether this charm has written the file.
+pub fn is_own_config(text: &str) -> bool {
+    text.contains(HEADER)
+}
+
+/// The [`Settings::set_by_hand`] with which the file was written.
+pub fn set_by_hand(text: &str) -> Option<&str> {
+    text.split_once(BY_HAND)?.1.lines().next()
 }
 
 /// Whether the change from `old` to `new` makes no difference to a running member. Unreadable files are the

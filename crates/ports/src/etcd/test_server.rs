@@ -166,6 +166,7 @@ pub fn settings(name: &str, pki: &Pki) -> Settings {
         enable_v2: false,
         debug: false,
         tuning: super::tuning::Tuning::new(),
+        set_by_hand: None,
         client_tls: pki.tls(),
         peer_tls: pki.tls(),
         revoked: None,

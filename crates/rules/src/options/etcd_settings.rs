@@ -21,6 +21,9 @@ const QUOTED_CHARS_MAX: usize = 60;
 /// The server may not bind lower ones, and the charm's own metrics take the two ports after etcd's.
 const METRICS_PORTS: std::ops::RangeInclusive<u16> = 1024..=65_530;
 
+/// The hosts of listeners that answer on every machine's 127.0.0.1.
+pub(crate) const COVER_LOOPBACK: [&str; 4] = ["127.0.0.1", "localhost", "0.0.0.0", "::"];
+
 /// The settings in the option's text, or its first few problems.
 pub(super) fn read(text: &str) -> Result<Tuning, String> {
     if text.len() > TEXT_BYTES_MAX {

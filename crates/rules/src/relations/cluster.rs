@@ -31,6 +31,8 @@ pub struct UnitRecord {
     pub version: Option<Version>,
     /// `quota-backend-bytes` of the running server; 0: etcd's default.
     pub quota: Option<i64>,
+    /// `set-by-hand`: the settings that it has kept from the earlier charm's file, as JSON.
+    pub set_by_hand: Option<String>,
     /// `v2-store`: whether it serves the old store.
     pub serves_v2: bool,
     /// `prepared-for`: the etcd version that could start on its data, if records of the old store had
@@ -99,6 +101,7 @@ impl UnitRecord {
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
             version: text("etcd-version").and_then(|version| version.parse().ok()),
             quota: text("quota-backend-bytes").and_then(|quota| quota.parse().ok()),
+            set_by_hand: text("set-by-hand"),
             serves_v2: text("v2-store").is_some(),
             prepared_for: text("prepared-for").and_then(|minor| minor.parse().ok()),
             mark: text(RECOVERY).and_then(|mark| mark.parse().ok()),
@@ -140,6 +143,7 @@ impl UnitRecord {
             ("cluster-id".to_owned(), self.cluster.map(|id| id.to_string())),
             ("etcd-version".to_owned(), self.version.as_ref().map(ToString::to_string)),
             ("quota-backend-bytes".to_owned(), self.quota.map(|quota| quota.to_string())),
+            ("set-by-hand".to_owned(), self.set_by_hand.clone()),
             ("v2-store".to_owned(), self.serves_v2.then(|| "served".to_owned())),
             ("prepared-for".to_owned(), self.prepared_for.map(|minor| minor.to_string())),
             (RECOVERY.to_owned(), self.mark.as_ref().map(ToString::to_string)),
@@ -253,6 +257,7 @@ mod tests {
             cluster: "cdf818194e3a8c32".parse().ok(),
             version: "3.5.16".parse().ok(),
             quota: Some(8 << 30),
+            set_by_hand: Some(r#"{"max-wals":9}"#.into()),
             serves_v2: true,
             zone: Some("zone-a".into()),
             refused_config: Some(Refusal::new("debug", "it ended")),
@@ -272,7 +277,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 20);
+        assert_eq!(written.len(), 21);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -1,9 +1,10 @@
 //! The quota that this unit's server gets. Invariant: the option never stops the writes of a database that
 //! accepts them; the previous quota stays instead.
 //!
-//! New members get the quota in use.
+//! New members get the quota in use. While the option is 0, a quota that was set by hand takes its place.
 
 use super::World;
+use super::by_hand::ByHand;
 use crate::etcd::quota_bytes;
 
 /// No database works with less. Such a number was meant in another unit.
@@ -12,17 +13,28 @@ const LEAST_BYTES: u64 = 1 << 20;
 /// `quota-backend-bytes` for this unit's configuration. It is not lowered while no member says how large its
 /// database is.
 pub fn wanted(w: &World, option: i64) -> i64 {
+    let option = asked(w, option);
     let is_blind = lowers(w, option) && w.etcd.largest_database_bytes.is_none();
     if is_blind || needed_instead(w, option).is_some() { present(w).unwrap_or(0) } else { option }
 }
 
 /// If the option is too small: the least quota that is not, in bytes. A full database may get any larger one.
 pub fn needed_instead(w: &World, option: i64) -> Option<u64> {
+    let option = asked(w, option);
     // etcd rejects the write that would exceed the quota, so the database's own size is not enough.
     let database = w.etcd.largest_database_bytes.unwrap_or(0);
     let needed = database.saturating_add(database / 10).max(LEAST_BYTES);
     let limit = if lowers(w, option) { needed } else { LEAST_BYTES };
     (quota_bytes(option) < limit).then_some(needed)
+}
+
+/// Whether any database works with this quota.
+pub(super) fn is_workable(set: i64) -> bool {
+    quota_bytes(set) >= LEAST_BYTES
+}
+
+fn asked(w: &World, option: i64) -> i64 {
+    if option == 0 { ByHand::found(w).quota.unwrap_or(0) } else { option }
 }
 
 fn lowers(w: &World, option: i64) -> bool {
@@ -34,7 +46,7 @@ fn lowers(w: &World, option: i64) -> bool {
 fn present(w: &World) -> Option<i64> {
     let file = w.host.whole_config().map(|file| file.quota_backend_bytes);
     let others = || w.peers.all().filter_map(|peer| peer.record.quota).max_by_key(|set| quota_bytes(*set));
-    file.or_else(|| w.own_record().quota).or_else(others).filter(|set| quota_bytes(*set) >= LEAST_BYTES)
+    file.or_else(|| w.own_record().quota).or_else(others).filter(|set| is_workable(*set))
 }
 
 #[cfg(test)]

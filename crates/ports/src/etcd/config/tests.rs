@@ -34,6 +34,7 @@ fn settings() -> Settings {
         enable_v2: false,
         debug: false,
         tuning: Tuning::new(),
+        set_by_hand: None,
         client_tls: tls("server"),
         peer_tls: tls("peer"),
         revoked: None,

@@ -28,6 +28,7 @@ use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_join
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
+use crate::world::by_hand::ByHand;
 use crate::world::{Data, Reading, Related, V2Store, World, history, quota_restart, recoveries, versions};
 
 /// After a run of this many seconds, other units may have stopped waiting for its restart. Well below their
@@ -214,6 +215,7 @@ fn own_record(w: &World) -> UnitRecord {
         cluster: Some(status.cluster),
         version: Some(status.version.clone()),
         quota: quota_restart::quota(w),
+        set_by_hand: ByHand::found(w).line(),
         serves_v2: w.etcd.v2_store != V2Store::Off,
         prepared_for: v2_cleanup::ready_for(w),
         mark: recovery_marks::of_voter(w),

@@ -2,13 +2,14 @@
 //! machine without credentials, since the checks, the collector and the charm's own metrics read them there.
 
 use super::ports::{self, Ports};
+use super::tuning;
 use crate::etcd::{host_of, port_of};
 use crate::options::{INSECURE_PORT, METRICS_PORT, Options, etcd_settings};
 use crate::world::World;
 
 /// The operator's listeners, and one for this machine if none of them serves it.
 pub(super) fn listeners(w: &World, options: &Options) -> Option<Vec<String>> {
-    let mut urls = chosen(options);
+    let mut urls = chosen(w, options);
     if local_port_in(&urls).is_none() {
         urls.push(local_url(local_port(w, options)?));
     }
@@ -33,24 +34,24 @@ pub(crate) fn later_ports(w: &World, options: &Options) -> Option<impl Iterator<
 }
 
 fn local_port(w: &World, options: &Options) -> Option<u16> {
-    local_port_in(&chosen(options)).or_else(|| free_ports(w, options, METRICS_PORT)?.next())
+    local_port_in(&chosen(w, options)).or_else(|| free_ports(w, options, METRICS_PORT)?.next())
 }
 
-fn chosen(options: &Options) -> Vec<String> {
-    etcd_settings::metrics_urls(&options.etcd_settings)
+fn chosen(w: &World, options: &Options) -> Vec<String> {
+    etcd_settings::metrics_urls(&tuning::chosen(w, options))
 }
 
 fn free_ports(w: &World, options: &Options, first: u16) -> Option<impl Iterator<Item = u16> + use<>> {
     let Ports { client, peer } = ports::ports(w, options)?;
     let mut taken = [client, peer, vec![options.port, options.management_port, INSECURE_PORT]].concat();
     taken.extend(&w.host.server.taken_ports);
-    taken.extend(chosen(options).iter().filter_map(|url| port_of(url)));
+    taken.extend(chosen(w, options).iter().filter_map(|url| port_of(url)));
     Some((first..=u16::MAX).filter(move |port| !taken.contains(port)))
 }
 
 /// The port of the first listener that answers plain HTTP on 127.0.0.1.
 fn local_port_in(urls: &[String]) -> Option<u16> {
-    let is_local = |url: &str| ["127.0.0.1", "localhost", "0.0.0.0", "::"].contains(&host_of(url));
+    let is_local = |url: &str| etcd_settings::COVER_LOOPBACK.contains(&host_of(url));
     port_of(urls.iter().find(|url| url.starts_with("http://") && is_local(url))?)
 }
 

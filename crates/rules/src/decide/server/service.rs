@@ -16,6 +16,7 @@ use crate::paths::COMMON;
 use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
+use crate::world::by_hand::ByHand;
 use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
 
 /// This unit's client URL, once it has an address and its options can be read.
@@ -153,6 +154,7 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
         listen_client_urls.push(format!("http://127.0.0.1:{INSECURE_PORT}"));
     }
     let (client_tls, peer_tls) = tls(w, &version);
+    let by_hand = ByHand::holding(w, options);
     let wanted = Settings {
         name: w.member_name(),
         data_dir: w.host.disk.place.data.clone(),
@@ -174,13 +176,14 @@ fn settings(w: &World, options: &Options, state: ClusterState, members: Members)
             .or(options.snapshot_count)
             .unwrap_or_else(|| version.default_snapshot_count()),
         quota_backend_bytes: quota::wanted(w, options.quota_backend_bytes),
-        auto_compaction: options.auto_compaction.clone(),
+        auto_compaction: options.auto_compaction.clone().or(by_hand.compaction.clone()),
         // Left out of the file if etcd accepts only TLS 1.3, which has its own suites.
         cipher_suites: ciphers::wanted(w, &options.tls_cipher_suites),
         tls_min_version: options.tls_min_version.clone(),
         enable_v2: serves_v2(w, options),
         debug: options.debug,
-        tuning: tuning::wanted(options, &version),
+        tuning: tuning::wanted(w, options),
+        set_by_hand: by_hand.line(),
         client_tls,
         peer_tls,
         revoked: w.host.tls.port_trust.files_are_used().then(|| REVOKED.to_owned()),

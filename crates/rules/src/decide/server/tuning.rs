@@ -6,12 +6,24 @@ use crate::etcd::{Minor, Version};
 use crate::options::Options;
 use crate::reason::{Obstacle, OptionReason, Reason};
 use crate::world::World;
+use crate::world::by_hand::ByHand;
 use crate::yaml::Value;
 
-/// What the operator has chosen, as far as this version can follow it. `metrics` decides where metrics are served.
-pub(super) fn wanted(options: &Options, version: &Version) -> Tuning {
-    let mut tuning = options.etcd_settings.clone();
-    tuning.retain(|name, value| why_not(name, value, version).is_none());
+/// What the operator has chosen, by hand or in the option, as far as the installed version can follow it.
+pub(super) fn chosen(w: &World, options: &Options) -> Tuning {
+    let mut tuning = ByHand::holding(w, options).tuning;
+    let Some(version) = w.installed_version() else { return tuning };
+    for (name, value) in &options.etcd_settings {
+        if why_not(name, value, &version).is_none() {
+            tuning.insert(name, value.clone());
+        }
+    }
+    tuning
+}
+
+/// The same for etcd's file. `metrics` decides where metrics are served.
+pub(super) fn wanted(w: &World, options: &Options) -> Tuning {
+    let mut tuning = chosen(w, options);
     tuning.remove(METRICS_URLS);
     if options.debug {
         tuning.remove(LOG_LEVEL);

@@ -57,7 +57,7 @@ fn own_status(w: &mut World) -> Option<&mut MemberStatus> {
 }
 
 /// What Juju says, and what others have published.
-pub(super) const TOLD: [Twist; 35] = [
+pub(super) const TOLD: [Twist; 36] = [
     twist("the other units have rejected a configuration", |w| {
         for peer in w.juju.peers.units.values_mut() {
             peer.record.refused_config = Some(Refusal::new("debug", "it ended"));
@@ -114,6 +114,10 @@ pub(super) const TOLD: [Twist; 35] = [
     twist("the others serve the old store, and do not report their quota", |w| {
         let others = w.peers.units.values_mut();
         others.for_each(|peer| (peer.record.serves_v2, peer.record.quota) = (true, None));
+    }),
+    twist("the others have limits that were set by hand", |w| {
+        let line = r#"{"max-request-bytes":8388608,"quota-backend-bytes":8589934592}"#;
+        w.peers.units.values_mut().for_each(|peer| peer.record.set_by_hand = Some(line.to_owned()));
     }),
     twist("the quota was meant as MiB", |w| {
         w.options.iter_mut().for_each(|options| options.quota_backend_bytes = 8192);
