@@ -44,10 +44,10 @@ impl Version {
         self.minor_version() >= Minor { major: 3, minor: 5 }
     }
 
-    /// The largest `max-request-bytes` that is safe, if it has such a limit. Some early patches write any entry to
-    /// their log, but do not start again on one of 10 MiB. Source: `maxWALEntrySizeLimit` in etcd's `wal` package.
+    /// The largest `max-request-bytes` that is safe, if it has such a limit. Before 3.5.5 etcd writes any entry
+    /// to its log, but does not start again on one of 10 MiB. Source: `maxWALEntrySizeLimit` in etcd's `wal` package.
     pub fn request_bytes_max(&self) -> Option<u64> {
-        matches!((self.major, self.minor, self.patch), (3, 4, 8..=20) | (3, 5, ..=4)).then_some(9 << 20)
+        (*self < Version { major: 3, minor: 5, patch: 5 }).then_some(9 << 20)
     }
 
     /// Older versions ignore `tls-min-version`.

@@ -19,11 +19,12 @@ use super::Result;
 use super::client::Client;
 use super::error::Error;
 use super::raw::Watch;
+use super::tuning::REQUEST_BYTES_MAX;
 use crate::digest::{Context, SHA256};
 
 /// The most leases whose lifetimes are remembered.
 const LEASES_MAX: usize = 50_000;
-/// The most bytes of one revision's changes: a deletion of about 300,000 of Kubernetes' keys.
+/// The most bytes of one revision's changes, beside the values of one request: a deletion of about 300,000 of Kubernetes' keys.
 const CHANGES_BYTES_MAX: usize = 24 << 20;
 /// How long the first revision may take if it must come, and if a compaction or a restore may have left nothing of it.
 const FIRST: Duration = Duration::from_secs(60);
@@ -100,6 +101,8 @@ pub struct History {
     #[debug(skip)]
     begun: Option<(Recorded, Context)>,
     waiting: Option<PbEvent>,
+    /// The size of the values in the begun revision.
+    value_bytes: usize,
     /// That event is the last of its message.
     ends_message: bool,
     /// The begun revision has no more events.
@@ -129,6 +132,7 @@ impl Client {
             last: from - 1,
             begun: None,
             waiting: None,
+            value_bytes: 0,
             ends_message: false,
             is_whole: false,
             cancelled: None,
@@ -160,6 +164,7 @@ impl History {
         loop {
             if let Some((recorded, sum)) = self.begun.take_if(|_| self.is_whole) {
                 self.last = recorded.number;
+                self.value_bytes = 0;
                 let fingerprint = sum.finish().as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes);
                 return Ok(Arrival::Revision(Recorded { fingerprint, ..recorded }));
             }
@@ -211,13 +216,14 @@ impl History {
         sum.update(numbers.map(i64::to_be_bytes).as_flattened());
         sum.update(&key);
         sum.update(&value);
+        self.value_bytes += value.len();
         if number > self.from {
             let change = Change { key, value: is_put.then_some(value), lease, lease_ttl_s };
             prost::encoding::message::encode(3, &change, &mut recorded.changes);
         }
         // No revision goes on in another message.
         self.is_whole = self.ends_message;
-        Ok(recorded.changes.len() <= CHANGES_BYTES_MAX)
+        Ok(recorded.changes.len() <= CHANGES_BYTES_MAX + self.value_bytes.min(REQUEST_BYTES_MAX))
     }
 
     async fn lifetime(&mut self, lease: i64) -> Result<i64> {

@@ -15,9 +15,10 @@ use tonic::client::GrpcService as _;
 
 use super::client::Client;
 use super::error::Error;
+use super::tuning::REQUEST_BYTES_MAX;
 
 /// Bytes; more than etcd accepts in one request, and so in one event.
-const FIELD_MAX: usize = 32 << 20;
+const FIELD_MAX: usize = REQUEST_BYTES_MAX + (1 << 20);
 /// Each message of gRPC follows a flag and its length.
 const PREFIX: usize = 5;
 

@@ -89,7 +89,7 @@ reasons! {
     RequestsTooLarge { version: Version = "3.5.4", most: u64 = "9437184" }
         Blocked: "etcd_settings: etcd {version} would not start again after a request of 10 MiB: upgrade \
             etcd, or set max-request-bytes to at most {most}",
-        meaning: "etcd 3.4.8 to 3.4.20 and 3.5.0 to 3.5.4 cannot read such an entry of their own log, so the \
+        meaning: "etcd before 3.5.5 may be unable to read such an entry of its own log, so the \
             setting is not used",
         remedy: "[upgrade etcd](../how-to/upgrade-etcd.md), or set a lower value";
     RejectedBySnapd { why: String }

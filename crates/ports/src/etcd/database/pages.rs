@@ -19,8 +19,8 @@ pub(super) const BRANCH: u16 = 1;
 pub(super) const LEAF: u16 = 2;
 /// A tree with this many levels would not fit on any disk.
 const DEPTH_MAX: usize = 16;
-/// bbolt does not split a leaf of up to four values, and etcd advises against values above 10 MiB.
-const LEAF_BYTES_MAX: usize = 64 << 20;
+/// bbolt does not split a leaf of up to four values, and each may be as large as a request.
+const LEAF_BYTES_MAX: usize = 5 * crate::etcd::tuning::REQUEST_BYTES_MAX;
 /// Branches have only keys, and those are short in all of etcd's large buckets.
 const BRANCH_BYTES_MAX: usize = 1 << 20;
 

@@ -3,8 +3,8 @@
 use std::process::Command;
 
 use super::*;
-use crate::etcd::Settings;
-use crate::etcd::test_server::{Binaries, Pki, Server, binaries, on_every_version, settings};
+use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, binaries, on_every_version, settings};
+use crate::etcd::{Arrival, Settings};
 
 /// Go's type for this key of the file; `None` if etcd ignores the key. No setting takes a list of lists, and etcd
 /// names the type that it expected. A file that it can read fails later, for the cluster's state.
@@ -85,5 +85,25 @@ fn each_version_serves_with_all_settings_at_once() {
         let started = server.started_with();
         assert_eq!(started["corrupt-check-time-interval"], "7s", "{started}");
         assert_eq!(started["initial-corrupt-check"], true, "{started}");
+    });
+}
+
+#[test]
+fn each_version_starts_again_after_the_largest_request_and_the_backups_can_read_it() {
+    on_every_version(async |binaries| {
+        let most = binaries.version.request_bytes_max().unwrap_or(REQUEST_BYTES_MAX as u64);
+        let (pki, tuning) = (Pki::new(), Tuning::from([(REQUEST_BYTES, most.into())]));
+        let wanted = Settings { tuning, election_timeout_ms: 1000, ..settings("first", &pki) };
+        let data = tempfile::tempdir().unwrap();
+        let mut server = Server::start_on(data.path(), &binaries, wanted, &pki).serving().await;
+        let (client, value) = (server.client.clone().with_timeout(PATIENCE), vec![7; most as usize - 1024]);
+        client.put(b"large", &value).await.unwrap();
+
+        let (mut history, _) = client.history(1, "").await.unwrap().unwrap();
+        let Arrival::Revision(recorded) = history.next(PATIENCE).await.unwrap() else { panic!("a gap") };
+        assert!(recorded.changes.len() > value.len());
+        server.restart(&binaries).await;
+        server.serving().await.kill().await;
+        assert_eq!(crate::etcd::count_keys(&data.path().join("member/snap/db")).unwrap(), 1);
     });
 }
