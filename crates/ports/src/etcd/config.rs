@@ -283,7 +283,16 @@ pub fn quota_bytes(set: i64) -> u64 {
 
 /// Reads a configuration file, including the earlier charm's.
 pub fn read_config(text: &str) -> Result<OnDisk, ConfigError> {
-    Ok(yaml::from_str::<Option<OnDisk>>(text)?.unwrap_or_default())
+    let read =
+        yaml::from_str::<Option<OnDisk>>(text).or_else(|error| read_last_of_each_key(text).or(Err(error)));
+    Ok(read?.unwrap_or_default())
+}
+
+/// Operators append lines to the file, and of two with the same key etcd takes the last. A map does the same, while a
+/// struct refuses them.
+fn read_last_of_each_key(text: &str) -> Result<Option<OnDisk>, yaml::YamlError> {
+    let keys: BTreeMap<String, Value> = yaml::from_str(text)?;
+    yaml::from_str(&yaml::to_string(&keys)?)
 }
 
 /// Whether this charm has written the file.

@@ -179,7 +179,7 @@ mod tests {
 
     fn earlier_file(edits: &str) -> String {
         let filled = EARLIER.replace("{listen_client}", "https://0.0.0.0:2379").replace(['{', '}'], "");
-        filled.replace("quota-backend-bytes: 0\n", "") + edits
+        filled + edits
     }
 
     fn taken_over(edits: &str) -> World {
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_file_that_nobody_has_edited_leaves_no_trace() {
-        let w = taken_over("quota-backend-bytes: 0\n");
+        let w = taken_over("");
         assert_eq!(ByHand::found(&w), ByHand::default());
         assert_eq!(dropped(&earlier_file(""), w.host.config_text().unwrap()), [""; 0]);
     }

@@ -171,3 +171,9 @@ fn an_empty_file_has_no_settings_and_a_broken_one_is_an_error() {
         assert!(read_config(text).is_err(), "{text:?}");
     }
 }
+
+#[test]
+fn of_two_lines_with_the_same_key_the_last_counts() {
+    let file = read_config("name: 7\nquota-backend-bytes: 0\ncors: \nquota-backend-bytes: 4096\n").unwrap();
+    assert_eq!((file.name.as_deref(), file.quota_backend_bytes), (Some("7"), 4096));
+}
