@@ -71,6 +71,7 @@ fn why_refused(name: &str) -> String {
         }
         (Some(Reserved::Owned), _) => format!("{name} is set by the charm: remove it"),
         (Some(Reserved::Dangerous(harm)), _) => format!("{name} is refused, since {harm}: remove it"),
+        (Some(Reserved::OnlyAFlag), _) => format!("etcd cannot read {name} from a file: remove it"),
         (None, Some(meant)) => format!("etcd has no setting {}: did you mean {meant}?", quoted(name)),
         (None, None) => {
             format!("etcd has no setting {}; accepted: pairs such as max-txn-ops=256", quoted(name))

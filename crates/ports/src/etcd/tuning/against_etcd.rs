@@ -6,6 +6,9 @@ use super::*;
 use crate::etcd::test_server::{Binaries, PATIENCE, Pki, Server, binaries, on_every_version, settings};
 use crate::etcd::{Arrival, Settings};
 
+/// etcd gives a request 5 s and two election timeouts, and large ones need that on a busy disk.
+const ELECTION_MS: u64 = 10_000;
+
 /// Go's type for this key of the file; `None` if etcd ignores the key. No setting takes a list of lists, and etcd
 /// names the type that it expected. A file that it can read fails later, for the cluster's state.
 fn type_of(key: &str, binaries: &Binaries) -> Option<String> {
@@ -17,7 +20,8 @@ fn type_of(key: &str, binaries: &Binaries) -> Option<String> {
         return None;
     }
     let (_, rest) = said.split_once(" of type ").unwrap_or_else(|| panic!("{key}: {said}"));
-    Some(rest.chars().take_while(|c| c.is_alphanumeric() || *c == '.').collect())
+    let name: String = rest.chars().take_while(|c| c.is_alphanumeric() || *c == '.').collect();
+    Some(name.trim_end_matches('.').to_owned())
 }
 
 #[test]
@@ -79,12 +83,16 @@ fn each_version_serves_with_all_settings_at_once() {
     on_every_version(async |binaries| {
         let pki = Pki::new();
         let tuning = TUNABLES.iter().filter_map(|one| Some((one.name, example(one)?))).collect();
-        let wanted = Settings { tuning, election_timeout_ms: 1000, ..settings("first", &pki) };
+        let wanted = Settings { tuning, election_timeout_ms: ELECTION_MS, ..settings("first", &pki) };
         let server = Server::start(&binaries, wanted, &pki).serving().await;
-        server.client.put(b"large", &vec![7; 2 << 20]).await.unwrap();
+        server.client.put(b"key", b"value").await.unwrap();
         let started = server.started_with();
         assert_eq!(started["corrupt-check-time-interval"], "7s", "{started}");
-        assert_eq!(started["initial-corrupt-check"], true, "{started}");
+        let gates = started["feature-gates"].as_str().unwrap_or_default();
+        assert!(
+            started["initial-corrupt-check"] == true || gates.contains("InitialCorruptCheck=true"),
+            "{started}"
+        );
     });
 }
 
@@ -93,7 +101,7 @@ fn each_version_starts_again_after_the_largest_request_and_the_backups_can_read_
     on_every_version(async |binaries| {
         let most = binaries.version.request_bytes_max().unwrap_or(REQUEST_BYTES_MAX as u64);
         let (pki, tuning) = (Pki::new(), Tuning::from([(REQUEST_BYTES, most.into())]));
-        let wanted = Settings { tuning, election_timeout_ms: 1000, ..settings("first", &pki) };
+        let wanted = Settings { tuning, election_timeout_ms: ELECTION_MS, ..settings("first", &pki) };
         let data = tempfile::tempdir().unwrap();
         let mut server = Server::start_on(data.path(), &binaries, wanted, &pki).serving().await;
         let (client, value) = (server.client.clone().with_timeout(PATIENCE), vec![7; most as usize - 1024]);

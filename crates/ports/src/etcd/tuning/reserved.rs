@@ -1,6 +1,6 @@
 //! The settings of etcd that an operator may not choose, and why.
 
-use self::Reserved::{Dangerous, HasOption, Owned};
+use self::Reserved::{Dangerous, HasOption, OnlyAFlag, Owned};
 
 /// Why a setting is not for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,6 +11,8 @@ pub enum Reserved {
     Owned,
     /// What it would do.
     Dangerous(&'static str),
+    /// etcd does not read it from a file, and ignores its flags when it has one.
+    OnlyAFlag,
 }
 
 /// Names of flags and of keys in the file, without `experimental-`. The first match counts, and `*` is any ending.
@@ -41,6 +43,8 @@ const RESERVED: &[(&str, Reserved)] = &[
     ("strict-reconfig-check", Dangerous("without that check a change of members can cost the quorum")),
     ("unsafe-no-fsync", Dangerous("a power cut would lose acknowledged writes")),
     ("v2-deprecation", Dangerous("it can delete the keys of the v2 store")),
+    ("raft-read-timeout", OnlyAFlag),
+    ("raft-write-timeout", OnlyAFlag),
     ("auto-tls", Owned),
     ("cert-file", Owned),
     ("client-*", Owned),
