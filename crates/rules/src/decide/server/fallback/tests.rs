@@ -1,3 +1,5 @@
+//! One member through a rejected change, step by step.
+
 use super::*;
 use crate::decide::next;
 use crate::decide::rig::worlds::{done, settled, three};
