@@ -238,7 +238,7 @@ fn maintenance_reports_a_database_full_of_live_keys() {
             servers[0].client.put(format!("key{place}").as_bytes(), &[7; 50_000]).await.unwrap();
         }
         servers[0].restart_with(&binaries, |settings| settings.quota_backend_bytes = 2_000_000).await;
-        let client = Client::connect(&servers[0].client_url, &pki.credentials).unwrap();
+        let client = servers[0].fresh_client(&pki);
         eventually(|| client.confirm_quorum()).await.unwrap();
         assert!(matches!(client.put(b"one", b"more").await, Err(Error::NoSpace)));
         let cluster = Cluster::at(client, pki.credentials.clone());
@@ -296,7 +296,7 @@ async fn commit_database(client: &Client) {
 
 /// The only member of its cluster, with all keys.
 async fn alone(server: &Server, pki: &Pki) -> Client {
-    let client = Client::connect(&server.client_url, &pki.credentials).unwrap();
+    let client = server.fresh_client(pki);
     eventually(|| client.confirm_quorum()).await.unwrap();
     assert_eq!(client.members().await.unwrap().len(), 1);
     assert_eq!(client.get(b"key19").await.unwrap().as_deref(), Some(&b"value"[..]));

@@ -282,7 +282,7 @@ async fn a_lock_survives_a_restart_of_the_server_it_was_taken_through() {
         let mut server = Server::alone(&binaries, &pki).await;
         let lock = locked(&server.client, "etcd/0", 60).await.unwrap();
         server.restart(&binaries).await;
-        let fresh = Client::connect(&server.client_url, &pki.credentials).unwrap();
+        let fresh = server.fresh_client(&pki);
         eventually(|| fresh.confirm_quorum()).await.unwrap();
         assert_eq!(fresh.lock_holder("lock").await.unwrap().as_deref(), Some("etcd/0"));
         lock.unlock().await.unwrap();

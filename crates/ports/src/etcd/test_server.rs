@@ -212,6 +212,11 @@ impl Server {
         self
     }
 
+    /// A client that has no connection from before a restart.
+    pub fn fresh_client(&self, pki: &Pki) -> Client {
+        Client::connect(&self.client_url, &pki.credentials).unwrap().with_timeout(CALL_MAX)
+    }
+
     /// Enables users and roles, and gives this client none.
     pub async fn lock_out(&self) {
         // Hashing a password takes seconds on a busy machine.
