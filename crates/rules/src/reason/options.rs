@@ -76,7 +76,7 @@ reasons! {
         version: Version = "3.4.23", name: &'static str = "feature-gates", first: Version = "3.6.0"
     }
         Blocked: "etcd_settings: etcd {version} lacks {name}, which needs {first} or later: upgrade etcd, or \
-            remove it",
+            set the option without it",
         meaning: "this etcd would ignore that setting. It runs with all the others",
         remedy: "[upgrade etcd](../how-to/upgrade-etcd.md), or remove the setting";
     SettingGone {
