@@ -50,6 +50,16 @@ impl Version {
         (*self < Version { major: 3, minor: 5, patch: 5 }).then_some(9 << 20)
     }
 
+    /// Older versions know the CHACHA20 suites only without `_SHA256` at the end.
+    pub fn knows_full_cipher_names(&self) -> bool {
+        *self >= Version { major: 3, minor: 4, patch: 22 }
+    }
+
+    /// Older versions have no modes of automatic compaction, and do not start if its retention is text.
+    pub fn knows_compaction_modes(&self) -> bool {
+        self.minor_version() >= Minor { major: 3, minor: 3 }
+    }
+
     /// Older versions ignore `tls-min-version`.
     pub fn knows_tls_min_version(&self) -> bool {
         *self >= Version { major: 3, minor: 4, patch: 25 }

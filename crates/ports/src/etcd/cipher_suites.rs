@@ -2,6 +2,7 @@
 //!
 //! The list limits only TLS 1.2: TLS 1.3 has its own suites, which cannot be configured.
 
+use super::version::Version;
 use crate::lists::distinct;
 
 /// What the charm offers by default: Mozilla's intermediate recommendation, as far as etcd can serve it.
@@ -38,7 +39,7 @@ const OTHERS: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// Shorter names that every etcd from 3.4 on accepts too.
+/// Shorter names that every etcd accepts, and the only ones before 3.4.22.
 const SHORT: [(&str, &str); 2] = [
     ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"),
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
@@ -60,7 +61,7 @@ pub enum CipherSuiteError {
     NotForHttp2,
 }
 
-/// Checks a list and converts it to the names that every version of etcd accepts; the order stays. OpenSSL's
+/// Checks a list and converts it to Go's full names; the order stays. OpenSSL's
 /// names are understood too. Published lists also allow suites of TLS 1.3, which are always on, and DHE
 /// suites, which Go never offers: both are left out.
 pub fn check_cipher_suites(wanted: &[String]) -> Result<Vec<String>, CipherSuiteError> {
@@ -86,6 +87,14 @@ pub fn missing_for(suites: &[String], has_rsa_key: bool) -> Option<&'static str>
     let fits = |suite: &&str| suite.contains("_RSA_") == has_rsa_key;
     let is_served = DEFAULT.into_iter().filter(fits).any(|suite| suites.iter().any(|listed| listed == suite));
     REQUIRED.into_iter().find(fits).filter(|_| !is_served)
+}
+
+/// The name by which this version of etcd knows a suite. It does not start on any other.
+pub(super) fn name_for<'a>(suite: &'a str, version: &Version) -> &'a str {
+    match SHORT.iter().find(|(_, full)| *full == suite) {
+        Some((short, _)) if !version.knows_full_cipher_names() => short,
+        _ => suite,
+    }
 }
 
 fn canonical(name: &str) -> Option<&'static str> {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer};
 
 pub use earlier::{EarlierFile, Topic, changed_settings};
 
+use super::cipher_suites::name_for;
 use super::tuning::{FEATURE_GATES, Tunable, Tuning};
 use super::version::Version;
 use crate::yaml::{self, Mapping, Value};
@@ -152,6 +153,8 @@ impl Settings {
         let min_version = self.tls_min_version.as_deref().filter(|_| version.knows_tls_min_version());
         // etcd refuses to start if a list is combined with TLS 1.3 only.
         let has_suites = !self.cipher_suites.is_empty() && min_version != Some("TLS1.3");
+        let suites: Vec<&str> = self.cipher_suites.iter().map(|suite| name_for(suite, version)).collect();
+        let compacts = version.knows_compaction_modes();
         let has_metrics = !self.listen_metrics_urls.is_empty();
         let cluster: Vec<String> =
             self.initial_cluster.iter().map(|(name, url)| format!("{name}={url}")).collect();
@@ -176,8 +179,11 @@ impl Settings {
             ("election-timeout", Some(self.election_timeout_ms.into())),
             ("snapshot-count", Some(self.snapshot_count.into())),
             ("quota-backend-bytes", Some(self.quota_backend_bytes.into())),
-            ("auto-compaction-mode", text(rule.map_or("periodic", |rule| &rule.mode))),
-            ("auto-compaction-retention", text(rule.map_or("0", |rule| &rule.retention))),
+            ("auto-compaction-mode", text(rule.map_or("periodic", |rule| &rule.mode)).filter(|_| compacts)),
+            (
+                "auto-compaction-retention",
+                text(rule.map_or("0", |rule| &rule.retention)).filter(|_| compacts),
+            ),
             ("strict-reconfig-check", Some(true.into())),
             // Off by default in 3.4: a member that was cut off would then disturb the raft leader when it
             // returns.
@@ -191,7 +197,7 @@ impl Settings {
             // and Kubernetes reloads all its caches at the next restart of a member.
             ("experimental-watch-progress-notify-interval", has_v2.then(|| PROGRESS_NS.into())),
             ("watch-progress-notify-interval", (!has_v2).then(|| PROGRESS_NS.into())),
-            ("cipher-suites", has_suites.then(|| self.cipher_suites.as_slice().into())),
+            ("cipher-suites", has_suites.then(|| suites.into())),
             ("tls-min-version", min_version.and_then(text)),
             ("client-transport-security", self.client_tls.keys()),
             ("peer-transport-security", self.peer_tls.keys()),

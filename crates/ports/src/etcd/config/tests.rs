@@ -177,3 +177,18 @@ fn of_two_lines_with_the_same_key_the_last_counts() {
     let file = read_config("name: 7\nquota-backend-bytes: 0\ncors: \nquota-backend-bytes: 4096\n").unwrap();
     assert_eq!((file.name.as_deref(), file.quota_backend_bytes), (Some("7"), 4096));
 }
+
+#[test]
+fn an_early_version_gets_only_values_that_it_starts_on() {
+    let full = "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256";
+    let settings = Settings { cipher_suites: vec![full.to_owned()], ..settings() };
+    let suite = |version| keys(&settings, version)["cipher-suites"][0].clone();
+    for version in ["3.3.27", "3.4.5", "3.4.21"] {
+        assert_eq!(suite(version), "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "{version}");
+    }
+    for version in ["3.4.22", "3.5.0"] {
+        assert_eq!(suite(version), full, "{version}");
+    }
+    assert!(!keys(&settings, "3.2.32").contains_key("auto-compaction-retention"));
+    assert_eq!(keys(&settings, "3.3.0")["auto-compaction-retention"], "0");
+}
