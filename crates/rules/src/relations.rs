@@ -24,6 +24,7 @@ pub mod refusal;
 pub mod requests;
 pub mod rollout;
 pub mod s3;
+pub mod spelling;
 
 pub use databag::{PLAIN, changes, is_plain};
 pub use description::{Description, PairIn, Part, Role};

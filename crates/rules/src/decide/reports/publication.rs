@@ -24,7 +24,7 @@ use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
-use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy};
+use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy, spelling};
 use crate::state::snapd_options;
 use crate::step::StepKind;
 use crate::tls;
@@ -178,8 +178,8 @@ fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
 /// there: while the data is uncertain, an older set is better than none.
 fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
     match one.endpoint {
-        Endpoint::Db => (client_data(w, one).as_ref().map(db::publish), None),
-        Endpoint::Proxy => (client_data(w, one).as_ref().map(proxy::publish), None),
+        Endpoint::Db => (for_client(w, one, db::publish), None),
+        Endpoint::Proxy => (for_client(w, one, proxy::publish), None),
         Endpoint::EtcdClient => (None, answers(w, one)),
         Endpoint::Nrpe => (Some(nrpe::publish(&one.published, nagios_checks::offered(w))), None),
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
@@ -189,6 +189,13 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
         // See `certificate_request`.
         Endpoint::Certificates => (None, None),
     }
+}
+
+/// The keys on `db` or `proxy`, as `write` makes them unless the consumer knows the same in another spelling.
+fn for_client(w: &World, one: &Related, write: fn(&ClientData) -> Changes) -> Option<Changes> {
+    let wanted = write(&client_data(w, one)?);
+    let leaders = for_joiners::read(&w.peers.application, &one.relation);
+    Some(spelling::as_before(wanted, leaders.as_ref(), &one.published))
 }
 
 /// A unit publishes its member once it votes; a member that is briefly down is still a member.

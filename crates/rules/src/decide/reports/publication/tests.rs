@@ -249,3 +249,20 @@ fn a_joining_unit_publishes_what_the_leader_does() {
     let ended = Changes::from([("published-proxy-8".to_owned(), None)]);
     assert_eq!(publication(&leader, "t").application.unwrap().1, ended);
 }
+
+/// The earlier charm's pair ends without a newline; that of earlier revisions of this charm ends with one.
+#[test]
+fn a_refresh_rewrites_nothing_that_a_consumer_has() {
+    for (relation, end) in [("db:7", ""), ("db:7", "\n"), ("proxy:8", "")] {
+        let mut w = settled(0, &three());
+        w.related = vec![consumer(relation)];
+        let told =
+            |w: &World| publication(w, "t").unit.into_iter().find(|(id, _)| id.to_string() == relation);
+        for (key, value) in told(&w).unwrap().1 {
+            let reversed: Vec<&str> = value.as_deref().unwrap().trim_end().rsplit(',').collect();
+            let end = if key.starts_with("client_") { end } else { "" };
+            w.related[0].published.insert(key, reversed.join(",") + end);
+        }
+        assert_eq!(told(&w), None, "{relation}");
+    }
+}
