@@ -21,8 +21,7 @@ impl World {
     /// etcd's users and roles may know them by its name, and another certificate would restart their clients.
     /// Each unit finds them until it has published a member id, and repeats what the others have found.
     pub fn inherited_relations(&self) -> BTreeSet<String> {
-        let own = self.own_record();
-        let is_taking_over = own.address.is_some() && own.member.is_none();
+        let (own, is_taking_over) = (self.own_record(), self.peers.is_taking_over());
         let has_shared = |one: &&Related| {
             let given = one.published.get("client_cert").and_then(|pem| Certificate::leaf(pem));
             given.is_some_and(|given| given.common_name != Some(one.common_name()))

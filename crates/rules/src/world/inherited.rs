@@ -1,6 +1,19 @@
-//! What the earlier charm has left on a machine, and what else starts etcd there.
+//! What the earlier charm has left on a unit, and what else starts etcd there.
 
 use std::path::PathBuf;
+
+use super::Peers;
+use crate::relations::cluster::UnitRecord;
+
+impl Peers {
+    /// Whether the earlier charm has run this unit, and this charm has not published its member yet. That charm
+    /// publishes an address only once a peer has joined: of a unit that was always alone, only the leader settings tell.
+    pub fn is_taking_over(&self) -> bool {
+        let own = UnitRecord::read(&self.own);
+        let is_all_its_own = self.cluster.inherited && self.cluster.cluster.is_none();
+        own.member.is_none() && (own.address.is_some() || is_all_its_own)
+    }
+}
 
 /// A leftover of the earlier charm, recognized by its content.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -266,3 +266,17 @@ fn a_refresh_rewrites_nothing_that_a_consumer_has() {
         assert_eq!(told(&w), None, "{relation}");
     }
 }
+
+/// Only the leader settings show that the earlier charm has run it.
+#[test]
+fn the_consumers_of_a_unit_that_was_always_alone_are_inherited() {
+    let mut w = settled(0, &[member(0, false)]);
+    let shared = include_str!("../../../../../ports/src/tls/fixtures/rsa.crt");
+    w.related = vec![consumer("db:7")];
+    w.related[0].published.insert("client_cert".into(), shared.into());
+    w.peers.cluster.inherited = true;
+    assert!(w.inherited_relations().is_empty(), "a unit that joins later only repeats what the leader says");
+    w.peers.cluster.cluster = None;
+    assert_eq!(w.inherited_relations(), ["db-7".to_owned()].into());
+    assert!(w.client_names().is_empty());
+}
