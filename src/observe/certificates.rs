@@ -10,11 +10,17 @@ use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::CsrReplies;
 use crate::tls;
 use crate::world::shared_client::SharedClient;
-use crate::world::{Authority, AuthorityReply, Credentials, Host, InstalledCertificates, Leadership};
+use crate::world::{
+    Authority, AuthorityReply, Credentials, Host, InstalledCertificates, Leadership, Peers, Reading,
+};
 
 /// The authority as this unit sees it now, including the unit's own files.
 pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
     let related = &facts.authority;
+    let request = facts
+        .request
+        .clone()
+        .map(|own| with_other_names(own, &facts.public_address, &facts.juju.peers, host));
     let kind = match &facts.juju.options {
         Ok(options) => options.certificate_authority,
         Err(_) => {
@@ -24,10 +30,10 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
     let leads = facts.juju.leadership == Leadership::Leader;
     let shared = facts.juju.peers.authority.client.as_ref();
     let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
-    let mut older = older_answer(&all, facts.request.as_ref(), now_s);
+    let mut older = older_answer(&all, request.as_ref(), now_s);
     let clients = std::mem::take(&mut older.clients);
     let created = older.clone();
-    let checked = |answer| answered(answer, facts.request.as_ref(), now_s);
+    let checked = |answer| answered(answer, request.as_ref(), now_s);
     let answer = match (kind, &related.signed) {
         (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
         (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => AuthorityReply::Refused(why.clone()),
@@ -46,8 +52,24 @@ pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
         signed: related.signed.clone(),
         refusals: related.refusals.clone(),
         clients,
-        request: facts.request.clone(),
+        request,
     }
+}
+
+/// Adds the names by which clients may know this unit besides its bindings. If the public address cannot be read, it
+/// may be any name that the certificate has now.
+fn with_other_names(
+    mut request: Request,
+    public: &Reading<Option<String>>,
+    peers: &Peers,
+    host: &Host,
+) -> Request {
+    match public {
+        Reading::Known(address) => request.sans.extend(address.clone()),
+        Reading::Unknown(_) => request.sans.extend(host.server_names()),
+    }
+    request.sans.extend(peers.inherited_names(host));
+    request
 }
 
 /// Which authority keeps signing if the options are invalid: invalid options change nothing. The
@@ -176,6 +198,40 @@ fn answered(answer: LegacyReply, request: Option<&Request>, now_s: u64) -> Autho
 mod tests {
     use super::*;
     use crate::tls::{Authority, Request, Validity};
+
+    #[test]
+    fn no_name_that_a_client_may_use_is_left_out_of_a_request() {
+        use crate::decide::reports::publication::publication;
+        use crate::decide::rig::worlds::{settled, three};
+        use crate::world::World;
+        let mut w = settled(0, &three());
+        let validity = Validity { not_before_s: 2_000_000_000, not_after_s: 2_000_086_400 };
+        let signed = |name: &str| {
+            let names = [name.to_owned()];
+            let asked = Request::new("etcd", &names).unwrap();
+            Authority::create("ca", validity)
+                .unwrap()
+                .sign_member(&asked.csr_pem, "etcd", &names, validity)
+                .unwrap()
+        };
+        let further = |w: &World, public: Reading<Option<String>>| {
+            let own = super::Request::new(&w.unit, &w.addresses.all, &[]);
+            let all = with_other_names(own.clone(), &public, &w.peers, &w.host).sans;
+            all.difference(&own.sans).cloned().collect::<Vec<_>>()
+        };
+        w.host.tls.credentials.as_mut().unwrap().server_certificate = signed("198.51.100.1");
+        assert_eq!(further(&w, Reading::Known(Some("203.0.113.7".into()))), ["203.0.113.7"]);
+        assert_eq!(further(&w, Reading::Unknown("the agent is busy".into())), ["198.51.100.1"]);
+        assert!(further(&w, Reading::Known(None)).is_empty());
+
+        // The earlier charm's names are recorded, and outlast the certificate that had them.
+        w.juju.peers.own.insert("db-ingress-address".into(), "10.0.0.1".into());
+        assert_eq!(further(&w, Reading::Known(None)), ["198.51.100.1"]);
+        let (_, record) = publication(&w, "t").unit.remove(0);
+        w.juju.peers.own = record.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        w.host.tls.credentials.as_mut().unwrap().server_certificate = signed("later.example");
+        assert_eq!(further(&w, Reading::Known(None)), ["198.51.100.1"]);
+    }
 
     #[test]
     fn with_invalid_options_the_current_authority_stays_in_use() {

@@ -33,8 +33,10 @@ pub struct Facts {
     /// The part that every [`World`] gets unchanged.
     pub juju: JujuFacts,
     pub(super) authority: AuthorityBags,
-    /// The names that this unit wants to request.
+    /// The names that this unit wants to request, as far as its bindings and the options say.
     pub(super) request: Option<Request>,
+    /// Where clients outside the cloud reach it.
+    pub(super) public_address: Reading<Option<String>>,
     /// The attached instance of storage `data`, and its device.
     pub(super) storage: Option<(String, Reading<PathBuf>)>,
     /// The files attached as etcd's snap and its base: read once per run, and only while there is no data.
@@ -62,13 +64,14 @@ impl Facts {
 /// this run could fix, Juju has to retry the hook.
 pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Facts> {
     let unit = &context.unit;
-    let (leader, config, cluster, related, storage, goal) = tokio::join!(
+    let (leader, config, cluster, related, storage, goal, public_address) = tokio::join!(
         tools.is_leader(),
         tools.config(),
         cluster(context, tools),
         relations::read(context, tools),
         storage(tools),
         tools.goal_state(),
+        addresses::public(tools),
     );
     let goal = usable_goal(goal, unit);
     let leadership = leadership(leader.context("cannot ask Juju who is leader")?);
@@ -118,6 +121,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
         juju,
         authority,
         request,
+        public_address,
         storage,
         attached: OnceCell::new(),
         offer: OnceCell::new(),

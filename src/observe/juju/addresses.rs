@@ -72,6 +72,11 @@ pub(super) async fn ingress(tools: &Tools, relation: &RelationId) -> Reading<Opt
     readable(network.map(|network| network.reached_at(None)), &relation.to_string())
 }
 
+/// The machine's public address, which no binding has.
+pub(super) async fn public(tools: &Tools) -> Reading<Option<String>> {
+    readable(tools.public_address().await, "public-address")
+}
+
 impl Bindings {
     /// `known`: the address by which others know this unit. Also returns why some addresses could not be
     /// read.

@@ -44,6 +44,7 @@ enum Question {
     Options,
     /// For a binding, or for one relation.
     Network(Option<RelationId>),
+    PublicAddress,
     Relations(String),
     Members(RelationId),
     RemoteApplication(RelationId),
@@ -60,6 +61,7 @@ impl Question {
             ("config-get", []) => Question::Options,
             ("network-get", [_]) => Question::Network(None),
             ("network-get", ["-r", id, _]) => Question::Network(Some(id.parse().ok()?)),
+            ("unit-get", ["public-address"]) => Question::PublicAddress,
             ("relation-ids", [endpoint]) => Question::Relations((*endpoint).to_owned()),
             ("relation-list", ["-r", id]) => Question::Members(id.parse().ok()?),
             ("relation-list", ["-r", id, "--app"]) => Question::RemoteApplication(id.parse().ok()?),
@@ -118,7 +120,9 @@ impl Hook {
         }
         match question {
             // Also run when an address or a binding has changed.
-            Question::Options | Question::Network(None) => self.is(&["config-changed"]),
+            Question::Options | Question::Network(None) | Question::PublicAddress => {
+                self.is(&["config-changed"])
+            }
             Question::Network(Some(id)) => self.is(&["config-changed"]) || self.is_of(id),
             // A relation appears with its `created` and disappears with its last `departed` or its `broken`.
             Question::Relations(endpoint) => {
@@ -257,6 +261,7 @@ impl Memory {
             question,
             Question::Options
                 | Question::Network(_)
+                | Question::PublicAddress
                 | Question::Relations(_)
                 | Question::ApplicationDatabag(..)
         );

@@ -56,6 +56,8 @@ pub struct UnitRecord {
     pub reached_at: BTreeMap<String, String>,
     /// `inherited-relations`: the tags of those that the earlier charm has served, separated by commas.
     pub inherited: BTreeSet<String>,
+    /// `inherited-names`: those in the certificate that the earlier charm left, separated by commas.
+    pub inherited_names: BTreeSet<String>,
     /// `availability-zone`: that of its machine.
     pub zone: Option<String>,
     /// `refused-configuration`: the change of the configuration that its etcd has rejected.
@@ -81,6 +83,8 @@ const REPLACED: &str = "replaced-clusters";
 const RECIPIENTS: &str = "backup-recipients";
 /// The key for the relations that keep the shared client certificate.
 const INHERITED: &str = "inherited-relations";
+/// The key for the names that the unit's certificates keep.
+const INHERITED_NAMES: &str = "inherited-names";
 /// Prefix of the key for an address in one relation; the relation's tag follows.
 const REACHED_AT: &str = "client-address-";
 
@@ -90,6 +94,7 @@ impl UnitRecord {
     pub fn read(bag: &Databag) -> UnitRecord {
         let text = |key: &str| bag.get(key).filter(|value| !value.is_empty()).cloned();
         let removed = text("removed-members").unwrap_or_default();
+        let list = |key: &str| text(key).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect();
         UnitRecord {
             address: text("db-ingress-address"),
             zone: text("availability-zone"),
@@ -110,7 +115,8 @@ impl UnitRecord {
             sees_quorum: text("sees-quorum").is_some(),
             is_data_lost: text("member-data").is_some(),
             removed: removed.split(',').filter_map(|id| id.parse().ok()).collect(),
-            inherited: text(INHERITED).iter().flat_map(|tags| tags.split(',')).map(str::to_owned).collect(),
+            inherited: list(INHERITED),
+            inherited_names: list(INHERITED_NAMES),
             reached_at: bag
                 .iter()
                 .filter_map(|(key, address)| {
@@ -131,7 +137,7 @@ impl UnitRecord {
         let there = self.reached_at.iter().map(|(tag, address)| (tag, Some(address.clone())));
         let by_relation = gone.chain(there).map(|(tag, address)| (format!("{REACHED_AT}{tag}"), address));
         let removed: Vec<String> = self.removed.iter().map(ToString::to_string).collect();
-        let inherited: Vec<&str> = self.inherited.iter().map(String::as_str).collect();
+        let list = |all: &BTreeSet<String>| (!all.is_empty()).then(|| Vec::from_iter(all.clone()).join(","));
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
             ("availability-zone".to_owned(), self.zone.clone()),
@@ -152,7 +158,8 @@ impl UnitRecord {
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
             ("removed-members".to_owned(), (!removed.is_empty()).then(|| removed.join(","))),
-            (INHERITED.to_owned(), (!inherited.is_empty()).then(|| inherited.join(","))),
+            (INHERITED.to_owned(), list(&self.inherited)),
+            (INHERITED_NAMES.to_owned(), list(&self.inherited_names)),
         ];
         own.into_iter().chain(by_relation).collect()
     }
@@ -271,13 +278,14 @@ mod tests {
             removed: [MemberId(7), MemberId(0xc)].into(),
             reached_at: [("db-7".to_owned(), "192.0.2.1".to_owned())].into(),
             inherited: ["db-2".to_owned(), "proxy-3".to_owned()].into(),
+            inherited_names: ["203.0.113.7".to_owned(), "etcd.example".to_owned()].into(),
         };
         let before =
             UnitRecord { reached_at: [("db-3".to_owned(), "x".to_owned())].into(), ..record.clone() };
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 21);
+        assert_eq!(written.len(), 22);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -249,6 +249,12 @@ impl Host {
         self.disk.data == Data::Empty && is_certain && is_installed && self.half_done().is_none()
     }
 
+    /// The names and addresses in the server's certificate.
+    pub fn server_names(&self) -> BTreeSet<String> {
+        let server = self.tls.credentials.as_ref().and_then(|own| Certificate::leaf(&own.server_certificate));
+        server.map(|server| server.names()).unwrap_or_default()
+    }
+
     /// What this charm's own client needs to reach etcd.
     pub fn client_credentials(&self) -> Option<crate::etcd::Credentials> {
         let Pair { certificate, key } = self.client_pair()?;

@@ -1,8 +1,9 @@
 //! What the earlier charm has left on a unit, and what else starts etcd there.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::Peers;
+use super::{Host, Peers};
 use crate::relations::cluster::UnitRecord;
 
 impl Peers {
@@ -12,6 +13,16 @@ impl Peers {
         let own = UnitRecord::read(&self.own);
         let is_all_its_own = self.cluster.inherited && self.cluster.cluster.is_none();
         own.member.is_none() && (own.address.is_some() || is_all_its_own)
+    }
+
+    /// The names in the certificate that the earlier charm left, which every later one has too. They include the
+    /// addresses of its peers: gRPC clients before etcd 3.4 check every server against the first endpoint's name.
+    pub fn inherited_names(&self, host: &Host) -> BTreeSet<String> {
+        let mut names = UnitRecord::read(&self.own).inherited_names;
+        if self.is_taking_over() {
+            names.extend(host.server_names());
+        }
+        names
     }
 }
 

@@ -1,4 +1,5 @@
-//! `network-get`. An error means that the binding has no address yet, or that the relation no longer exists.
+//! `network-get` and `unit-get`. An error means that the binding has no address yet, or that the relation no
+//! longer exists.
 //! <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/network-get/>
 
 use super::{ToolError, Tools, unreadable};
@@ -7,6 +8,16 @@ use crate::juju::network::{Network, NetworkReply};
 use crate::juju::parse;
 
 impl Tools {
+    /// The address or name at which `juju expose` lets clients in; `None` while the machine has none.
+    /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/unit-get/>
+    pub async fn public_address(&self) -> Result<Option<String>, ToolError> {
+        match self.ask("unit-get", ["public-address"], parse::typed::<Option<String>>).await {
+            Ok(address) => Ok(address.filter(|address| !address.is_empty())),
+            Err(error) if error.is_not_found() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// The addresses of an endpoint's binding, or for one relation, since others may reach this unit
     /// elsewhere across models. Without a relation, Juju answers for the hook's own if it has one.
     pub async fn network(&self, endpoint: &str, relation: Option<&RelationId>) -> Result<Network, ToolError> {

@@ -211,6 +211,7 @@ fn own_record(w: &World) -> UnitRecord {
             inherited: w.inherited_relations(),
             refused_config: fallback::own_refusal(w).cloned(),
             refused_release: release::own_refusal(w),
+            inherited_names: w.peers.inherited_names(&w.host),
             ..record
         };
     };
@@ -236,6 +237,7 @@ fn own_record(w: &World) -> UnitRecord {
         refused_config: fallback::own_refusal(w).cloned(),
         refused_release: release::own_refusal(w),
         inherited: w.inherited_relations(),
+        inherited_names: w.peers.inherited_names(&w.host),
     }
 }
 

@@ -290,6 +290,7 @@ pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             removed: BTreeSet::new(),
             reached_at: BTreeMap::new(),
             inherited: BTreeSet::new(),
+            inherited_names: BTreeSet::new(),
             zone: None,
             refused_config: None,
             refused_release: None,
