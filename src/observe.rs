@@ -121,11 +121,15 @@ pub async fn world(
     Ok(world)
 }
 
-/// As long as there is no data, another version can still be installed to match the members.
+/// As long as there is no data, another version can still be installed, to match the members or to replace an
+/// outdated one.
 fn may_install(host: &Host, has_members: bool) -> bool {
     match &host.software.snap {
         Reading::Known(None) => host.software.releases.current.is_none(),
-        Reading::Known(Some(snap)) => host.disk.data == Data::Empty && !snap.is_from_file() && has_members,
+        Reading::Known(Some(snap)) => {
+            let is_outdated = host.installed_version().is_some_and(|version| version.is_outdated());
+            host.disk.data == Data::Empty && !snap.is_from_file() && (has_members || is_outdated)
+        }
         Reading::Unknown(_) => false,
     }
 }

@@ -115,9 +115,7 @@ pub(super) async fn make_way(world: &World) -> Result<(), StepError> {
 }
 
 async fn hand_over(world: &World) -> Result<(), StepError> {
-    let Some(own) = world.own_status().filter(|own| own.raft_leader == Some(own.member)) else {
-        return Ok(());
-    };
+    let Some(own) = world.own_status().filter(|own| own.can_hand_over()) else { return Ok(()) };
     let mut others = world.members().unwrap_or_default().iter().filter(|member| member.id != own.member);
     match others.find(|member| !member.learner) {
         Some(heir) => move_leadership(world, heir.id).await,

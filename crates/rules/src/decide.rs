@@ -82,16 +82,44 @@ pub fn needs_old_records(w: &World) -> bool {
 
 /// The runbook: the first phase with an answer decides.
 pub fn next(w: &World) -> Next {
-    let next = guard(w)
+    let next = if w.is_outdated() { bring_along(w) } else { manage(w) };
+    let next = next.unwrap_or_else(|| status::next(w));
+    #[cfg(any(test, feature = "testing"))]
+    rig::check::enforce(w, &next);
+    next
+}
+
+/// With etcd 3.4 or later.
+fn manage(w: &World) -> Option<Next> {
+    guard(w)
         .or_else(|| leave(w))
         .or_else(|| prepare(w))
         .or_else(|| serve(w))
         .or_else(|| change(w))
         .or_else(|| tidy_up(w))
-        .unwrap_or_else(|| status::next(w));
-    #[cfg(any(test, feature = "testing"))]
-    rig::check::enforce(w, &next);
-    next
+}
+
+/// While some member runs an older etcd: only those rules of the phases below that keep the data safe, keep the member
+/// running, and upgrade it. See `versions::outdated`.
+fn bring_along(w: &World) -> Option<Next> {
+    let has_certificates = w.host.tls.credentials.is_some();
+    ownership::next(w)
+        .or_else(|| inherited::kicker(w))
+        .or_else(|| set_back::stop(w))
+        .or_else(|| port_trust::update_revocation_list(w))
+        .or_else(|| leave(w))
+        .or_else(|| provide(w))
+        .or_else(|| if has_certificates { None } else { certificates::next(w) })
+        .or_else(|| storage::data(w))
+        .or_else(|| ownership::claim(w))
+        .or_else(|| storage::why_not_start(w))
+        .or_else(|| set_back::next(w))
+        .or_else(|| etcd_users::next(w))
+        .or_else(|| membership::next(w))
+        .or_else(|| upgrade::next(w))
+        .or_else(|| attached_snap::next(w))
+        .or_else(|| snapd::hold(w))
+        .or_else(|| ownership::record(w))
 }
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
@@ -116,9 +144,8 @@ fn leave(w: &World) -> Option<Next> {
     })
 }
 
-/// What a server needs before it may start: programs, a place for its data, certificates. Members without a
-/// unit are removed before any of that can hold the leader up.
-fn prepare(w: &World) -> Option<Next> {
+/// Programs, and a place for the data. Members without a unit are removed before any of that can hold the leader up.
+fn provide(w: &World) -> Option<Next> {
     // An interrupted recovery or restore is finished before storage is detached, so that the storage leaves
     // with the right data.
     let is_detaching = matches!(w.event, Event::Detaching(_));
@@ -130,6 +157,11 @@ fn prepare(w: &World) -> Option<Next> {
         .or_else(|| if is_detaching { half_done(w) } else { None })
         .or_else(|| storage::next(w))
         .or_else(|| half_done(w))
+}
+
+/// What a server needs before it may start: programs, a place for its data, certificates.
+fn prepare(w: &World) -> Option<Next> {
+    provide(w)
         .or_else(|| port_trust::make_authorities(w))
         .or_else(|| certificates::next(w))
         .or_else(|| port_trust::next(w))

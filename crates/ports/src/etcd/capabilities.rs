@@ -2,6 +2,8 @@
 
 use super::version::{Minor, Version};
 
+/// The oldest minor version that the charm manages. Earlier ones have no learners, and add a voter when asked for one.
+pub const OLDEST_MANAGED: Minor = Minor { major: 3, minor: 4 };
 /// The first minor version without the v2 store. It reads its members from the database instead, and is the
 /// first that can be downgraded.
 pub const WITHOUT_V2: Minor = Minor { major: 3, minor: 6 };
@@ -48,6 +50,16 @@ impl Version {
     /// to its log, but does not start again on one of 10 MiB. Source: `maxWALEntrySizeLimit` in etcd's `wal` package.
     pub fn request_bytes_max(&self) -> Option<u64> {
         (*self < Version { major: 3, minor: 5, patch: 5 }).then_some(9 << 20)
+    }
+
+    /// Whether the charm only keeps it running and upgrades it.
+    pub fn is_outdated(&self) -> bool {
+        self.minor_version() < OLDEST_MANAGED
+    }
+
+    /// Older versions cannot be asked to transfer raft leadership. They do so by themselves when they are stopped.
+    pub fn can_move_leader(&self) -> bool {
+        self.minor_version() >= Minor { major: 3, minor: 3 }
     }
 
     /// Older versions know the CHACHA20 suites only without `_SHA256` at the end.

@@ -48,6 +48,11 @@ pub fn patience(db_size_bytes: impl TryInto<u64>) -> Duration {
 }
 
 impl MemberStatus {
+    /// Whether it is the raft leader, and can be asked to transfer that.
+    pub fn can_hand_over(&self) -> bool {
+        self.raft_leader == Some(self.member) && self.version.can_move_leader()
+    }
+
     /// Whether a defragmentation is worth its pause: the file has 100 MiB or more, of which 45% are unused. These
     /// are OpenShift's thresholds.
     pub fn is_fragmented(&self) -> bool {

@@ -9,6 +9,20 @@ reasons! {
     /// Why this unit does not run the etcd that the operator wants. `named` is the operator's name for it.
     pub enum VersionReason;
 
+    Outdated { version: Version = "3.2.21", how: String = "set channel=3.3/stable" }
+        Blocked: "etcd {version} serves as before, but options and new certificates need 3.4; upgrade one minor \
+            version at a time: {how}",
+        meaning: "the Python charm has left etcd 3.1, 3.2 or 3.3. The member keeps that charm's configuration and \
+            certificates",
+        remedy: "[follow the status](../how-to/refresh.md#from-etcd-31-32-or-33) until all units run 3.4";
+    AwaitsOutdated { who: String = "etcd/1", version: Version = "3.3.15" }
+        Waiting: "Waiting until {who} is upgraded from etcd {version}: see its status",
+        meaning: "until all members run 3.4, none is reconfigured and no unit joins",
+        remedy: "nothing; if that unit is blocked, see its status";
+    TooOldToBegin { version: Version = "3.2.21", how: String = "set channel=3.4/stable" }
+        Blocked: "etcd {version} is too old for a new member: {how}",
+        meaning: "the charm starts and joins clusters only with etcd 3.4 or later",
+        remedy: "follow the status; the unit has no data, so it may skip versions";
     Skips {
         named: String = "channel 3.6/stable", next: Minor = "3.5", set: String = "set channel=3.5/stable"
     }

@@ -19,9 +19,11 @@ impl Related {
 impl World {
     /// The tags of the relations that the earlier charm has served. They keep the shared client certificate:
     /// etcd's users and roles may know them by its name, and another certificate would restart their clients.
-    /// Each unit finds them until it has published a member id, and repeats what the others have found.
+    /// Each unit finds them until it has published a member id and no etcd is outdated, and repeats what the others
+    /// have found.
     pub fn inherited_relations(&self) -> BTreeSet<String> {
-        let (own, is_taking_over) = (self.own_record(), self.peers.is_taking_over());
+        let own = self.own_record();
+        let is_taking_over = self.peers.is_taking_over() || self.is_outdated();
         let has_shared = |one: &&Related| {
             let given = one.published.get("client_cert").and_then(|pem| Certificate::leaf(pem));
             given.is_some_and(|given| given.common_name != Some(one.common_name()))

@@ -39,6 +39,20 @@ pub fn lowest(w: &World) -> Option<Minor> {
     others(w).filter_map(|(_, version)| Some(version?.minor_version())).min()
 }
 
+/// The other member with the oldest etcd, if that is outdated.
+pub fn most_outdated(w: &World) -> Option<(String, Version)> {
+    let outdated = others(w).filter_map(|(who, version)| Some((who, version.filter(Version::is_outdated)?)));
+    outdated.min_by_key(|(_, version)| version.minor_version())
+}
+
+impl World {
+    /// Whether this unit or another member has an etcd before 3.4. Until none has, members and consumers stay as the
+    /// earlier charm left them.
+    pub fn is_outdated(&self) -> bool {
+        self.installed_version().is_some_and(|own| own.is_outdated()) || most_outdated(self).is_some()
+    }
+}
+
 /// No member runs this minor version yet, and it is newer than the installed one: a snapshot saved now can
 /// still be restored by the old version.
 pub fn is_first_on(w: &World, minor: Minor) -> bool {

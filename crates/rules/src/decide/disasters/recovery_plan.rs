@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, leaving};
+use crate::decide::versions::outdated;
 use crate::decide::wording;
 use crate::juju::UnitName;
 use crate::relations::recovery_mark::RecoveryMark;
@@ -43,7 +44,7 @@ pub struct Plan {
 /// Why there is nothing to recover here, whatever the other units answer.
 pub fn why_not(world: &World) -> Option<String> {
     let refused = || etcd_users::why_refused(world).map(|refused| format!("nothing was changed: {refused}"));
-    why_not_here(world).or_else(refused).or_else(|| {
+    why_not_here(world).or_else(|| outdated::why_data_stays(world)).or_else(refused).or_else(|| {
         let members = counted(world.members()?.len());
         Some(format!(
             "a quorum of the {members} answers, so there is nothing to recover; run the health action"

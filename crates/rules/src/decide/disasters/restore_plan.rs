@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::{loss, restoring, revision};
 use crate::decide::server::service;
+use crate::decide::versions::outdated;
 use crate::etcd::{OnDisk, Permission, quota_bytes};
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Heard, Peer, World};
@@ -79,6 +80,7 @@ pub fn why_not_here(w: &World) -> Option<String> {
 /// Why no file can be restored on this unit now.
 pub fn why_not(w: &World) -> Option<String> {
     why_not_here(w)
+        .or_else(|| outdated::why_data_stays(w))
         .or_else(|| w.host.why_half_done())
         .or_else(|| why_not_on_this_data(w))
         .or_else(|| why_others_are_busy(w))

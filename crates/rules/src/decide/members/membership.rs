@@ -18,7 +18,7 @@ use super::healing;
 use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
 use crate::decide::server::{addresses, ports, service, starting};
-use crate::decide::versions::{install, version_skew};
+use crate::decide::versions::{install, outdated, version_skew};
 use crate::decide::{Next, Waiting, certificates, wording};
 use crate::etcd::{Member, MemberId};
 use crate::juju::UnitName;
@@ -135,6 +135,9 @@ fn newcomer(w: &World) -> Next {
     }
     if let Err(errors) = &w.options {
         return Next::Done(wording::wrong_options(errors));
+    }
+    if let Some(next) = outdated::instead_of_a_new_member(w) {
+        return next;
     }
     if w.was_started() { join(w) } else { bootstrap(w) }
 }

@@ -161,6 +161,10 @@ fn owes_its_member(w: &World) -> bool {
 /// In both protocols, until the authority has shown that it understands the newer one.
 fn certificate_request(w: &World) -> Option<(RelationId, Changes)> {
     let (relation, _) = w.authority.relation.clone().filter(|_| !w.authority.is_internal())?;
+    // An authority may revoke the certificate in use when it signs the next one.
+    if w.is_outdated() && w.host.tls.credentials.is_some() {
+        return None;
+    }
     let older = created_pairs::requests(w)?;
     let older: Changes = match &w.authority.signed {
         CsrReplies::Silent => older,
@@ -180,6 +184,8 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
     match one.endpoint {
         Endpoint::Db => (for_client(w, one, db::publish), None),
         Endpoint::Proxy => (for_client(w, one, proxy::publish), None),
+        // These depend on a configuration and on services that the member does not have yet.
+        _ if w.is_outdated() => (None, None),
         Endpoint::EtcdClient => (None, answers(w, one)),
         Endpoint::Nrpe => (Some(nrpe::publish(&one.published, nagios_checks::offered(w))), None),
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),

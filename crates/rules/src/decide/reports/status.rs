@@ -8,7 +8,7 @@ use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
 use crate::decide::server::{addresses, defragmentation, fallback, service, tuning};
-use crate::decide::versions::{attached_snap, release, snapd, upgrade};
+use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
 use crate::decide::{Next, Waiting, access, backups, certificates};
 use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
@@ -52,6 +52,9 @@ fn departure(w: &World, leaver: &Member) -> Reason {
 }
 
 fn of(w: &World) -> Reason {
+    if let Some(outdated) = outdated::status(w) {
+        return without_quorum(w).or_else(|| sick_members(w)).unwrap_or(outdated);
+    }
     // The request for a certificate for the new address must be published, so nothing waits for a quorum or
     // another member then.
     let moving = addresses::awaited_certificate(w);

@@ -6,6 +6,7 @@ mod access;
 pub(crate) mod actions;
 mod data;
 mod members;
+mod outdated;
 mod owner;
 mod rollbacks;
 mod verdict;
@@ -38,7 +39,10 @@ pub(crate) fn enforce_last(w: &World, access: &AccessList, steps: &[LastStep]) {
 
 pub(crate) fn verdict(w: &World, next: &Next) -> Verdict {
     match next {
-        Next::Do(step) => check_step(w, step),
+        Next::Do(step) => {
+            outdated::check(w, step)?;
+            check_step(w, step)
+        }
         Next::Wait(waiting) => {
             check_patience(waiting)?;
             members::check_end_of_hook(w, &waiting.reason())?;

@@ -8,7 +8,7 @@
 
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, fallback, metrics, starting, tuning};
-use crate::decide::versions::{v2_cleanup, version_skew};
+use crate::decide::versions::{outdated, v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
@@ -51,7 +51,7 @@ pub(crate) fn start(w: &World) -> Next {
     let keeps_file = w.attempts.failed(StepKind::WriteConfig).is_some()
         && w.host.valid_config().is_some_and(|file| !file.force_new_cluster);
     match (&w.options, &w.host.server.config) {
-        (Ok(_), _) if keeps_file => starting::start(w),
+        (Ok(_), _) if keeps_file || outdated::keeps_file(w) => starting::start(w),
         (Ok(_), _) => write_or_start(w, ClusterState::Existing, alone(w)),
         // Invalid options never keep etcd down: it starts with its previous configuration.
         (Err(_), Some(_)) => starting::start(w),

@@ -115,7 +115,7 @@ pub(crate) fn who_has_none(w: &World) -> Option<(String, Version)> {
     others(w).find_map(|(who, version)| Some((who, version.filter(has_none)?)))
 }
 
-fn runs_snap_from_store(w: &World) -> bool {
+pub(super) fn runs_snap_from_store(w: &World) -> bool {
     w.host.software.releases.current.is_none()
         && w.host.installed_snap().is_some_and(|snap| !snap.is_from_file())
 }

@@ -183,7 +183,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 44] = [
+pub(super) const FOUND: [Twist; 46] = [
     twist("another program had the port for metrics", |w| w.host.server.taken_ports = [2381].into()),
     twist("a configuration is being tried", |w| change_config(w, Outcome::Open)),
     twist("a configuration was rejected", |w| {
@@ -295,6 +295,14 @@ pub(super) const FOUND: [Twist; 44] = [
         let offer = Some(Installed { revision: "231".into(), version: "3.4.30".into() });
         w.host.software.store_check =
             Some(StoreCheck { at_s: w.now_s, channel: Some("3.4/stable".into()), offer });
+    }),
+    twist("etcd 3.2, as the earlier charm left it", |w| {
+        run(w, "3.2.21");
+        let without_header = w.host.config_text().and_then(|file| Some(file.split_once('\n')?.1.to_owned()));
+        w.host.server.config = without_header.map(ConfigFile::new).or(w.host.server.config.take());
+    }),
+    twist("the other members run etcd 3.3", |w| {
+        w.etcd.versions.values_mut().for_each(|version| *version = "3.3.15".parse().expect("a version"));
     }),
     twist("etcd 3.5", |w| run(w, "3.5.30")),
     twist("etcd 3.6, prepared for 3.5", |w| {
