@@ -10,7 +10,7 @@ use super::stored::{Rebuilt, StoredState};
 use crate::data::restoring::archive::{self, Content, Database};
 use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
-use crate::etcd::{self, Contents};
+use crate::etcd::{self, ByteOrder, Contents};
 use crate::host::directory::ScratchDir;
 use crate::host::disk;
 use crate::juju::Tools;
@@ -42,6 +42,21 @@ impl<'a> Origin<'a> {
             return Ok(Origin::Store(stored_state));
         }
         Ok(Origin::File { path: resource(world.unit.application(), tools).await?, may_lack_digest })
+    }
+}
+
+/// etcd opens only a database in the byte order of its own machine, which the unit's `own` one shows. If that cannot
+/// be read, etcd's tool refuses the snapshot later, still before anything is changed.
+fn check_byte_order(snapshot: &Path, own: &Path) -> Result<()> {
+    let Ok(own) = etcd::byte_order(own) else { return Ok(()) };
+    match (etcd::byte_order(snapshot)?, own) {
+        (ByteOrder::Big, ByteOrder::Little) => {
+            bail!("the snapshot comes from s390x; restore it on that architecture")
+        }
+        (ByteOrder::Little, ByteOrder::Big) => {
+            bail!("the snapshot does not come from s390x; restore it on another architecture")
+        }
+        (ByteOrder::Big, ByteOrder::Big) | (ByteOrder::Little, ByteOrder::Little) => Ok(()),
     }
 }
 
@@ -129,6 +144,7 @@ impl Attached {
         let (installed, is_v2) = (world.installed_version(), self.v2_store().is_some());
         if !is_v2 {
             versions::check(&self.database(), installed.as_ref())?;
+            check_byte_order(&self.database(), &world.host.disk.place.database())?;
         } else if let Some(why) = installed.as_ref().and_then(versions::why_no_v2) {
             bail!(why);
         }

@@ -12,6 +12,7 @@ mod against_etcd;
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
 mod keys;
+mod order;
 mod pages;
 mod rebuild;
 mod revisions;
@@ -19,6 +20,7 @@ mod roster;
 mod writer;
 
 pub use keys::{count_keys, each_batch, verify};
+pub use order::ByteOrder;
 pub use pages::starts_like_database;
 pub use rebuild::{Rebuilt, Survey};
 pub use revisions::raise_revision;
@@ -62,6 +64,11 @@ pub fn describe(database: &Path) -> io::Result<Contents> {
         has_users: has_users(database)?,
         alarms: alarms(&pages)?,
     })
+}
+
+/// The byte order of a database. etcd opens only files in the order of its own machine.
+pub fn byte_order(database: &Path) -> io::Result<ByteOrder> {
+    Ok(Pages::open(database)?.order)
 }
 
 /// Whether this file of bbolt is one in which etcd keeps v3 keys, even if there are none yet.
@@ -156,6 +163,28 @@ pub(super) mod tests {
             file[damaged] ^= 1;
             assert_eq!(read(&file).unwrap(), "3.6".parse().ok(), "{damaged}");
         }
+    }
+
+    /// The start of each part is spelled out, as bbolt lays it out on s390x.
+    #[test]
+    fn a_big_endian_file_is_read() {
+        let description = [
+            &b"\xed\x0c\xda\xed\0\0\0\x02\0\0\x10\0\0\0\0\0"[..],
+            [2_u64, 0, 0, 3, 1].map(u64::to_be_bytes).as_flattened(),
+        ]
+        .concat();
+        let sum = pages::checksum(&description).to_be_bytes();
+        let leaf = |number: u64, key: &[u8], value: &[u8]| {
+            let element = [0, 16, key.len() as u32, value.len() as u32].map(u32::to_be_bytes);
+            [&number.to_be_bytes()[..], b"\0\x02\0\x01\0\0\0\0", element.as_flattened(), key, value].concat()
+        };
+        let bucket = [vec![0; 16], leaf(0, b"storageVersion", b"3.6.0")].concat();
+        let mut file = [&[0; 16][..], &description, &sum].concat();
+        file.resize(2 * 4096, 0);
+        file.extend(leaf(2, b"meta", &bucket));
+        file.resize(3 * 4096, 0);
+        assert!(starts_like_database(&file));
+        assert_eq!(read(&file).unwrap(), "3.6".parse().ok());
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Small database files for tests.
 
-use super::pages::{ELEMENT, HEADER, MAGIC, checksum};
+use super::order::MAGIC;
+use super::pages::{ELEMENT, HEADER, checksum};
 
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);

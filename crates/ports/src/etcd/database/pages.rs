@@ -8,7 +8,8 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-pub(super) const MAGIC: u32 = 0xED0C_DAED;
+use super::order::ByteOrder;
+
 /// The header of every page: number, kind, count of elements, count of overflow pages.
 pub(super) const HEADER: usize = 16;
 /// The size of an element, in branches and leaves alike.
@@ -26,7 +27,7 @@ const BRANCH_BYTES_MAX: usize = 1 << 20;
 
 /// Whether a file that starts like this is one of bbolt.
 pub fn starts_like_database(head: &[u8]) -> bool {
-    u32_at(head, HEADER).is_ok_and(|magic| magic == MAGIC)
+    head.get(HEADER..).and_then(ByteOrder::of_magic).is_some()
 }
 
 pub(super) fn damaged(what: &str) -> io::Error {
@@ -37,6 +38,7 @@ pub(super) fn damaged(what: &str) -> io::Error {
 #[derive(Debug)]
 pub(super) struct Pages {
     file: File,
+    pub order: ByteOrder,
     /// Bytes of a page.
     size: usize,
     root: u64,
@@ -61,6 +63,7 @@ pub(super) struct Item<'a> {
 /// A branch or a leaf, with its overflow pages.
 pub(super) struct Node {
     bytes: Vec<u8>,
+    order: ByteOrder,
     /// Its position in the file.
     at: u64,
 }
@@ -83,18 +86,16 @@ impl Pages {
             let mut head = [0; HEADER + 64];
             read(&file, &mut head, number * size as u64)?;
             let meta = &head[HEADER..];
-            if u32_at(meta, 0)? != MAGIC {
-                continue;
-            }
-            size = usize::try_from(u32_at(meta, 8)?).unwrap_or_default();
-            if !(512..=1 << 16).contains(&size) || u64_at(meta, 56)? != checksum(&meta[..56]) {
+            let Some(order) = ByteOrder::of_magic(meta) else { continue };
+            size = order.length_at(meta, 8)?;
+            if !(512..=1 << 16).contains(&size) || order.u64_at(meta, 56)? != checksum(&meta[..56]) {
                 size = if (512..=1 << 16).contains(&size) { size } else { 4096 };
                 continue;
             }
-            let written = u64_at(meta, 48)?;
+            let written = order.u64_at(meta, 48)?;
             if found.as_ref().is_none_or(|(before, _)| *before < written) {
-                let (root, count) = (u64_at(meta, 16)?, u64_at(meta, 40)?);
-                found = Some((written, Pages { file: file.try_clone()?, size, root, count }));
+                let (root, count) = (order.u64_at(meta, 16)?, order.u64_at(meta, 40)?);
+                found = Some((written, Pages { file: file.try_clone()?, order, size, root, count }));
             }
         }
         found.map(|(_, pages)| pages).ok_or_else(|| damaged("neither of its first two pages is valid"))
@@ -117,10 +118,11 @@ impl Pages {
     /// The top of a bucket's tree.
     pub fn bucket(&self, name: &[u8]) -> io::Result<Option<Node>> {
         let Some(Value { bytes, at }) = self.find(self.root()?, name)? else { return Ok(None) };
-        match u64_at(&bytes, 0)? {
+        match self.order.u64_at(&bytes, 0)? {
             // A small bucket is stored inside the value that names it.
             0 => {
-                Ok(Some(Node { bytes: slice(&bytes, BUCKET, bytes.len())?.to_vec(), at: at + BUCKET as u64 }))
+                let bytes = slice(&bytes, BUCKET, bytes.len())?.to_vec();
+                Ok(Some(Node { bytes, order: self.order, at: at + BUCKET as u64 }))
             }
             page => self.node(page).map(Some),
         }
@@ -182,12 +184,12 @@ impl Pages {
     fn node(&self, number: u64) -> io::Result<Node> {
         let at = number.checked_mul(self.size as u64).filter(|_| number < self.count);
         let at = at.ok_or_else(|| damaged("a page number is too large"))?;
-        let mut node = Node { bytes: vec![0; self.size], at };
+        let mut node = Node { bytes: vec![0; self.size], order: self.order, at };
         read(&self.file, &mut node.bytes, at)?;
-        if u64_at(&node.bytes, 0)? != number {
+        if self.order.u64_at(&node.bytes, 0)? != number {
             return Err(damaged("a page was overwritten"));
         }
-        let bytes = length_at(&node.bytes, 12)?.saturating_add(1).saturating_mul(self.size);
+        let bytes = self.order.length_at(&node.bytes, 12)?.saturating_add(1).saturating_mul(self.size);
         if bytes > if node.is_leaf()? { LEAF_BYTES_MAX } else { BRANCH_BYTES_MAX } {
             return Err(damaged("a page is too large"));
         }
@@ -229,7 +231,7 @@ impl Pages {
 
 impl Node {
     fn is_leaf(&self) -> io::Result<bool> {
-        match u32_at(&self.bytes, 8)? as u16 {
+        match self.order.u16_at(&self.bytes, 8)? {
             LEAF => Ok(true),
             BRANCH => Ok(false),
             _ => Err(damaged("a page has an unknown kind")),
@@ -237,23 +239,24 @@ impl Node {
     }
 
     fn count(&self) -> io::Result<usize> {
-        Ok((u32_at(&self.bytes, 8)? >> 16) as usize)
+        self.order.u16_at(&self.bytes, 10).map(usize::from)
     }
 
     /// An element of a leaf.
     fn item(&self, index: usize) -> io::Result<Item<'_>> {
         let (page, at) = (&self.bytes, HEADER + index * ELEMENT);
-        let begin = at + length_at(page, at + 4)?;
-        let key_end = begin + length_at(page, at + 8)?;
-        let value = slice(page, key_end, key_end + length_at(page, at + 12)?)?;
+        let begin = at + self.order.length_at(page, at + 4)?;
+        let key_end = begin + self.order.length_at(page, at + 8)?;
+        let value = slice(page, key_end, key_end + self.order.length_at(page, at + 12)?)?;
         Ok(Item { key: slice(page, begin, key_end)?, value, at: self.at + key_end as u64 })
     }
 
     /// An element of a branch: the first key of a child, and its page.
     fn child(&self, index: usize) -> io::Result<(&[u8], u64)> {
         let (page, at) = (&self.bytes, HEADER + index * ELEMENT);
-        let begin = at + length_at(page, at)?;
-        Ok((slice(page, begin, begin + length_at(page, at + 4)?)?, u64_at(page, at + 8)?))
+        let begin = at + self.order.length_at(page, at)?;
+        let key = slice(page, begin, begin + self.order.length_at(page, at + 4)?)?;
+        Ok((key, self.order.u64_at(page, at + 8)?))
     }
 }
 
@@ -268,17 +271,25 @@ fn slice(bytes: &[u8], begin: usize, end: usize) -> io::Result<&[u8]> {
     bytes.get(begin..end).ok_or_else(|| damaged("an element is larger than its page"))
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> io::Result<u32> {
-    Ok(u32::from_le_bytes(slice(bytes, at, at + 4)?.try_into().unwrap_or_default()))
-}
+impl ByteOrder {
+    /// The bytes of the number at this position, little-endian.
+    fn number_at<const N: usize>(self, bytes: &[u8], at: usize) -> io::Result<[u8; N]> {
+        Ok(self.turn(slice(bytes, at, at + N)?.try_into().unwrap_or([0; N])))
+    }
 
-fn u64_at(bytes: &[u8], at: usize) -> io::Result<u64> {
-    Ok(u64::from_le_bytes(slice(bytes, at, at + 8)?.try_into().unwrap_or_default()))
-}
+    fn u16_at(self, bytes: &[u8], at: usize) -> io::Result<u16> {
+        self.number_at(bytes, at).map(u16::from_le_bytes)
+    }
 
-/// 32 bits, so that sums of a few lengths never overflow.
-fn length_at(bytes: &[u8], at: usize) -> io::Result<usize> {
-    usize::try_from(u32_at(bytes, at)?).map_err(|_| damaged("a length is too large"))
+    fn u64_at(self, bytes: &[u8], at: usize) -> io::Result<u64> {
+        self.number_at(bytes, at).map(u64::from_le_bytes)
+    }
+
+    /// 32 bits, so that sums of a few lengths never overflow.
+    fn length_at(self, bytes: &[u8], at: usize) -> io::Result<usize> {
+        let length = u32::from_le_bytes(self.number_at(bytes, at)?);
+        usize::try_from(length).map_err(|_| damaged("a length is too large"))
+    }
 }
 
 /// FNV-1a, 64 bits.

@@ -116,7 +116,7 @@ impl<F: Fn(&[u8]) -> bool> Survey<F> {
         let Survey { base, compacted, mut keys, .. } = self;
         let mut kept: Vec<i64> = keys.0.values().map(|live| live.last.0).collect();
         kept.sort_unstable();
-        let (mut writer, mut leases) = (Writer::create(path)?, BTreeMap::new());
+        let (mut writer, mut leases) = (Writer::create(path, base.order)?, BTreeMap::new());
         base.walk_bucket(RECORDS, &mut |item| {
             let (at, record) = (revisions::Revision::read(item.key)?, content(&item)?);
             if at.number > compacted {

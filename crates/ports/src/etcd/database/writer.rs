@@ -8,7 +8,8 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::pages::{BRANCH, ELEMENT, HEADER, LEAF, MAGIC, checksum, damaged};
+use super::order::{ByteOrder, MAGIC};
+use super::pages::{BRANCH, ELEMENT, HEADER, LEAF, checksum, damaged};
 
 const PAGE: usize = 4096;
 /// The children of a branch; with etcd's revisions as keys they fill most of a page.
@@ -47,6 +48,7 @@ type Child = (Vec<u8>, u64);
 #[derive(Debug)]
 pub(super) struct Writer {
     file: BufWriter<File>,
+    order: ByteOrder,
     /// The first page that has not been written.
     next: u64,
     leaf: Node,
@@ -57,10 +59,17 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub fn create(path: &Path) -> io::Result<Writer> {
+    pub fn create(path: &Path, order: ByteOrder) -> io::Result<Writer> {
         let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
         file.write_all(&[0; 2 * PAGE])?;
-        Ok(Writer { file, next: 2, leaf: Node::default(), levels: Vec::new(), buckets: BTreeMap::new() })
+        Ok(Writer {
+            file,
+            order,
+            next: 2,
+            leaf: Node::default(),
+            levels: Vec::new(),
+            buckets: BTreeMap::new(),
+        })
     }
 
     /// Adds the next key of the current bucket.
@@ -94,18 +103,20 @@ impl Writer {
 
     /// Writes the list of buckets, and the first two pages. The file is not synced.
     pub fn finish(mut self) -> io::Result<()> {
+        let order = self.order;
         let mut list = Node::default();
         for (name, top) in &self.buckets {
-            list.push(IS_BUCKET.into(), name, [*top, 0].map(u64::to_le_bytes).as_flattened());
+            list.push(IS_BUCKET.into(), name, [order.u64(*top), order.u64(0)].as_flattened());
         }
         let (_, root) = self.write(&list, LEAF)?;
         let file = self.file.into_inner()?;
         for number in 0..2 {
             // The format's version is 2. Like etcd's own files, this one has no list of free pages.
-            let head = [u64::from(MAGIC) | 2 << 32, PAGE as u64, root, 0, u64::MAX, self.next, number];
-            let head = head.map(u64::to_le_bytes);
-            let sum = checksum(head.as_flattened()).to_le_bytes();
-            let page = [&header(number, META, 0, 0)[..], head.as_flattened(), &sum].concat();
+            let format = [MAGIC, 2, PAGE as u32, 0].map(|it| order.u32(it));
+            let state = [root, 0, u64::MAX, self.next, number].map(|it| order.u64(it));
+            let head = [format.as_flattened(), state.as_flattened()].concat();
+            let sum = order.u64(checksum(&head));
+            let page = [&header(order, number, META, 0, 0)[..], &head, &sum].concat();
             file.write_all_at(&page, number * PAGE as u64)?;
         }
         Ok(())
@@ -142,16 +153,20 @@ impl Writer {
         let (bytes, count) = (node.bytes(), node.elements.len());
         u32::try_from(bytes).map_err(|_| damaged("a value is too large"))?;
         let (page, pages) = (self.next, bytes.div_ceil(PAGE));
-        self.file.write_all(&header(page, kind, count as u16, pages as u32 - 1))?;
+        let order = self.order;
+        self.file.write_all(&header(order, page, kind, count as u16, pages as u32 - 1))?;
         let mut before = 0;
         for (index, &(number, key, value)) in node.elements.iter().enumerate() {
             // An element says how far its key is from the element itself.
-            let distance = ((count - index) * ELEMENT + before) as u64;
-            let words = match kind {
-                LEAF => [number | distance << 32, key as u64 | (value as u64) << 32],
-                _ => [distance | (key as u64) << 32, number],
-            };
-            self.file.write_all(words.map(u64::to_le_bytes).as_flattened())?;
+            let distance = (count - index) * ELEMENT + before;
+            let place = [order.u32(distance as u32), order.u32(key as u32)];
+            if kind == LEAF {
+                let element = [order.u32(number as u32), place[0], place[1], order.u32(value as u32)];
+                self.file.write_all(element.as_flattened())?;
+            } else {
+                self.file.write_all(place.as_flattened())?;
+                self.file.write_all(&order.u64(number))?;
+            }
             before += key + value;
         }
         self.file.write_all(&node.data)?;
@@ -161,10 +176,8 @@ impl Writer {
     }
 }
 
-fn header(page: u64, kind: u16, count: u16, overflow: u32) -> Vec<u8> {
-    [page, u64::from(kind) | u64::from(count) << 16 | u64::from(overflow) << 32]
-        .map(u64::to_le_bytes)
-        .concat()
+fn header(order: ByteOrder, page: u64, kind: u16, count: u16, overflow: u32) -> Vec<u8> {
+    [&order.u64(page)[..], &order.u16(kind), &order.u16(count), &order.u32(overflow)].concat()
 }
 
 #[cfg(test)]
@@ -175,13 +188,13 @@ mod tests {
     use super::*;
 
     /// The number of children of each branch in a file, and how many of its pages are in no node.
-    fn branches(file: &[u8]) -> (Vec<u16>, usize) {
+    fn branches(file: &[u8], order: ByteOrder) -> (Vec<u16>, usize) {
         let (mut all, mut page) = (Vec::new(), 2);
         while let Some(head) = file.get(page * PAGE..page * PAGE + HEADER) {
-            let half = |at: usize| u16::from_le_bytes([head[at], head[at + 1]]);
-            assert_eq!(head[..8], (page as u64).to_le_bytes());
+            let half = |at: usize| u16::from_le_bytes(order.turn([head[at], head[at + 1]]));
+            assert_eq!(head[..8], order.u64(page as u64));
             all.extend((half(8) == BRANCH).then(|| half(10)));
-            page += 1 + usize::from(half(12));
+            page += 1 + u32::from_le_bytes(order.turn(head[12..].try_into().unwrap())) as usize;
         }
         (all, page - file.len() / PAGE)
     }
@@ -197,10 +210,11 @@ mod tests {
         #[test]
         fn what_is_written_is_read_back_and_no_branch_has_one_child(
             buckets in prop::collection::vec((counts(), prop_oneof![Just(4000), 0..9000usize]), 1..3),
+            order in prop_oneof![Just(ByteOrder::Little), Just(ByteOrder::Big)],
         ) {
             let file = tempfile::NamedTempFile::new().unwrap();
             let pair = |number: usize, bytes: usize| (number.to_be_bytes(), vec![number as u8; bytes]);
-            let mut writer = Writer::create(file.path()).unwrap();
+            let mut writer = Writer::create(file.path(), order).unwrap();
             for (name, &(count, bytes)) in buckets.iter().enumerate().rev() {
                 (0..count).map(|number| pair(number, bytes)).for_each(|(key, value)| writer.put(&key, &value).unwrap());
                 writer.end_bucket(&[name as u8]).unwrap();
@@ -219,7 +233,7 @@ mod tests {
                 let found = pages.value(&[name as u8], &(count / 2).to_be_bytes()).unwrap();
                 prop_assert_eq!(found.is_some(), count > 0);
             }
-            let (children, surplus) = branches(&std::fs::read(file.path()).unwrap());
+            let (children, surplus) = branches(&std::fs::read(file.path()).unwrap(), order);
             prop_assert!(surplus == 0 && children.iter().all(|count| *count >= 2), "{children:?}");
             let needed: usize = buckets.iter().map(|(count, bytes)| count * (bytes + 8 + ELEMENT)).sum();
             prop_assert!(pages.bytes().unwrap() as usize <= needed + needed / 7 + 8 * PAGE);
