@@ -53,6 +53,6 @@ use etcd_charm_backups::data;
 pub use etcd_charm_ports::juju;
 #[cfg(test)]
 use etcd_charm_ports::yaml;
-use etcd_charm_ports::{clock, digest, etcd, host, json, paths, process, retry, times, tls};
+use etcd_charm_ports::{clock, digest, etcd, host, json, network, paths, process, retry, times, tls};
 pub use etcd_charm_rules::event;
 use etcd_charm_rules::{decide, issuing, options, reason, relations, state, step, world};

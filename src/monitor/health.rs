@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
+
+use crate::network;
 
 /// The pause between two questions to etcd, and the time limit of each.
 const EVERY: Duration = Duration::from_secs(5);
@@ -32,7 +33,7 @@ pub(super) async fn follow(url: &str) -> Result<()> {
 }
 
 async fn ask(address: &str) -> std::io::Result<bool> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).await?, String::new());
+    let (mut stream, mut answer) = (network::connect(address).await?, String::new());
     stream.write_all(b"GET /health HTTP/1.0\r\n\r\n").await?;
     stream.take(4096).read_to_string(&mut answer).await?;
     Ok(answer.contains(r#""health":"true""#))

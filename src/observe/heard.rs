@@ -5,11 +5,11 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::etcd::status_at;
 use crate::etcd::{self, ClusterId, MemberStatus};
+use crate::network;
 use crate::world::{Heard, Peer, World};
 
 /// A machine that is up accepts or refuses a connection at once.
@@ -57,7 +57,7 @@ async fn is_there(peer: &Peer) -> bool {
     let told = urls.filter_map(|url| url.split_once("://").map(|(_, place)| place.to_owned()));
     let bare = peer.record.address.iter().chain(&peer.ingress).map(|address| place_of(address));
     let tried = told.chain(bare).map(|place| async move {
-        match timeout(THERE, TcpStream::connect(place)).await {
+        match timeout(THERE, network::connect(&place)).await {
             Ok(Ok(_)) => true,
             Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
             Err(_) => false,

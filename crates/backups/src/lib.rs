@@ -49,5 +49,5 @@ mod spool;
 pub mod store;
 mod view;
 
-use etcd_charm_ports::{clock, digest, etcd, host, json, juju, paths, process, retry, times, tls};
+use etcd_charm_ports::{clock, digest, etcd, host, json, juju, network, paths, process, retry, times, tls};
 use etcd_charm_rules::{options, relations, state, world};

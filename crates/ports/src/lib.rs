@@ -1,8 +1,8 @@
 //! The ports: how the charm reaches the outside world. They know nothing about the charm's rules or each other.
 //!
 //! [`juju`] has the hook tools, [`host`] has snaps, systemd and files, [`mod@etcd`] has etcd's API, configuration and
-//! files, and [`tls`] has certificates. Only [`process`] starts programs, only [`clock`] reads the clock, and [`paths`]
-//! says where things are on a unit.
+//! files, and [`tls`] has certificates. Only [`process`] starts programs, only [`clock`] reads the clock, only
+//! [`network`] looks up host names, and [`paths`] says where things are on a unit.
 #![cfg_attr(
     any(test, feature = "testing"),
     allow(
@@ -26,6 +26,7 @@ pub mod host;
 pub mod json;
 pub mod juju;
 mod lists;
+pub mod network;
 pub mod paths;
 pub mod process;
 pub mod retry;

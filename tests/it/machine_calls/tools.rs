@@ -17,7 +17,7 @@ pub const TABLE: Table = Table {
         Group { states: NEW_AUTHORITIES, calls: &[NEW] },
         Group { states: CHANGED_AUTHORITIES, calls: &[CHANGED] },
         Group { states: FILES, calls: &[COPIES] },
-        Group { states: NOTHING, calls: &[KEY] },
+        Group { states: NOTHING, calls: &[KEY, NAMES] },
         Group { states: SNAP_FILES, calls: &[UNSQUASHFS] },
     ],
     clear: CLEAR,
@@ -217,6 +217,9 @@ const KEY: &[Call] = &[Call {
     reads: Reads::Code,
     effect: "",
 }];
+
+const NAMES: &[Call] =
+    &[Call { words: &["getent", "--", "ahosts", "localhost"], reads: Reads::Code, effect: "" }];
 
 const UNSQUASHFS: &[Call] = &[Call {
     words: &[

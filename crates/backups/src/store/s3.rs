@@ -1,6 +1,6 @@
 //! A client for a bucket. It always gets its keys, so it never asks a cloud's metadata service for any.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, RetryConfig};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Proxy, Url, redirect};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -18,6 +19,7 @@ use rustls_platform_verifier::Verifier;
 
 use super::lists::Sifting;
 use crate::juju::Proxies;
+use crate::network;
 use crate::relations::s3::Bucket;
 
 const CONNECTING: Duration = Duration::from_secs(5);
@@ -116,13 +118,29 @@ fn http(bucket: &Bucket, proxy: Option<Url>) -> Result<reqwest::Client> {
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Trust { given, usual, provider }))
         .with_no_client_auth();
-    let mut builder = reqwest::Client::builder().tls_backend_preconfigured(tls).connect_timeout(CONNECTING);
+    #[expect(clippy::disallowed_methods, reason = "it gets a resolver of its own")]
+    let mut builder = reqwest::Client::builder().dns_resolver(MachinesNames);
+    builder = builder.tls_backend_preconfigured(tls).connect_timeout(CONNECTING);
     // A signature holds for one address only.
     builder = builder.redirect(redirect::Policy::none()).no_proxy();
     if let Some(proxy) = proxy {
         builder = builder.proxy(Proxy::all(proxy).ok().context("cannot use the model's proxy")?);
     }
     Ok(builder.build()?)
+}
+
+/// Finds the store or the proxy without glibc's resolver.
+struct MachinesNames;
+
+impl Resolve for MachinesNames {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let addresses = network::addresses(name.as_str()).await?;
+            // The library puts the URL's port in place of 0.
+            let places: Addrs = Box::new(addresses.into_iter().map(|address| SocketAddr::new(address, 0)));
+            Ok(places)
+        })
+    }
 }
 
 impl HttpConnector for Sifting {

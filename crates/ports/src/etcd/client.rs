@@ -2,6 +2,7 @@
 //!
 //! Everything here has a time limit: neither the TLS handshake nor the HTTP/2 one has a timeout of its own.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,8 @@ use tonic::transport::Endpoint;
 use super::Result;
 use super::error::{Asked, Error};
 use super::member::{ClusterId, Member, MemberId};
+use super::url::{host_of, port_of, url};
+use crate::network;
 
 /// A healthy server answers in milliseconds; an election takes one or two seconds.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,6 +41,13 @@ pub enum Permission {
     Granted,
     /// Users and roles are on, and the user lacks that role.
     Denied,
+}
+
+/// The way to a server, with an address in place of a name: the library would ask glibc's resolver.
+struct Route {
+    url: String,
+    /// These still expect the name in the server's certificate.
+    tls: TlsOptions,
 }
 
 /// A connection to one server, opened by the first call. Clones share it.
@@ -92,10 +102,21 @@ impl Client {
     }
 
     /// What a connection without the library is made from.
-    pub(super) fn channel(&self) -> std::result::Result<Endpoint, tonic::transport::Error> {
-        Endpoint::from_shared(self.endpoint.to_string())?
-            .connect_timeout(TIMEOUT)
-            .tls_config(self.tls.clone())
+    pub(super) async fn channel(&self) -> std::result::Result<Endpoint, etcd_client::Error> {
+        let route = self.route().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
+        Ok(Endpoint::from_shared(route.url)?.connect_timeout(TIMEOUT).tls_config(route.tls)?)
+    }
+
+    async fn route(&self) -> Result<Route> {
+        let host = host_of(&self.endpoint);
+        if host.parse::<IpAddr>().is_ok() {
+            return Ok(Route { url: self.endpoint.to_string(), tls: self.tls.clone() });
+        }
+        let port = port_of(&self.endpoint).ok_or_else(|| Error::NotAUrl(self.endpoint.to_string()))?;
+        let address = network::address(host, port).await;
+        let address =
+            address.map_err(|error| Error::Unreachable(self.endpoint.to_string(), error.to_string()))?;
+        Ok(Route { url: url(&address.to_string(), port), tls: self.tls.clone().domain_name(host) })
     }
 
     /// The client URL of this client's server.
@@ -123,11 +144,12 @@ impl Client {
         answer.unwrap_or_else(|_| Err(Error::timed_out(call, self.timeout)))
     }
 
-    /// Prepares the connection. The library opens it with the first request, so only the credentials can be
-    /// wrong here.
+    /// Prepares the connection. The library opens it with the first request, so only the host's name and the
+    /// credentials can be wrong here.
     async fn open(&self) -> Result<etcd_client::Client> {
-        let options = ConnectOptions::new().with_tls(self.tls.clone()).with_connect_timeout(TIMEOUT);
-        etcd_client::Client::connect([&*self.endpoint], Some(options)).await.map_err(|error| match error {
+        let route = self.route().await?;
+        let options = ConnectOptions::new().with_tls(route.tls).with_connect_timeout(TIMEOUT);
+        etcd_client::Client::connect([route.url], Some(options)).await.map_err(|error| match error {
             etcd_client::Error::TransportError(cause) => {
                 let source = std::error::Error::source(&cause);
                 Error::BadCredentials(source.map_or_else(|| cause.to_string(), ToString::to_string))

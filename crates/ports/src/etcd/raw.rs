@@ -47,7 +47,7 @@ impl Client {
         body: Vec<u8>,
     ) -> Result<http::Response<Body>, Error> {
         let send = async |_| {
-            let mut channel = self.channel()?.connect_lazy();
+            let mut channel = self.channel().await?.connect_lazy();
             let request =
                 request.version(http::Version::HTTP_2).body(Body::new(Full::new(Bytes::from(body))));
             let request = request.map_err(|error| Status::from_error(error.into()))?;

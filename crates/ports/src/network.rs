@@ -1,0 +1,100 @@
+//! Looks up host names, and connects to them. Invariant: this program never calls glibc's resolver. A static binary
+//! would load the modules that `/etc/nsswitch.conf` names, which are built for another glibc, and crash in them. The
+//! machine's own `getent` is asked instead, so a name means the same as to every other program there.
+
+use std::io::{Error, ErrorKind, Result};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+use tokio::net::TcpStream;
+
+use crate::process::Run;
+
+/// glibc asks up to three servers twice, and waits 5 s for each answer.
+const LOOK_UP: Duration = Duration::from_secs(35);
+/// A machine that is up accepts or refuses a connection long before this.
+const CONNECTING: Duration = Duration::from_secs(10);
+/// No more of a name's addresses than this are used.
+const ADDRESSES_MAX: usize = 16;
+
+/// The addresses of a host, in the order in which the machine prefers them; never none. An address stands for itself,
+/// with or without brackets.
+pub async fn addresses(host: &str) -> Result<Vec<IpAddr>> {
+    if let Ok(address) = host.trim_matches(['[', ']']).parse() {
+        return Ok(vec![address]);
+    }
+    let run = Run::new("getent").args(["--", "ahosts", host]).timeout(LOOK_UP);
+    let output = run.status().await.map_err(Error::other)?;
+    let found = listed(&output.text());
+    if found.is_empty() {
+        return Err(Error::new(ErrorKind::NotFound, format!("cannot find the address of {host}")));
+    }
+    Ok(found)
+}
+
+/// getent prints each address once for each kind of socket: `10.0.0.1 STREAM name`.
+fn listed(output: &str) -> Vec<IpAddr> {
+    let streams = output.lines().filter_map(|line| line.split_once(" STREAM"));
+    streams.filter_map(|(address, _)| address.trim().parse().ok()).take(ADDRESSES_MAX).collect()
+}
+
+/// A connection to `HOST:PORT`. All addresses of a name are tried at once, and the first that accepts is taken.
+pub async fn connect(place: &str) -> Result<TcpStream> {
+    let invalid = || Error::new(ErrorKind::InvalidInput, format!("{place:?} is not HOST:PORT"));
+    let (host, port) = place.rsplit_once(':').ok_or_else(invalid)?;
+    let port = port.parse().map_err(|_| invalid())?;
+    first_to_accept(&addresses(host).await?, port).await
+}
+
+/// The address at which to reach a host, for a library that would otherwise look up its name. Only a name with several
+/// addresses costs a connection.
+pub async fn address(host: &str, port: u16) -> Result<IpAddr> {
+    match addresses(host).await?.as_slice() {
+        [only] => Ok(*only),
+        several => Ok(first_to_accept(several, port).await?.peer_addr()?.ip()),
+    }
+}
+
+async fn first_to_accept(addresses: &[IpAddr], port: u16) -> Result<TcpStream> {
+    #[expect(clippy::disallowed_methods, reason = "an address needs no look-up")]
+    let attempt = |address: &IpAddr| Box::pin(TcpStream::connect(SocketAddr::new(*address, port)));
+    let (stream, _) = tokio::time::timeout(CONNECTING, select_ok(addresses.iter().map(attempt))).await??;
+    Ok(stream)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn each_address_of_getents_answer_counts_once_and_keeps_its_place() {
+        let output = "fd00::1         STREAM store.example\nfd00::1         DGRAM  \nfd00::1         RAW    \n\
+                      10.0.0.1        STREAM \n10.0.0.1        DGRAM  \n\
+                      fd00:1111:2222:3333:4444:5555:6666:7777 STREAM \n";
+        let found: Vec<String> = listed(output).iter().map(ToString::to_string).collect();
+        assert_eq!(found, ["fd00::1", "10.0.0.1", "fd00:1111:2222:3333:4444:5555:6666:7777"]);
+    }
+
+    #[tokio::test]
+    async fn a_host_is_reached_by_its_name_or_its_address() {
+        assert_eq!(addresses("[::1]").await.unwrap(), [Ipv6Addr::LOCALHOST]);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let place = listener.local_addr().unwrap();
+        let stream = connect(&format!("localhost:{}", place.port())).await.unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), place);
+        assert_eq!(connect("localhost").await.unwrap_err().kind(), ErrorKind::InvalidInput);
+    }
+
+    #[tokio::test]
+    async fn an_address_at_which_nothing_listens_is_passed_over() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let place = listener.local_addr().unwrap();
+        let both = [Ipv4Addr::new(127, 0, 0, 2).into(), place.ip()];
+        assert_eq!(first_to_accept(&both, place.port()).await.unwrap().peer_addr().unwrap(), place);
+    }
+}
