@@ -30,7 +30,9 @@ pub(super) async fn record(world: &mut World, tools: &Tools) -> Result<Option<Ac
             }
             LastStep::Answer { grant: key, relation, contents } => {
                 let Some(grant) = access.grants.get_mut(&key) else { continue };
-                let request = secrets::Request { key: &key, grant, relation: &relation, epoch: access.epoch };
+                let model = world.version.shares_secrets_across_models().then_some(world.model.as_str());
+                let request =
+                    secrets::Request { key: &key, grant, relation: &relation, epoch: access.epoch, model };
                 match secrets::answer(&request, &contents, tools).await {
                     Ok(answer) => grant.answer = Some(answer),
                     Err(error) => {

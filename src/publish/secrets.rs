@@ -34,6 +34,8 @@ pub(super) struct Request<'a> {
     pub relation: &'a RelationId,
     /// The epoch of the access list, which tells this grant from an ended one with the same key.
     pub epoch: u64,
+    /// This model's UUID, if the ids of secrets can name it.
+    pub model: Option<&'a str>,
 }
 
 /// Writes the two secrets that answer a request. A request keeps the same secrets, since consumers take new ones to
@@ -65,6 +67,9 @@ async fn share(
     for ((id, content), kind) in ids.iter_mut().zip(contents).zip(["user", "tls"]) {
         let label = format!("etcd-client.{:.16}.{kind}", tls::serial_for(request.key));
         *id = tools.secret_put(&label, content).await?;
+        if let Some(model) = request.model {
+            *id = with_model(id, model);
+        }
     }
     // Not every Juju says that a relation is ending, and its removal may begin later in this hook.
     let is_ending = tools.is_broken(request.relation.endpoint(), &request.grant.owner).await.unwrap_or(false);
@@ -77,6 +82,13 @@ async fn share(
         tools.secret_grant(id, request.relation).await?;
     }
     Ok(())
+}
+
+/// A consumer in another model finds a secret only as `secret://MODEL/ID`. Juju prints that form for a new secret, but
+/// only the bare id for one that is found by its label.
+fn with_model(id: &str, model: &str) -> String {
+    let bare = id.rsplit([':', '/']).next().unwrap_or(id);
+    format!("secret://{model}/{bare}")
 }
 
 /// Removes a secret of this application's, or one revision of it. A failure only leaves it there.
@@ -92,5 +104,17 @@ pub async fn remove(id: &str, revision: Option<u64>, tools: &Tools) {
     };
     if let Err(error) = removed.await {
         tracing::warn!(error = %format!("{error:#}"), "could not remove a secret that is no longer used");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_that_is_found_again_has_the_same_id_as_when_it_was_new() {
+        let new = "secret://0f3a9c1e/cg8s5nt3c7ic76ba6lu0";
+        assert_eq!(with_model(new, "0f3a9c1e"), new);
+        assert_eq!(with_model("secret:cg8s5nt3c7ic76ba6lu0", "0f3a9c1e"), new);
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn add(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         ..Secret::new(owner, now)
     };
     secret.update(content, expires_ms, now);
-    let printed = format!("secret:{}\n", secret.id);
+    let printed = call.store.read(|model| format!("secret://{}/{}\n", model.uuid, secret.id));
     put(call, secret);
     Ok(Answer::Text(printed))
 }

@@ -113,6 +113,7 @@ fn secrets_can_be_granted_updated_and_rotated() {
     lab.must(&["integrate", "web:site", "reader:feed"]);
     lab.settle();
     let id = lab.exec("web/0", "secret-add --label door --rotate hourly key=old").trim().to_owned();
+    assert!(id.starts_with(&lab.exec("web/0", "printf secret://$JUJU_MODEL_UUID/")), "{id}");
     assert!(lab.exec("reader/0", &format!("secret-get {id}")).starts_with("ERROR permission denied"));
     assert_eq!(lab.exec("web/0", &format!("secret-grant {id} -r site:2")), "");
     assert_eq!(lab.exec("reader/0", &format!("secret-get {id} key --format json")), "\"old\"\n");

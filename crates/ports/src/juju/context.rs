@@ -31,6 +31,11 @@ impl JujuVersion {
     pub fn has_secrets(self) -> bool {
         self.major >= 3
     }
+
+    /// Whether a secret's id can name its model, so that other models find it: since Juju 3.1.
+    pub fn shares_secrets_across_models(self) -> bool {
+        (self.major, self.minor) >= (3, 1)
+    }
 }
 
 impl FromStr for JujuVersion {
@@ -92,10 +97,10 @@ pub struct Context {
 impl Context {
     /// Reads this process's environment.
     pub fn from_environment() -> Result<Context> {
-        let argv0 = std::env::args().next().unwrap_or_default();
+        let argv0 = std::env::args_os().next().unwrap_or_default();
         #[expect(clippy::disallowed_methods, reason = "the only place that reads the environment")]
         let variable = |name: &str| std::env::var(name).ok();
-        Context::parse(variable, &argv0)
+        Context::parse(variable, &argv0.to_string_lossy())
     }
 
     /// `vars` returns a variable's value; `argv0` is the name by which this program was called.
