@@ -38,7 +38,7 @@ enum Format {
 
 /// `journalctl`, with its arguments.
 pub fn main() -> ExitCode {
-    let given: Vec<String> = std::env::args().skip(1).collect();
+    let given = arguments::given();
     let unknown = |option: &str| format!("journalctl: unrecognized option '{option}'");
     let query: Query = match arguments::parse(&given, unknown) {
         Ok(query) => query,

@@ -20,6 +20,7 @@ mod timer;
 mod units;
 mod unpack;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 pub(crate) use self::failure::{Done, Failure, error};
@@ -28,13 +29,18 @@ use self::failure::finish;
 
 /// `snap`, with its arguments.
 pub fn main() -> ExitCode {
-    let given: Vec<String> = std::env::args().skip(1).collect();
+    let given = super::arguments::given();
+    if given.first().is_some_and(|verb| verb == "run") {
+        // An app gets its arguments byte for byte. Both calls return only on failure.
+        let words: Vec<OsString> = std::env::args_os().skip(1).collect();
+        return if front::is_needed() {
+            front::pass_on(&words)
+        } else {
+            finish(run::run(&words[1..])).into()
+        };
+    }
     if front::is_needed() {
         return front::main(&given);
-    }
-    if let Some(("run", words)) = given.split_first().map(|(verb, rest)| (verb.as_str(), rest)) {
-        // Returns only on failure.
-        return ExitCode::from(finish(run::run(words)));
     }
     let code = arguments::parse(&given).and_then(|arguments| daemon::answer(&arguments, &given));
     ExitCode::from(code.unwrap_or_else(|failure| finish(Err(failure))))

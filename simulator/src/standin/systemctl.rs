@@ -17,7 +17,7 @@ use crate::yaml::variant;
 
 /// `systemctl`, with its arguments.
 pub fn main() -> ExitCode {
-    let given: Vec<String> = std::env::args().skip(1).collect();
+    let given = super::arguments::given();
     let failed = |error: anyhow::Error| format!("Failed to connect to bus: {error:#}");
     let code = arguments::parse(&given).and_then(|arguments| run(&arguments).map_err(failed));
     ExitCode::from(code.unwrap_or_else(|message| {

@@ -11,6 +11,7 @@ mod record;
 #[cfg(test)]
 mod tests;
 
+use std::ffi::OsString;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::process::ExitCode;
@@ -32,6 +33,11 @@ pub fn is_needed() -> bool {
 /// `snap`, with its arguments.
 pub fn main(given: &[String]) -> ExitCode {
     finish(run(&Front::of_this_machine(), given))
+}
+
+/// Lets the machine's own `snap` take this process's place.
+pub fn pass_on(given: &[OsString]) -> ExitCode {
+    finish(Err(Front::of_this_machine().real.become_it(given)))
 }
 
 /// The helper: waits for the `snap` process that started it and for snapd, then updates the links.

@@ -3,6 +3,7 @@
 //! `removable-media` sees nothing in `/media` and `/mnt`.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -19,9 +20,10 @@ use crate::standin::service::spawn::GO_SETTINGS;
 use crate::standin::units::words;
 
 /// `run SNAP[.APP] ARGUMENT…`: returns only on failure.
-pub fn run(given: &[String]) -> Done {
+pub fn run(given: &[OsString]) -> Done {
     let (name, arguments) =
         given.split_first().ok_or_else(|| error("need the application to run as argument"))?;
+    let name = &*name.to_string_lossy();
     let (snap, app) = name.split_once('.').unwrap_or((name, name));
     let installed = &linked(snap)?;
     let place = place(snap, &installed.current);

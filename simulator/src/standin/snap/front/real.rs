@@ -37,7 +37,7 @@ impl Real {
     }
 
     /// Replaces this process with it; returns only on failure.
-    pub fn become_it(&self, words: &[String]) -> Failure {
+    pub fn become_it(&self, words: &[impl AsRef<std::ffi::OsStr>]) -> Failure {
         self.failed(&Command::new(&self.program).args(words).exec())
     }
 
