@@ -27,8 +27,16 @@ pub enum Request {
         #[serde(default)]
         force: bool,
     },
-    /// Adds `units` units; `storage` has `name=spec` directives, `attach` existing storage ids.
-    AddUnit { application: String, units: u32, storage: BTreeMap<String, String>, attach: Vec<String> },
+    /// Adds `units` units; `storage` has `name=spec` directives, `attach` existing storage ids, and `to`
+    /// existing machines for the first units.
+    AddUnit {
+        application: String,
+        units: u32,
+        storage: BTreeMap<String, String>,
+        attach: Vec<String>,
+        #[serde(default)]
+        to: Vec<String>,
+    },
     /// Removes units. `force`: without their cooperation, deleting their machines at once.
     RemoveUnit { units: Vec<String>, force: bool, destroy_storage: bool },
     /// Removes a whole application.

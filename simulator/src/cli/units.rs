@@ -14,6 +14,7 @@ use crate::charm::names;
 #[command(after_help = "\
 Examples:
   juju-sim add-unit etcd -n 2
+  juju-sim add-unit etcd -n 2 --to 3,4
   juju-sim add-unit etcd --attach-storage data/0")]
 pub(super) struct AddUnit {
     /// Application
@@ -24,6 +25,9 @@ pub(super) struct AddUnit {
     /// Existing storage to attach to the unit (can be repeated, or comma-separated)
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     attach_storage: Vec<String>,
+    /// Existing machines for the units, comma-separated; any further units get new ones
+    #[arg(long, value_name = "MACHINE", value_delimiter = ',')]
+    to: Vec<String>,
 }
 
 impl AddUnit {
@@ -39,6 +43,7 @@ impl AddUnit {
             units: self.num_units,
             storage: BTreeMap::new(),
             attach: self.attach_storage,
+            to: self.to,
         };
         model.tell(request).await
     }

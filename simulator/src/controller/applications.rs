@@ -51,14 +51,7 @@ pub fn deploy(engine: &Engine, deploy: Deploy) -> Result<Value, String> {
     let made = engine.store.try_update(|model| {
         model.applications.insert(name.clone(), application);
         model.add_peer_relations(&name);
-        let Some(machine) = deploy.to.filter(|_| count == 1) else {
-            return units::add_to(model, &name, count, &BTreeMap::new(), &deploy.attach_storage);
-        };
-        if !model.machines.contains_key(&machine) {
-            return Err(format!("machine {machine:?} not found"));
-        }
-        let unit = model.add_unit_on(&name, machine, None, &BTreeMap::new(), &[]);
-        Ok(unit.into_iter().collect())
+        units::add_to(model, &name, count, &BTreeMap::new(), &deploy.attach_storage, deploy.to.as_slice())
     })?;
     let missing = metadata.resources.keys().filter(|resource| !deploy.resources.contains_key(*resource));
     let messages: Vec<String> =

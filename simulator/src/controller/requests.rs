@@ -32,8 +32,8 @@ pub async fn carry_out(
         Request::RemoveRelation { left, right, force } => {
             engine.store.try_update(|model| model.remove_relation(&left, &right, force)).map(|()| Value::Null)
         }
-        Request::AddUnit { application, units, storage, attach } => {
-            units::add(engine, &application, units, &storage, &attach)
+        Request::AddUnit { application, units, storage, attach, to } => {
+            units::add(engine, &application, units, &storage, &attach, &to)
         }
         Request::RemoveUnit { units, force, destroy_storage } => {
             units::remove(engine, &units, force, destroy_storage).await

@@ -19,6 +19,7 @@ pub fn add(
     count: u32,
     storage: &BTreeMap<String, String>,
     attach: &[String],
+    machines: &[String],
 ) -> Result<Value, String> {
     let made = engine.store.try_update(|model| {
         let record = model.applications.get(application).ok_or_else(|| no_application(application))?;
@@ -34,25 +35,34 @@ pub fn add(
             let spec = specs.get(name).ok_or_else(|| format!("charm storage {name:?} not found"))?;
             directives.insert(name.clone(), StorageDirective::parse(text, spec)?);
         }
-        add_to(model, application, count, &directives, attach)
+        add_to(model, application, count, &directives, attach, machines)
     })?;
     Ok(json!({ "units": made }))
 }
 
-/// Adds units to the model; their agents start automatically.
+/// Adds units to the model; their agents start automatically. The first ones go to these existing machines.
 pub fn add_to(
     model: &mut Model,
     application: &str,
     count: u32,
     storage: &BTreeMap<String, StorageDirective>,
     attach: &[String],
+    machines: &[String],
 ) -> Result<Vec<String>, String> {
     if !attach.is_empty() && count != 1 {
         return Err("--attach-storage cannot be used with -n".to_owned());
     }
+    if let Some(missing) = machines.iter().find(|machine| !model.machines.contains_key(*machine)) {
+        return Err(format!("machine {missing:?} not found"));
+    }
+    let mut machines = machines.iter();
     let mut made = Vec::new();
     for _ in 0..count {
-        let unit = model.add_unit(application, storage, attach).ok_or_else(|| no_application(application))?;
+        let unit = match machines.next() {
+            Some(machine) => model.add_unit_on(application, machine.clone(), None, storage, attach),
+            None => model.add_unit(application, storage, attach),
+        };
+        let unit = unit.ok_or_else(|| no_application(application))?;
         for id in attach {
             model.attach_storage(&unit, id)?;
         }
