@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::agent::context::Settings;
 use crate::charm::names;
+use crate::model::agent::HookKind;
 use crate::model::{Offer, Relation, application_of, overlay};
 
 use super::format::Printed;
@@ -149,12 +150,18 @@ pub(super) fn ids(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         None => current.ok_or_else(|| ToolError::usage(no_endpoint_text(call)))?,
     };
     let hides_broken = call.version().hides_broken_relations();
+    // A departing unit still counts as a member until its hook has succeeded.
+    let is_departure = call.context.hook.as_ref().is_some_and(|hook| hook.kind == HookKind::RelationDeparted);
+    let departed_from = call.context.relation().filter(|_| is_departure).map(|current| current.id);
+    let is_broken = |id: u64, known: &Offer| {
+        known.is_dying && known.units.is_empty() && !known.is_peer && departed_from != Some(id)
+    };
     let mut ids: Vec<String> = call
         .context
         .relations
         .iter()
         .filter(|(_, known)| known.endpoint == endpoint)
-        .filter(|(_, known)| !(hides_broken && known.is_dying && known.units.is_empty() && !known.is_peer))
+        .filter(|(id, known)| !(hides_broken && is_broken(**id, known)))
         .map(|(id, _)| format!("{endpoint}:{id}"))
         .collect();
     ids.sort();

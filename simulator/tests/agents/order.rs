@@ -79,8 +79,14 @@ fn both_sides_see_a_relation_begin_change_and_end() {
     assert_eq!(lab.hooks("reader/0"), [""; 0], "writing the same value again is not a change");
 
     lab.on("reader/0", "feed-relation-broken", "relation-ids feed > /root/ids; relation-list -r 2 > /root/list; relation-get -r 2 page web/0 > /root/page");
+    lab.on("reader/0", "feed-relation-departed", "relation-ids feed >> /root/listed");
     lab.must(&["remove-relation", "web", "reader"]);
     lab.settle();
+    assert_eq!(
+        lab.exec("reader/0", "cat /root/listed"),
+        "feed:2\nfeed:2\n",
+        "also when the last unit departs"
+    );
     assert_eq!(
         lab.hooks("web/0"),
         ["site-relation-departed reader/0 (reader/0 leaves)", "site-relation-broken reader"]
@@ -192,4 +198,10 @@ fn two_applications_can_share_a_machine() {
     assert_eq!(lab.exec("web/0", "cat /root/shared"), "here\n", "the machine stays");
     let (code, _, stderr) = lab.run(&["deploy", &charm("recorder"), "third", "--to", "7"]);
     assert_eq!((code, stderr.contains("machine \"7\" not found")), (1, true), "{stderr}");
+    let (code, _, stderr) = lab.run(&["add-unit", "web", "-n", "2", "--to", "0,7"]);
+    assert_eq!((code, stderr.contains("machine \"7\" not found")), (1, true), "{stderr}");
+    lab.must(&["add-unit", "web", "-n", "2", "--to", "0"]);
+    lab.settle();
+    assert_eq!(lab.status("applications.web.units.web/1.machine"), "0");
+    assert_eq!(lab.status("applications.web.units.web/2.machine"), "1", "the others get new machines");
 }
