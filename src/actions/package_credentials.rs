@@ -60,6 +60,11 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         ("client.crt", &pair.certificate),
         ("ca.crt", &credentials.ca),
         ("README.txt", &readme),
+        // The earlier charm's archive has this folder. Scripts rely on either place.
+        ("etcd_credentials/client.key", &pair.key),
+        ("etcd_credentials/client.crt", &pair.certificate),
+        ("etcd_credentials/ca.crt", &credentials.ca),
+        ("etcd_credentials/README.txt", &readme),
     ])
     .context("cannot pack the credentials")?;
     hand_out(ARCHIVE, &packed)?;

@@ -40,4 +40,6 @@ pub fn credentials_are_packed_privately_and_work(model: &Model) {
          sed -n '/3.3 and later/,/member list/p' README.txt | grep -E '^(export|etcdctl member)' | sed 's#^etcdctl#/snap/bin/etcd.etcdctl#' > run.sh && sh -e run.sh",
     );
     assert!(used.contains("etcd0"), "{used}");
+    let differences = "cd creds && diff --exclude etcd_credentials --exclude run.sh . etcd_credentials";
+    assert_eq!(model.shell("etcd/0", differences), "", "the Python charm's folder has the same files");
 }
