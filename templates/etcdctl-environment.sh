@@ -7,5 +7,19 @@ if [ "$(id -u)" = 0 ]; then
     export ETCDCTL_CERT={common}/client.crt
     export ETCDCTL_KEY={common}/client.key
     case ":$PATH:" in *:/snap/bin:*) ;; *) export PATH="$PATH:/snap/bin" ;; esac
-    etcdctl() { {etcdctl} "$@"; }
+    # etcdctl refuses a flag whose variable is set too.
+    etcdctl() (
+        for word in "$@"; do
+            case $word in
+                --) break ;;
+                --endpoints | --endpoints=* | --discovery-srv | --discovery-srv=* | -d) unset ETCDCTL_ENDPOINTS ;;
+                --cacert | --cacert=*) unset ETCDCTL_CACERT ;;
+                --cert | --cert=*) unset ETCDCTL_CERT ;;
+                --key | --key=*) unset ETCDCTL_KEY ;;
+            esac
+        done
+        exec {etcdctl} "$@"
+    )
+    # Scripts inherit the variables, so they need the function too.
+    [ -z "${BASH_VERSION:-}" ] || export -f etcdctl
 fi

@@ -25,7 +25,16 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     assert!(failure.as_deref().unwrap_or_default().starts_with("the cluster has no quorum: "), "{failure:?}");
 }
 
+/// As guides and backup scripts call it: in root's shell, and in a script that this shell starts.
+fn etcdctl_takes_flags_beside_its_variables(model: &Model) {
+    let call = "etcdctl --endpoints=https://127.0.0.1:2379 --cacert ca.crt --cert client.crt --key=client.key member list";
+    let line = format!("cd /var/snap/etcd/common && {call} && bash -c \"{call}\" && etcdctl member list");
+    let listed = model.shell("etcd/0", &format!("bash -lc '{line}'"));
+    assert_eq!(listed.matches("etcd0").count(), 3, "{listed}");
+}
+
 pub fn credentials_are_packed_privately_and_work(model: &Model) {
+    etcdctl_takes_flags_beside_its_variables(model);
     for name in ["package-client-credentials", "package-client-certificates", "generate-client-certificates"]
     {
         let results = model.run_action("etcd/0", &[name]);
