@@ -172,8 +172,9 @@ options:
     type: string
     default: ""
     description: |
-      HTTP(S) proxy for snapd, as a URL without a password (http://10.0.0.9:3128). Empty uses the model's proxy
-      settings (juju-http-proxy, juju-https-proxy, juju-no-proxy; otherwise http-proxy, https-proxy, no-proxy).
+      HTTP(S) proxy for snapd, as a URL without a password (http://10.0.0.9:3128). Empty keeps a proxy that
+      snapd already has, such as the model's snap-https-proxy. If it has none, it gets the model's general ones
+      (juju-http-proxy, juju-https-proxy, juju-no-proxy; otherwise http-proxy, https-proxy, no-proxy).
   snap_proxy_url:
     type: string
     default: ""

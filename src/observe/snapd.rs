@@ -1,8 +1,9 @@
 //! What snapd itself reports. Each question starts a program, so it is asked only once per run, and only
-//! about settings that this charm has made and somebody may have changed.
+//! about settings that this charm has made and somebody may have changed, or that the model's proxies would replace.
 
 use super::Facts;
 use crate::host::{Installed, Snap, SnapError};
+use crate::juju::Proxies;
 use crate::state::snapd_options::Hold;
 use crate::step::StepKind;
 use crate::world::{Attempts, Host, Reading, SnapdSays, Unready};
@@ -26,7 +27,7 @@ pub(super) async fn look(facts: &Facts, host: &Host, attempts: &Attempts) -> Sna
     if facts.juju.event.is_leaving() || facts.juju.event.is_about_relation() {
         return SnapdSays::nothing("it was not asked");
     }
-    let mut says = facts.snapd_says.get_or_init(|| ask(host)).await.clone();
+    let mut says = facts.snapd_says.get_or_init(|| ask(host, &facts.juju.proxies)).await.clone();
     let told = SnapdSays::nothing("it was told in this run");
     if attempts.done(StepKind::SetSnapd) {
         says.options = told.options;
@@ -37,13 +38,13 @@ pub(super) async fn look(facts: &Facts, host: &Host, attempts: &Attempts) -> Sna
     says
 }
 
-async fn ask(host: &Host) -> SnapdSays {
+async fn ask(host: &Host, proxies: &Proxies) -> SnapdSays {
     let mut says = SnapdSays::nothing("it was told nothing");
     if host.software.releases.current.is_some() {
         return says;
     }
     let is_there = matches!(host.software.snap, Reading::Known(Some(_)));
-    if !host.software.snapd.options.is_empty() {
+    if !host.software.snapd.options.is_empty() || proxies.http.is_some() || proxies.https.is_some() {
         says.options = Snap::system_options().await.into();
     }
     match host.software.snapd.hold {

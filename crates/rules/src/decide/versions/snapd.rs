@@ -58,10 +58,15 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
     if needs_no_snap || w.host.software.releases.current.is_some() {
         return SnapdRecord { hold, ..SnapdRecord::default() };
     }
-    let usable = |url: &Option<String>| url.clone().filter(|url| is_plain_url(url));
+    let of_model =
+        |key, url: &Option<String>| unless_taken(w, key, url.as_ref().filter(|url| is_plain_url(url)));
     let (http, https, direct) = match &options.snap_proxy {
         Some(url) => (Some(url.clone()), Some(url.clone()), None),
-        None => (usable(&w.proxies.http), usable(&w.proxies.https), w.proxies.no.clone()),
+        None => (
+            of_model(HTTP, &w.proxies.http),
+            of_model(HTTPS, &w.proxies.https),
+            unless_taken(w, DIRECT, w.proxies.no.as_ref()),
+        ),
     };
     let direct = direct.filter(|_| http.is_some() || https.is_some());
     let store = &options.snap_store_proxy;
@@ -75,6 +80,20 @@ fn wanted(w: &World, options: &Options) -> SnapdRecord {
     ];
     let options = all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
     SnapdRecord { options, store_id, hold }
+}
+
+/// The model's general proxies only fill a gap: Juju gives snapd `snap-http-proxy` and `snap-https-proxy` by itself,
+/// and hooks cannot see those. While snapd's options are unknown, nothing changes.
+fn unless_taken(w: &World, key: &str, of_model: Option<&String>) -> Option<String> {
+    let of_model = of_model?;
+    let recorded = w.host.software.snapd.options.get(key);
+    let Some(now) = w.host.software.snapd_says.options.known() else { return recorded.cloned() };
+    let is_free = match now.get(key).filter(|set| !set.is_empty()) {
+        None => true,
+        // A run that was killed while it set this value has recorded an empty one.
+        Some(set) => recorded.is_some_and(|own| own == set || (own.is_empty() && set == of_model)),
+    };
+    is_free.then(|| of_model.clone())
 }
 
 /// This unit's part of the window. While Juju does not list the other units, it stays the same.
@@ -211,6 +230,7 @@ mod tests {
         let mut w = first_hook(0);
         w.proxies.https = Some("http://10.0.0.9:3128".into());
         w.proxies.no = Some("10.0.0.0/8".into());
+        w.host.software.snapd_says.options = Reading::Known(BTreeMap::new());
         let wanted = wanted(&w, w.options.as_ref().unwrap()).options;
         assert_eq!(wanted["proxy.no-proxy"], "10.0.0.0/8");
         assert_eq!(wanted.get("proxy.http"), None);
@@ -219,6 +239,29 @@ mod tests {
             !super::wanted(&w, w.options.as_ref().unwrap()).options.contains_key("proxy.https"),
             "it would be shown to everybody"
         );
+    }
+
+    #[test]
+    fn the_models_proxy_never_replaces_one_that_snapd_has_from_elsewhere() {
+        let (general, for_snaps) = ("http://10.0.0.9:8080", "http://10.0.0.9:3128");
+        let wanted = |recorded: Option<&str>, now: Reading<&str>| {
+            let mut w = first_hook(0);
+            w.proxies.https = Some(general.into());
+            w.host.software.snapd.options.extend(recorded.map(|url| (HTTPS.to_owned(), url.to_owned())));
+            w.host.software.snapd_says.options = match now {
+                Reading::Known(url) => Reading::Known([(HTTPS.to_owned(), url.to_owned())].into()),
+                Reading::Unknown(why) => Reading::Unknown(why),
+            };
+            wanted(&w, w.options.as_ref().unwrap()).options.remove(HTTPS)
+        };
+        let unknown = || Reading::Unknown("it was not asked".to_owned());
+        assert_eq!(wanted(None, Reading::Known(for_snaps)), None);
+        assert_eq!(wanted(Some(general), Reading::Known(for_snaps)), None, "Juju has set it since");
+        assert_eq!(wanted(None, unknown()), None);
+        assert_eq!(wanted(Some(general), unknown()).unwrap(), general);
+        assert_eq!(wanted(None, Reading::Known("")).unwrap(), general);
+        assert_eq!(wanted(Some(""), Reading::Known(general)).unwrap(), general, "after a killed run");
+        assert_eq!(wanted(Some(for_snaps), Reading::Known(for_snaps)).unwrap(), general, "the charm's own");
     }
 
     #[test]
