@@ -17,6 +17,7 @@ use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
 use super::report::{HOME, Report, Results, target};
 use crate::decide::data::ownership;
+use crate::decide::versions::install;
 use crate::decide::{self, Next};
 use crate::etcd::{Channel, Member, MemberId, Version};
 use crate::host::{self, Snap, directory, disk, files, package};
@@ -75,6 +76,9 @@ pub(super) async fn run(
     let options =
         package::PackageOptions::read().with_context(|| format!("cannot read {}", package::OPTIONS))?;
     ensure!(world.host.software.package, "there is no Debian package of etcd on this unit; nothing to do");
+    if let Some(reason) = install::stray_package(&world) {
+        bail!("nothing was changed: {reason}");
+    }
     let mut results = Results::from([("package-options".to_owned(), options.all())]);
     if world.own_status().is_none() {
         let size = check(&world, &options).await?;

@@ -240,3 +240,26 @@ fn a_cluster_of_the_package_is_migrated_one_unit_at_a_time() {
     assert_eq!(model.member_ids("etcd/0"), ids_in(&before), "all are the same members");
     model.assert_no_hook_failed();
 }
+
+/// As `apt install etcd` does it, for somebody who wants etcdctl. After a boot the package's empty server may have
+/// the ports.
+#[test]
+fn a_package_beside_a_serving_member_is_removed_and_never_migrated() {
+    let model = Model::new(PRESENT);
+    model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
+    model.settle(1);
+    model.etcdctl("etcd/0", "put kept yes");
+    let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
+    model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
+    model.shell("etcd/0", &format!("systemctl stop snap.etcd.etcd; {INSTALL}"));
+    model.check_all().wait_all_blocked("remove the package: ");
+    let refusal = model.failing_action("etcd/0", &["snap-upgrade"]);
+    assert!(refusal.starts_with("nothing was changed: Debian's etcd is installed beside"), "{refusal}");
+
+    let told = model.shown("etcd/0");
+    let (_, command) = told.split_once("juju exec --unit etcd/0 -- ").unwrap();
+    model.exec("etcd/0", command);
+    model.check_all().settle(1);
+    assert_eq!(model.get("etcd/0", "kept"), "yes");
+    model.assert_no_hook_failed();
+}

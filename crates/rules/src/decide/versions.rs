@@ -3,7 +3,7 @@
 pub(crate) mod attached_snap;
 pub mod downgrade;
 pub(crate) mod goal;
-pub(crate) mod install;
+pub mod install;
 pub(crate) mod outdated;
 pub mod release;
 pub(crate) mod snapd;

@@ -19,6 +19,12 @@ reasons! {
         Blocked: "Manual migration required: run the snap-upgrade action",
         meaning: "the Debian package of etcd is on this machine, and the charm leaves it alone",
         remedy: "[migrate](../how-to/migrate-from-the-debian-package.md)";
+    StrayPackage { unit: UnitName = "etcd/0" }
+        Blocked: "Debian's etcd is installed beside this unit's own, and may take its ports; remove the package: juju \
+            exec --unit {unit} -- apt-get remove -y etcd-server",
+        meaning: "somebody has installed the package on a unit that already had a member. Its database is not the \
+            cluster's, and `snap-upgrade` refuses it. Until it is gone, the charm changes nothing on this unit",
+        remedy: "run the command; the package `etcd-client` may stay";
     SnapNotMounted { revision: String = "231", unit: UnitName = "etcd/0" }
         Blocked: "The etcd snap (revision {revision}) is not mounted: juju exec --unit {unit} -- systemctl \
             restart snap-etcd-{revision}.mount",

@@ -8,6 +8,7 @@
 
 use super::{attached_snap, release, version_skew};
 use crate::decide::{Next, Waiting, wording};
+use crate::etcd::is_own_config;
 use crate::host::SnapError;
 use crate::options::{OptionError, Options};
 use crate::reason::{Reason, StartReason};
@@ -19,6 +20,9 @@ use crate::world::{Data, Reading, Unready, World};
 const DROP_IN: &str = include_str!("../../../../../templates/restart.conf");
 
 pub(crate) fn next(w: &World) -> Option<Next> {
+    if let Some(reason) = stray_package(w) {
+        return Some(Next::Done(reason));
+    }
     if w.host.software.package {
         // Two servers must not run side by side, and only an operator can say when this one may stop.
         return Some(Next::done(StartReason::DebianPackage));
@@ -37,6 +41,15 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         }
         Reading::Known(Some(_)) => restart_rules(w),
     }
+}
+
+/// Debian's package was installed on a unit whose member has already run without it, under either charm. Its database
+/// is not the cluster's, so it must not be migrated.
+pub fn stray_package(w: &World) -> Option<Reason> {
+    let has_voted = w.own_claim().is_some_and(|claim| claim.cluster.is_some());
+    let has_earlier_file = w.host.config_text().is_some_and(|file| !is_own_config(file));
+    let has_member = has_voted || (has_earlier_file && w.host.disk.data != Data::Empty);
+    (w.host.software.package && has_member).then(|| StartReason::StrayPackage { unit: w.unit.clone() }.into())
 }
 
 /// For a unit that cannot join with what is installed: another etcd, if a suitable one is available. Without
@@ -96,9 +109,9 @@ fn install(w: &World) -> Next {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, first_hook, settled, three};
+    use crate::decide::rig::worlds::{done, first_hook, reason_of, settled, three};
     use crate::state::snapd_options::Hold;
-    use crate::world::{OwnServer, Service};
+    use crate::world::{ConfigFile, OwnServer, Service};
 
     /// Juju's first hook after a boot may run before snapd has mounted the snap, and another one while snapd
     /// changes it.
@@ -120,6 +133,23 @@ mod tests {
         let told = "blocked Cannot tell whether etcd is installed: its files cannot be read: ";
         let Next::Done(reason) = next(&w) else { panic!("waiting does not help: {:?}", next(&w)) };
         assert!(reason.status().to_string().starts_with(told), "{reason}");
+    }
+
+    #[test]
+    fn debians_package_is_migrated_only_where_no_member_has_run_without_it() {
+        let told = |mut w: World| {
+            w.host.software.package = true;
+            reason_of(next(&w))
+        };
+        let stray = Reason::from(StartReason::StrayPackage { unit: "etcd/0".parse().unwrap() });
+        assert_eq!(told(first_hook(0)), StartReason::DebianPackage.into());
+        let mut w = settled(0, &three());
+        assert_eq!(told(w.clone()), stray);
+        w.host.disk.owner.as_mut().unwrap().cluster = None;
+        assert_eq!(told(w.clone()), StartReason::DebianPackage.into(), "its migration was interrupted");
+        w.host.disk.owner = None;
+        w.host.server.config = Some(ConfigFile::new("data-dir: /var/snap/etcd/current\n"));
+        assert_eq!(told(w), stray, "the earlier charm has run the snap");
     }
 
     /// A member that an earlier revision has installed; its traffic to the others would go to the proxy.

@@ -443,8 +443,12 @@ mod tests {
             [wants(OTHER, &[]), settled(0, &[member(0, false)]), crate::decide::rig::worlds::first_hook(0)]
         {
             w.host.software.package = true;
-            let blocked = crate::reason::StartReason::DebianPackage.into();
-            assert_eq!(next(&w), Next::Done(blocked));
+            use crate::reason::StartReason::{DebianPackage, StrayPackage};
+            let answer = next(&w);
+            assert!(
+                matches!(answer, Next::Done(Reason::Start(DebianPackage | StrayPackage { .. }))),
+                "{answer:?}"
+            );
         }
     }
 }
