@@ -84,14 +84,23 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     for one in &unread {
         tracing::warn!("{one}");
     }
-    let (mut peers, addresses) = cluster?;
+    let leaving = goal.as_ref().map(dying).unwrap_or_default();
+    let event = if leaving.contains(unit) { event.while_leaving() } else { event };
+    let (peers, addresses) = cluster?;
+    let mut peers = match peers {
+        // Juju 4 deletes the relation of an application's last unit at once if that unit is blocked, and goes on
+        // listing it.
+        Err(error) if event.is_leaving() && error.downcast_ref().is_some_and(ToolError::is_not_found) => {
+            Peers::default()
+        }
+        read => read?,
+    };
     if let Some(goal) = &goal {
         compare(&mut peers, goal, unit, tools).await;
     }
     let (addresses, unknown) = addresses.choose(&UnitRecord::read(&peers.own), &related);
     let request = addresses::request(unit, &addresses, unknown.as_deref(), options.as_ref().ok());
-    peers.leaving = goal.as_ref().map(dying).unwrap_or_default();
-    let event = if peers.leaving.contains(unit) { event.while_leaving() } else { event };
+    peers.leaving = leaving;
     open(&mut peers, &event, tools).await?;
     peers.expected = goal.map(|goal| goal.into_keys().collect());
     let needs_settings = leadership == Leadership::Leader || peers.application.is_empty();
@@ -207,12 +216,12 @@ fn dying(goal: &GoalState) -> BTreeSet<UnitName> {
 }
 
 /// The other units and this unit's addresses: the questions about both name the peer relation.
-async fn cluster(context: &Context, tools: &Tools) -> Result<(Peers, addresses::Bindings)> {
+async fn cluster(context: &Context, tools: &Tools) -> Result<(Result<Peers>, addresses::Bindings)> {
     let ids = relations::listed(context, tools, "cluster").await.context("cannot list the peer relation")?;
     let own = context.relation.as_ref().map(|relation| &relation.id);
     let (peers, addresses) =
         tokio::join!(peers(ids.first().cloned(), context, tools), addresses::read(own, ids.first(), tools));
-    Ok((peers?, addresses?))
+    Ok((peers, addresses?))
 }
 
 async fn peers(relation: Option<RelationId>, context: &Context, tools: &Tools) -> Result<Peers> {

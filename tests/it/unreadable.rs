@@ -47,6 +47,19 @@ fn a_relation_that_cannot_be_read_delays_nothing_else(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
+/// Juju 4 deletes it at once if the application's last unit is blocked.
+#[test]
+fn a_unit_leaves_although_its_peer_relation_is_gone() {
+    let model = Model::new(COMING);
+    model.deploy_etcd(1);
+    model.wait_all_blocked("Missing relation");
+    let peers = model.exec("etcd/0", "relation-ids cluster");
+    model.run(&["lab", "hide-relation", peers.trim()]);
+    model.run(&["remove-application", "etcd", "--no-prompt"]);
+    model.wait(&["etcd", "--units", "0"]);
+    model.assert_no_hook_failed();
+}
+
 /// The id of the relation between `etcd` and this application.
 fn relation(model: &Model, endpoint: &str, application: &str) -> String {
     let list = format!(
