@@ -12,6 +12,7 @@ mod fence;
 mod files;
 mod first_answer;
 mod membership;
+mod owner;
 mod recovery;
 mod release;
 mod remove_snap;
@@ -30,6 +31,7 @@ pub use error::StepError;
 pub use fence::set as set_fence;
 pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
+pub use owner::delete_keys;
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
@@ -41,22 +43,13 @@ use crate::data::restoring::swap;
 use crate::juju::Tools;
 use crate::paths::LOGS;
 use crate::relations::refusal::Subject;
+use crate::state::StateFile;
 use crate::state::recovery::Recovery;
 use crate::state::restore::Journal;
 use crate::state::upgrade::{Change, PendingUpgrade};
-use crate::state::{self, StateFile};
 use crate::step::{Removal, Step};
-use crate::world::{Owner, World};
+use crate::world::World;
 use crate::{host, issuing};
-
-/// Sets aside what an earlier unit on this machine left half done or recorded about its etcd: none of it
-/// concerns this unit.
-fn claim_machine(owner: &Owner, world: &World) -> Result<()> {
-    if world.had_another_owner() {
-        state::set_aside_earlier()?;
-    }
-    StateFile::Owner.write_text(&owner.to_string())
-}
 
 /// Finishes a replacement of etcd that a killed run left half done.
 async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError> {
@@ -106,7 +99,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::PutAway(paths) => Ok(files::put_away(paths)?),
         Step::RemoveLeftovers(leftovers) => Ok(files::remove_leftovers(leftovers).await?),
         Step::AdoptStorage { device, uuid, label } => Ok(storage::adopt(device, uuid, *label).await?),
-        Step::ClaimMachine(owner) => Ok(claim_machine(owner, world)?),
+        Step::ClaimMachine(new) => Ok(owner::claim(new, world)?),
         Step::ClaimStorage(owner) => Ok(storage::claim(owner)?),
         Step::MoveData { from, to, settings, version } => {
             storage::move_data(from, to, settings, version, world, tools).await

@@ -48,6 +48,10 @@ async fn run() -> Result<()> {
     let name = event.to_string();
     let outcome = match event {
         Event::Nothing(_) => Ok(()),
+        Event::Removed => {
+            reconcile::removal::run(&context).await;
+            Ok(())
+        }
         Event::Action(name) => actions::run(&name, &context, &tools).await,
         event => reconcile::run(&context, event, &tools).await,
     };

@@ -3,6 +3,7 @@
 mod daily;
 pub mod fast_path;
 pub mod remembered;
+pub mod removal;
 
 use std::mem::{Discriminant, discriminant};
 use std::time::{Duration, Instant};

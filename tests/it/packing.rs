@@ -195,7 +195,7 @@ fn a_link_does_what_its_name_says() {
     let session = [("JUJU_VERSION", "3.6.0"), ("JUJU_UNIT_NAME", "etcd/0"), ("JUJU_CHARM_DIR", "/")];
     let run = |program: &str| run_alone(folder.path(), program, &session);
     assert_eq!(run("/dispatch").0, Some(0), "no hook, nothing to do");
-    assert_eq!(run("/hooks/remove").0, Some(0), "nothing is left to do in this hook");
+    assert_eq!(run("/hooks/remove").0, Some(0), "there are no keys to delete");
     let (code, message) = run("/hooks/config-changed");
     assert!(code == Some(1) && message.contains("is-leader"), "it did not start: {code:?} {message}");
     let (code, message) = run("/actions/alarm-list");

@@ -20,6 +20,9 @@ pub enum Event {
     UpdateStatus,
     /// This unit is being removed from the application; its machine may vanish after this hook.
     Leaving(LeavingHook),
+    /// The unit has left, and this is its last hook: no later one can need its member.
+    #[display("remove")]
+    Removed,
     /// An operator's action, by name.
     #[display("action {_0}")]
     Action(String),
@@ -36,7 +39,7 @@ pub enum LeavingHook {
     /// Its storage is about to be detached.
     #[strum(serialize = "data-storage-detaching")]
     Detaching,
-    /// The last one in which the charm does anything.
+    /// The last one in which the charm asks Juju or etcd anything.
     #[strum(serialize = "stop")]
     Stop,
     /// Any other, with its name for the log.
@@ -67,8 +70,8 @@ impl Event {
             "update-status" => Event::UpdateStatus,
             _ if LeavingHook::from(name) == LeavingHook::Detaching => Event::Detaching(name.to_owned()),
             "upgrade-charm" => Event::Upgraded,
-            // "remove" follows "stop", when everything has already been done.
-            "remove" | "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),
+            "remove" => Event::Removed,
+            "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),
             _ => Event::Look(name.to_owned()),
         }
     }
@@ -103,7 +106,7 @@ mod tests {
             ("hooks/data-storage-attached", false, Event::Look("data-storage-attached".into())),
             ("hooks/data-storage-detaching", false, Event::Detaching("data-storage-detaching".into())),
             ("hooks/stop", false, Event::Leaving(LeavingHook::Stop)),
-            ("hooks/remove", false, Event::Nothing("remove".into())),
+            ("hooks/remove", false, Event::Removed),
             ("hooks/cluster-relation-departed", false, Event::Look("cluster-relation-departed".into())),
             ("hooks/cluster-relation-departed", true, Event::Leaving(LeavingHook::PeerDeparted)),
             ("hooks/db-relation-departed", true, Event::Leaving("db-relation-departed".into())),

@@ -11,9 +11,10 @@
 use crate::decide::Next;
 use crate::etcd::Identity;
 use crate::event::Event;
+use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::Step;
-use crate::world::{Data, DataPlace, OwnServer, Owner, World};
+use crate::world::{Data, DataPlace, Host, OwnServer, Owner, World};
 
 /// On a machine with another unit's data, the charm only reports it.
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -45,6 +46,19 @@ pub(crate) fn claim(w: &World) -> Option<Next> {
         return None;
     }
     Next::unless_failed(w, Step::ClaimMachine(claim_of(w)))
+}
+
+/// Why the keys on this machine are not deleted when this unit has been removed.
+pub fn why_keys_stay(host: &Host, unit: &UnitName, model: &str) -> Option<&'static str> {
+    let is_own = match &host.disk.owner {
+        Some(owner) => owner.is(unit, model),
+        // A unit gets its keys before it claims the machine, and has no data until then.
+        None => host.disk.data == Data::Empty,
+    };
+    if !is_own {
+        return Some("they belong to another unit");
+    }
+    (!host.server.service.is_stopped()).then_some("etcd has not been stopped, and other members may need it")
 }
 
 /// The record is updated with the cluster that the member belongs to.
@@ -360,5 +374,20 @@ mod tests {
         w.host.disk.place = Place::whole(paths::STORAGE_DATA);
         w.host.disk.data = Data::Empty;
         assert_eq!(foreign(&w), None);
+    }
+
+    #[test]
+    fn a_removed_unit_deletes_only_its_own_keys_and_none_that_a_server_uses() {
+        let why = |w: &World| why_keys_stay(&w.host, &w.unit, &w.model);
+        let mut w = settled(0, &three());
+        assert_eq!(why(&w), Some("etcd has not been stopped, and other members may need it"));
+        w.host.server.service = Service::Stopped;
+        assert_eq!(why(&w), None);
+        w.host.disk.owner.as_mut().unwrap().unit = "other/0".into();
+        assert_eq!(why(&w), Some("they belong to another unit"));
+        w.host.disk.owner = None;
+        assert_eq!(why(&w), Some("they belong to another unit"), "nothing says whose data this is");
+        w.host.disk.data = Data::Empty;
+        assert_eq!(why(&w), None);
     }
 }

@@ -1,0 +1,35 @@
+//! The hook `remove`. A machine may outlast its unit, and must not keep that unit's private keys. Earlier hooks cannot
+//! delete them, since a member that has stopped may still be needed again.
+
+use anyhow::Result;
+
+use super::remembered;
+use crate::decide::data::ownership;
+use crate::juju::Context;
+use crate::state::StateFile;
+use crate::{act, observe};
+
+/// Never fails: Juju would keep the unit for as long as it does.
+pub async fn run(context: &Context) {
+    if let Err(error) = delete_own_keys(context).await {
+        tracing::warn!(error = %format!("{error:#}"), "the unit's private keys may still be on this machine");
+    }
+}
+
+async fn delete_own_keys(context: &Context) -> Result<()> {
+    // These answers include databags with keys.
+    remembered::forget()?;
+    if StateFile::Owner.text()?.is_none() && StateFile::OwnRequest.text()?.is_none() {
+        return Ok(());
+    }
+    let host = observe::local().await?.host;
+    let model = context.model_uuid.as_deref().unwrap_or_default();
+    match ownership::why_keys_stay(&host, &context.unit, model) {
+        Some(why) => tracing::warn!("the private keys stay on this machine: {why}"),
+        None => {
+            act::delete_keys()?;
+            tracing::info!("Deleted this unit's private keys");
+        }
+    }
+    Ok(())
+}
