@@ -100,6 +100,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveLeftovers(leftovers) => Ok(files::remove_leftovers(leftovers).await?),
         Step::AdoptStorage { device, uuid, label } => Ok(storage::adopt(device, uuid, *label).await?),
         Step::ClaimMachine(new) => Ok(owner::claim(new, world)?),
+        Step::ClearMachine(new) => owner::clear(new, world).await,
         Step::ClaimStorage(owner) => Ok(storage::claim(owner)?),
         Step::MoveData { from, to, settings, version } => {
             storage::move_data(from, to, settings, version, world, tools).await

@@ -2,8 +2,9 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::host::record;
-use crate::paths::{COMMON, port_trust};
+use super::{StepError, remove_snap, replace_etcd, snap};
+use crate::host::{Releases, Snap, files, record};
+use crate::paths::{COMMON, REVISIONS, port_trust};
 use crate::state::{self, StateFile};
 use crate::world::{Owner, World};
 
@@ -14,6 +15,30 @@ pub(super) fn claim(owner: &Owner, world: &World) -> Result<()> {
         state::set_aside_earlier()?;
     }
     StateFile::Owner.write_text(&owner.to_string())
+}
+
+/// Leaves the machine as if no etcd had been installed, and claims it. The claim comes last, so that a run after a
+/// crash does the rest.
+pub(super) async fn clear(owner: &Owner, world: &World) -> Result<(), StepError> {
+    let snap = Snap::new("etcd");
+    if world.host.installed_snap().is_some() {
+        replace_etcd::await_change(&snap).await?;
+    }
+    snap::stop_service().await?;
+    delete_keys()?;
+    // snapd deletes this directory with the snap, and installs nothing over what a release has left in it.
+    if record::exists(REVISIONS)? {
+        let aside = files::move_aside(REVISIONS, "earlier");
+        let aside = aside.with_context(|| format!("cannot set {REVISIONS} aside"))?;
+        tracing::info!(kept = %aside.display(), "kept the earlier unit's files");
+    }
+    if world.host.installed_snap().is_some() {
+        remove_snap::discard().await?;
+    }
+    if world.host.software.releases.current.is_some() {
+        Releases::system().switch_off().context("cannot put the earlier unit's release out of use")?;
+    }
+    Ok(claim(owner, world)?)
 }
 
 /// Deletes every private key of the machine's unit, with the certificates that are useless without them.

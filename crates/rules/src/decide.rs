@@ -151,6 +151,7 @@ fn provide(w: &World) -> Option<Next> {
     let is_detaching = matches!(w.event, Event::Detaching(_));
     membership::retire_members_without_unit(w)
         .or_else(|| upgrade::unfinished(w))
+        .or_else(|| ownership::clear(w))
         .or_else(|| snapd::next(w))
         .or_else(|| install::next(w))
         .or_else(|| storage::why_place_is_unknown(w))

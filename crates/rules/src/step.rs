@@ -176,6 +176,9 @@ pub enum Step {
     /// Record on the machine's own disk whose etcd it runs.
     #[display("Recording the owner of this machine's etcd")]
     ClaimMachine(Owner),
+    /// Remove the etcd that an earlier unit has installed, set its files aside, and record the machine's new owner.
+    #[display("Removing the etcd of an earlier unit; its files are kept")]
+    ClearMachine(Owner),
     /// Record on the storage whose data it has.
     #[display("Recording the data's owner on the storage")]
     ClaimStorage(Owner),

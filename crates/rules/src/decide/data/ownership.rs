@@ -39,6 +39,16 @@ pub(crate) fn next(w: &World) -> Option<Next> {
     }))
 }
 
+/// An earlier unit has left its etcd here, and its data is out of the way. This unit installs what its own options name.
+pub(crate) fn clear(w: &World) -> Option<Next> {
+    w.peers.relation.as_ref().filter(|_| w.had_another_owner())?;
+    let host = &w.host;
+    let is_installed = host.installed_version().is_some() && !host.software.package;
+    let is_unused =
+        host.has_no_data() && host.disk.root_data == Data::Empty && host.server.service.is_stopped();
+    if is_installed && is_unused { Next::unless_failed(w, Step::ClearMachine(claim_of(w))) } else { None }
+}
+
 /// The machine is marked as this unit's before it has any data.
 pub(crate) fn claim(w: &World) -> Option<Next> {
     w.peers.relation.as_ref()?;
@@ -389,5 +399,19 @@ mod tests {
         assert_eq!(why(&w), Some("they belong to another unit"), "nothing says whose data this is");
         w.host.disk.data = Data::Empty;
         assert_eq!(why(&w), None);
+    }
+
+    #[test]
+    fn the_etcd_of_an_earlier_unit_goes_once_its_data_is_out_of_the_way() {
+        let mut w = redeployed();
+        (w.host.disk.data, w.host.member.identity) = (Data::Empty, None);
+        assert_eq!(clear(&w), None, "there is still data in the usual place");
+        w.host.disk.root_data = Data::Empty;
+        assert_eq!(next(&w), Next::Do(Step::ClearMachine(claim_of(&w))));
+        w.host.server.service = Service::Running;
+        assert_eq!(clear(&w), None, "its server may be about to join a cluster");
+        w.host.server.service = Service::Stopped;
+        w.host.disk.owner = Some(claim_of(&w));
+        assert_eq!(clear(&w), None);
     }
 }

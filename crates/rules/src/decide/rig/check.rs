@@ -105,6 +105,10 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         }
         Step::AdoptStorage { device, uuid, .. } => data::check_adopt(w, device, uuid),
         Step::ClaimMachine(owner) => data::check_machine(w, owner),
+        Step::ClearMachine(new) => {
+            data::check_machine(w, new)?;
+            owner::check_clearing(w)
+        }
         Step::FormatStorage { id, device } => data::check_format(w, id, device),
         Step::UnmountStorage => data::check_unmount(w),
         Step::ClaimStorage(owner) => data::check_claim(w, owner),

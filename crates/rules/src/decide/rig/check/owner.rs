@@ -37,3 +37,12 @@ pub(super) fn is_named(w: &World, owner: &Owner) -> bool {
 pub(super) fn is_on_storage(w: &World) -> bool {
     w.host.disk.place.data == paths::STORAGE_DATA
 }
+
+/// Only the etcd of another unit is removed, and only if it has neither a server nor data.
+pub(super) fn check_clearing(w: &World) -> Verdict {
+    let earlier = w.host.disk.owner.as_ref().ok_or("no other unit has had this machine")?;
+    let is_own = earlier.is(&w.unit, &w.model) && earlier.relation == w.peers.relation;
+    demand(w.peers.relation.is_some() && !is_own, "this may be the unit's own etcd")?;
+    demand(w.host.disk.data == Data::Empty && w.host.disk.root_data == Data::Empty, "there is data")?;
+    demand(w.host.server.service.is_stopped() && w.own_status().is_none(), "its server runs")
+}
