@@ -167,6 +167,25 @@ checkup:
     availability zones, backups, monitoring, the client port, and this unit's disk and room. Each line is ok, or says
     what to run. It changes nothing.
   additionalProperties: false
+cis-benchmark:
+  description: |
+    Report the checks of etcd in the CIS Kubernetes Benchmark (1.1.11, 1.1.12 and 2.1 to 2.7) for this unit's running
+    member, and save them in /home/ubuntu/cis-benchmark.txt. It downloads nothing, and succeeds whatever it finds.
+  params:
+    apply:
+      type: string
+      enum: [none, conservative, dangerous, reset]
+      default: none
+      description: Accepted for scripts written for the Python charm. No value changes anything.
+    config:
+      type: string
+      default: ""
+      description: Accepted for the same scripts, and not used.
+    release:
+      type: string
+      default: ""
+      description: Accepted for the same scripts, and not used.
+  additionalProperties: false
 create-backup:
   description: Take a full backup of this unit's member now, put it into the backup store, and read it back.
   params:

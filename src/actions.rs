@@ -8,6 +8,7 @@ mod alarms;
 mod backups;
 mod call;
 mod checkup;
+mod cis_benchmark;
 mod clients;
 mod cluster;
 mod compact;
@@ -50,6 +51,7 @@ pub(crate) enum Action {
     AlarmDisarm,
     AlarmList,
     Checkup,
+    CisBenchmark(cis_benchmark::Parameters),
     Compact(compact::Parameters),
     CreateBackup(backups::Create),
     Debug,
@@ -96,7 +98,7 @@ impl Action {
             PackageClientCredentials(_) | Restore(_) | RetryChange => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
-            | RestoreKeys(_) => Follows::Nothing,
+            | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
         }
     }
 
@@ -118,6 +120,7 @@ impl Action {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
             Action::Checkup => Ok(checkup::run(&world?.world).await),
+            Action::CisBenchmark(given) => cis_benchmark::run(&world?.world, &given),
             Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
             Action::CreateBackup(given) => backups::create(&machine().await?.host, &given, tools).await,
             Action::Debug => debug::run(context, &machine().await).await,

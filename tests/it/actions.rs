@@ -25,8 +25,20 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     assert!(failure.as_deref().unwrap_or_default().starts_with("the cluster has no quorum: "), "{failure:?}");
 }
 
+/// Charmed Kubernetes' own test looks for these words in the summary.
+pub fn the_cis_benchmark_finds_only_what_is_wrong(model: &Model) {
+    let summary = || model.run_action("etcd/0", &["cis-benchmark"])["summary"].as_str().unwrap().to_owned();
+    assert!(summary().contains("\n0 checks FAIL"), "{}", summary());
+    model.shell("etcd/0", "chmod 755 /var/snap/etcd/current/member");
+    assert!(summary().contains("\n1 checks FAIL"), "{}", summary());
+    let report = model.shell("etcd/0", "cat /home/ubuntu/cis-benchmark.txt");
+    let failed = report.lines().find(|line| line.starts_with("[FAIL] 1.1.11 ")).unwrap();
+    model.shell("etcd/0", failed.split_once("; run ").unwrap().1);
+    assert!(summary().contains("\n0 checks FAIL"), "{}", summary());
+}
+
 /// As guides and backup scripts call it: in root's shell, and in a script that this shell starts.
-fn etcdctl_takes_flags_beside_its_variables(model: &Model) {
+pub fn etcdctl_takes_flags_beside_its_variables(model: &Model) {
     let call = "etcdctl --endpoints=https://127.0.0.1:2379 --cacert ca.crt --cert client.crt --key=client.key member list";
     let line = format!("cd /var/snap/etcd/common && {call} && bash -c \"{call}\" && etcdctl member list");
     let listed = model.shell("etcd/0", &format!("bash -lc '{line}'"));
@@ -34,7 +46,6 @@ fn etcdctl_takes_flags_beside_its_variables(model: &Model) {
 }
 
 pub fn credentials_are_packed_privately_and_work(model: &Model) {
-    etcdctl_takes_flags_beside_its_variables(model);
     for name in ["package-client-credentials", "package-client-certificates", "generate-client-certificates"]
     {
         let results = model.run_action("etcd/0", &[name]);

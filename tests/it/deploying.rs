@@ -33,6 +33,8 @@ fn three_units_form_a_cluster_without_update_status(kind: Kind) {
     keys_are_private(&model);
     a_healthy_check_costs_one_tool_call(&model);
     actions::credentials_are_packed_privately_and_work(&model);
+    actions::etcdctl_takes_flags_beside_its_variables(&model);
+    actions::the_cis_benchmark_finds_only_what_is_wrong(&model);
     certificates::the_authority_can_be_removed_and_related_again(&model);
     consumers_get_the_same_from_every_unit(&model);
     model.assert_no_hook_failed();

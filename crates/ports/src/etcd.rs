@@ -32,6 +32,7 @@ mod snapshot;
 mod support;
 #[cfg(any(test, feature = "testing"))]
 pub mod test_server;
+mod transport;
 pub mod tuning;
 mod url;
 mod users;
@@ -67,6 +68,7 @@ pub use own::own_urls;
 pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::{concern, leaks_prefixes, successor};
+pub use transport::{PortSecurity, Transport};
 pub use url::{host_of, port_of, tls_listener, url};
 pub use users::{ROOT, UserChange, Users, is_root};
 pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};

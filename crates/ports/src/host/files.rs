@@ -212,17 +212,20 @@ pub fn total_bytes(path: impl AsRef<Path>) -> Result<u64> {
 
 /// Changes a file's owner to the user who should fetch it; does nothing if this machine has no such user.
 pub fn give_to(user: &str, path: impl AsRef<Path>) -> Result<()> {
-    let owner = owner(user, &fs::read_to_string("/etc/passwd")?);
-    owner.map_or(Ok(()), |(user, group)| std::os::unix::fs::lchown(path, Some(user), Some(group)))
+    ids_of(user)?.map_or(Ok(()), |(user, group)| std::os::unix::fs::lchown(path, Some(user), Some(group)))
 }
 
 /// The same for an open file, so that nobody can replace it in between.
 pub fn give_open_file_to(user: &str, file: &File) -> Result<()> {
-    let owner = owner(user, &fs::read_to_string("/etc/passwd")?);
-    owner.map_or(Ok(()), |(user, group)| std::os::unix::fs::fchown(file, Some(user), Some(group)))
+    ids_of(user)?.map_or(Ok(()), |(user, group)| std::os::unix::fs::fchown(file, Some(user), Some(group)))
 }
 
-/// The ids of a user and its primary group. Read from the file, because a static binary cannot use the
+/// The ids of a user and its primary group, if this machine has that user.
+pub fn ids_of(user: &str) -> Result<Option<(u32, u32)>> {
+    Ok(owner(user, &fs::read_to_string("/etc/passwd")?))
+}
+
+/// Read from the file, because a static binary cannot use the
 /// system's other sources of users.
 fn owner(name: &str, passwd: &str) -> Option<(u32, u32)> {
     passwd.lines().find_map(|line| {

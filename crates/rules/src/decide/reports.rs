@@ -1,6 +1,7 @@
 //! What the unit tells operators, related applications and monitoring.
 
 pub mod checkup;
+pub mod cis;
 mod collector;
 pub(crate) mod housekeeping;
 pub(crate) mod monitor;
