@@ -2,6 +2,8 @@
 
 ARCHITECTURE := $(shell scripts/architecture)
 PLATFORM ?= $(ARCHITECTURE)
+# Set only on the command line: a variable of this name in the environment is not meant for the charm.
+BASE :=
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 
 # The tests and the demo find these through their environment.
@@ -53,8 +55,8 @@ basics: needs-demo
 machines:
 	@scripts/can-run-machines >&2
 
-charm: needs-charm ## build and pack the charm: etcd_<platform>.charm (PLATFORM=amd64, arm64, ppc64el or s390x)
-	@scripts/pack $(PLATFORM)
+charm: needs-charm ## build and pack the charm: etcd_<platform>.charm (PLATFORM=amd64, arm64, ppc64el or s390x; BASE=22.04: for one Ubuntu)
+	@scripts/pack $(PLATFORM) $(BASE)
 
 # Built with the features of the whole workspace, so that the tests do not have to rebuild its libraries.
 BUILD := cargo build --locked --workspace

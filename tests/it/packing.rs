@@ -121,6 +121,35 @@ fn it_names_every_ubuntu_it_runs_on() {
     assert_eq!(platforms, wanted, "the platforms in charmcraft.yaml");
 }
 
+/// Python: runs `scripts/pack` with the remaining arguments, but packs a given charm's binary into this directory.
+const PACK_AGAIN: &str = "import pathlib, runpy, sys, zipfile
+script, charm, *arguments = sys.argv[1:]
+names = runpy.run_path(script)['main'].__globals__
+binary, write = pathlib.Path(zipfile.ZipFile(charm).extract('dispatch')), names['write_charm']
+def write_here(path, entries, compression):
+    write(pathlib.Path('again.charm'), entries, zipfile.ZIP_STORED)
+    sys.exit()
+names.update(build=lambda _: binary, check_is_static=lambda _: None, write_charm=write_here)
+sys.argv[1:] = arguments
+names['main']()";
+
+#[test]
+fn for_an_old_juju_it_names_only_one_ubuntu() {
+    let folder = tempfile::tempdir().unwrap();
+    let pack = |base: &str| {
+        let mut python = Command::new("python3");
+        python.args(["-c", PACK_AGAIN]).arg(Path::new(crate::PROJECT).join("scripts/pack"));
+        python.arg(given("ETCD_CHARM")).args(["amd64", base]).current_dir(folder.path());
+        String::from_utf8(python.output().unwrap().stderr).unwrap()
+    };
+    assert_eq!(pack("jammy"), "pack: cannot pack for Ubuntu jammy; accepted: 20.04, 22.04, 24.04, 26.04\n");
+    assert_eq!(pack("22.04"), "");
+    let mut again = ZipArchive::new(File::open(folder.path().join("again.charm")).unwrap()).unwrap();
+    let manifest = std::io::read_to_string(again.by_name("manifest.yaml").unwrap()).unwrap();
+    let only = serde_json::json!([{"architectures": ["amd64"], "channel": "22.04", "name": "ubuntu"}]);
+    assert_eq!(parse(manifest.as_bytes())["bases"], only);
+}
+
 fn parse(yaml: &[u8]) -> serde_json::Value {
     yaml_serde::from_str(str::from_utf8(yaml).unwrap()).unwrap()
 }
