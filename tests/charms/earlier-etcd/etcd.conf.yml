@@ -12,7 +12,7 @@ max-wals: 5
 cors: 
 
 listen-peer-urls: {listen_peer}
-listen-client-urls: {listen_client}
+listen-client-urls: http://127.0.0.1:4001,{listen_client}
 initial-advertise-peer-urls: {peer}
 advertise-client-urls: {client}
 
@@ -46,8 +46,6 @@ peer-transport-security:
   trusted-ca-file: {home}/ca.crt
   auto-tls: false
 
-cipher-suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384]
+cipher-suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305]
 debug: false
 force-new-cluster: false
-# Not the Python charm's: etcd 3.4 serves HTTP only if told to, and the tests' writer needs it.
-enable-grpc-gateway: true

@@ -56,9 +56,8 @@ fn easyrsa() -> Command {
     command
 }
 
+/// EasyRSA puts a description in front of the certificates that it issues, and the easyrsa charm passes that on.
 fn pair(certificate: &str, key: &str) -> Result<Pair> {
-    let text = fs::read_to_string(format!("{PKI}/{certificate}"))?;
-    // EasyRSA puts a description in front of the PEM block.
-    let start = text.find("-----BEGIN CERTIFICATE-----").context("cannot find the certificate")?;
-    Ok(Pair { cert: text[start..].to_owned(), key: fs::read_to_string(format!("{PKI}/private/{key}.key"))? })
+    let cert = fs::read_to_string(format!("{PKI}/{certificate}"))?;
+    Ok(Pair { cert, key: fs::read_to_string(format!("{PKI}/private/{key}.key"))? })
 }

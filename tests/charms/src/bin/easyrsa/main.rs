@@ -77,7 +77,9 @@ fn lead(me: &str, relations: &[String], wants_new: bool) -> Result<()> {
             ("client.cert", client.cert),
             ("client.key", client.key),
         ];
-        let mut databag = Databag::from(common.map(|(key, value)| (key.to_owned(), value)));
+        // The easyrsa charm passes these three through the leader settings, which drops their final newline.
+        let mut databag =
+            Databag::from(common.map(|(key, value)| (key.to_owned(), value.trim_end().to_owned())));
         let known = ask("relation-get", &["-r", relation, "-", me])?;
         for (unit, asked) in remote_units(relation)? {
             let tag = asked.get("unit_name").cloned().unwrap_or_else(|| unit.replace('/', "_"));
