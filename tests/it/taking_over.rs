@@ -1,12 +1,16 @@
 //! Replaces the Python charm of the same name on its running cluster.
 
+mod client_view;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Child;
 
 use serde_json::Value;
 
-use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, wait_until};
-use crate::{OLD, PRESENT, on_kinds};
+use self::client_view::ClientView;
+use crate::certificates::SHORT_DELAY;
+use crate::sim::{Active, DATA, Kind, Model, RESTART_MS, Writer, given, test_charm, wait_until};
+use crate::{OLD, OLD_ETCD, PRESENT, on_kinds};
 
 const COMMON: &str = "/var/snap/etcd/common";
 /// Makes a machine run a hook for as long as the test wants.
@@ -20,7 +24,8 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
     let model = with_earlier_charm(kind, 3);
     model.make_consumer("consumer");
     let units = model.units("etcd");
-    let before = Seen::of(&model, &units);
+    model.wait_all_idle();
+    let (before, told_before) = (ClientView::before(&model), told(&model));
     let writer = Writer::start(&model, "consumer/0");
 
     let leader = model.leader();
@@ -36,12 +41,12 @@ fn a_running_cluster_is_taken_over_and_keeps_running(kind: Kind) {
         assert!(!is_taken(&model, unit), "{unit}");
         model.shell(unit, "touch /tmp/go");
     }
-    assert_eq!(told(&model), before.told);
+    assert_eq!(told(&model), told_before);
     for mut holder in holders {
         assert!(holder.wait().unwrap().success());
     }
     model.settle(3);
-    assert_eq!(Seen::of(&model, &units), before);
+    before.assert_only_listed_changes(&model);
     for unit in &units {
         assert_taken(&model, unit, kind);
     }
@@ -82,6 +87,40 @@ fn limits_that_were_set_by_hand_hold_until_an_option_replaces_them() {
     }
     model.configure("etcd_settings=max-request-bytes=1.5MiB").settle(2);
     assert!(model.shell("etcd/1", large).contains("request is too large"));
+    model.assert_no_hook_failed();
+}
+
+/// Shell: gives the machine a public address as a cloud does, which no binding has.
+const MAKE_PUBLIC: &str = r#"ip address add 203.0.113.7/32 dev lo && cd /var/lib/juju/tools/unit-etcd-0 && rm unit-get &&
+    printf '#!/bin/sh\necho \\"203.0.113.7\\"\n' > unit-get && chmod 755 unit-get"#;
+
+/// Such a unit has published nothing to peers. Its authority is the real EasyRSA.
+#[test]
+fn clients_of_a_unit_that_was_always_alone_see_only_the_listed_changes() {
+    let model = Model::new(OLD_ETCD);
+    model.run(&["deploy", &test_charm("easyrsa"), "--config", "signer=easy-rsa"]);
+    model.deploy_charm("earlier-etcd", "etcd");
+    model.wait_all_blocked("Missing relation");
+    model.shell("etcd/0", MAKE_PUBLIC);
+    model.deploy_charm("consumer", "proxy");
+    model.integrate("etcd", "easyrsa").integrate("proxy:proxy", "etcd:proxy");
+    model.make_consumer("consumer");
+    model.wait_all_idle();
+    let before = ClientView::before(&model);
+
+    take_over(&model);
+    model.configure(SHORT_DELAY);
+    wait_until("the peer port to close", || {
+        model.check_all().settle(1);
+        model.run_action("etcd/0", &["health"])["access"]["peer-port"] == "own authority"
+    });
+    model.wait_all_idle();
+    assert_eq!(before.assert_only_listed_changes(&model), client_view::listed());
+    let from_outside = "cd /root && curl -fsS --noproxy '*' --cacert ca.crt --cert client.crt --key client.key \
+                        https://203.0.113.7:2379/version";
+    assert!(model.shell("etcd/0", from_outside).contains("etcdserver"));
+    let changes = model.shell("consumer/0", &format!("wc -l < {DATA}/seen.jsonl"));
+    assert_eq!(changes, "1\n", "the consumer was told something else in between");
     model.assert_no_hook_failed();
 }
 
@@ -127,6 +166,11 @@ fn files_of_an_earlier_revision_are_moved_once_and_ignored_afterwards() {
 /// address.
 pub fn with_earlier_charm(kind: Kind, units: usize) -> Model {
     let model = Model::new(kind);
+    deploy_earlier_charm(&model, kind, units);
+    model
+}
+
+pub fn deploy_earlier_charm(model: &Model, kind: Kind, units: usize) {
     model.deploy_easyrsa();
     let charm = given("TEST_CHARMS").join("earlier-etcd.charm").display().to_string();
     let count = units.to_string();
@@ -137,7 +181,6 @@ pub fn with_earlier_charm(kind: Kind, units: usize) -> Model {
     }
     model.run(&arguments);
     model.integrate("etcd", "easyrsa").settle(units);
-    model
 }
 
 fn is_old(kind: Kind) -> bool {
@@ -160,28 +203,6 @@ fn hold(model: &Model, unit: &str) -> Child {
 /// Whether its configuration is this charm's.
 fn is_taken(model: &Model, unit: &str) -> bool {
     model.shell(unit, &format!("cat {COMMON}/etcd.conf.yml")).contains("listen-metrics-urls")
-}
-
-/// What must not change.
-#[derive(Debug, PartialEq)]
-struct Seen {
-    /// Id, name, peer URLs.
-    members: Vec<(String, String, String)>,
-    /// What all units publish to a client.
-    told: BTreeSet<BTreeMap<String, String>>,
-    /// Installed snap, its tracked channel, and the trusted authority, by unit.
-    machines: Vec<String>,
-}
-
-impl Seen {
-    fn of(model: &Model, units: &[String]) -> Seen {
-        let look = format!("snap list etcd | awk '/^etcd/ {{print $2, $3, $4}}'; cat {COMMON}/ca.crt");
-        Seen {
-            members: members(model, &units[0]),
-            told: told(model),
-            machines: units.iter().map(|unit| model.shell(unit, &look)).collect(),
-        }
-    }
 }
 
 fn told(model: &Model) -> BTreeSet<BTreeMap<String, String>> {
