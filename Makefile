@@ -12,6 +12,7 @@ export TEST_CHARMS := $(CURDIR)/.cache/charms
 export TEST_LOGS := $(TARGET_DIR)/test-logs
 export RELEASED_CHARMS := $(CURDIR)/.cache/released
 export ETCD_BINARIES := $(CURDIR)/.cache/etcd
+export OLD_ETCD_BINARIES := $(CURDIR)/.cache/old-etcd
 export ETCD_PACKAGES := $(CURDIR)/.cache/debs
 export CHARMCRAFT := $(CURDIR)/.cache/venv/bin/charmcraft
 export KUBE_APISERVER := $(CURDIR)/.cache/kubernetes/kube-apiserver

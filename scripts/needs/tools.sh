@@ -15,6 +15,16 @@ readonly minio_package="minio-server ==2025.01.20.14.49.07 hbcca054_1"
 readonly minio_sum=64ec235861580506d91aea596e7459afe2587322567246a35b247318606db43b
 readonly seaweedfs_package="seaweedfs ==4.18 hfc2019e_0"
 readonly seaweedfs_sum=9267bfd6eaa3b3c0fd8278f28cca98b8f63c8593b1ab02b309aad26043445288
+# Likewise the versions of etcd that clusters of the Python charm may still run, by minor version.
+declare -rA old_etcd_packages=(
+    [3.1]="etcd ==3.1.16 0" [3.2]="etcd ==3.2.21 0" [3.3]="etcd ==3.3.15 h375a9b1_0" [3.4]="etcd ==3.4.3 h375a9b1_0"
+)
+declare -rA old_etcd_sums=(
+    [3.1]=ea1b9b18e3b1896c926fd34c9c6ea52a30aa762b2bc0009f43c5698727878912
+    [3.2]=f677cc36079365a45b069cdbf8579f4f891ee302fe5fa47f33bfaf9941602d68
+    [3.3]=00006e75b2ffe98054189c030de2ab9ea1e1bb2a36d2774495bcea17fee0c2f8
+    [3.4]=4c28e1d6d856477de5920cdafbf7feeda71bfac1c148b743fbc22e9e380a977e
+)
 # Likewise the test runner, and the check of the dependencies.
 readonly nextest_package="cargo-nextest ==0.9.132 hb17b654_0"
 readonly nextest_sum=a77214b86490ccf69d3f3fe90cdd25fb537d9b55a717b9ba86cc1b7ade0e45a1
@@ -115,6 +125,22 @@ install_api_server() {
 }
 
 need_api_server() { need_from_conda kubernetes "$kubernetes_package" "$kubernetes_sum" install_api_server; }
+
+install_old_etcd() {
+    local track=$1 home="$cache/old-etcd/$1"
+    fetch_from_conda "etcd-$track" "${old_etcd_packages[$track]}" "${old_etcd_sums[$track]}"
+    rm -f "$home/.sum"
+    install -D -m 0755 -t "$home" "$scratch/etcd-$track"/bin/{etcd,etcdctl}
+    "$home/etcd" --version >/dev/null || die "cannot run the etcd $track that was just installed"
+    echo "${old_etcd_sums[$track]}" >"$home/.sum"
+}
+
+need_old_etcd() {
+    local track
+    for track in "${!old_etcd_packages[@]}"; do
+        need_from_conda "old-etcd/$track" "${old_etcd_packages[$track]}" "${old_etcd_sums[$track]}" install_old_etcd "$track"
+    done
+}
 
 install_program() {
     local program=$1 package=$2 sum=$3 home="$cache/$1"

@@ -47,6 +47,8 @@ mod maintenance;
 mod migrating;
 mod monitoring;
 mod options;
+#[cfg(target_arch = "x86_64")]
+mod outdated;
 mod owners;
 mod packing;
 mod pages;
