@@ -84,7 +84,10 @@ const ALONE: [&str; 4] = [
 ];
 
 /// Every command that is shown but not run, with its page.
-const NOT_RUN: &[(&str, &str)] = &[("README.md", "make test")];
+const NOT_RUN: &[(&str, &str)] = &[
+    ("README.md", "make test"),
+    ("docs/how-to/refresh.md", "juju refresh etcd --path ./earlier/etcd_amd64.charm"),
+];
 
 #[test]
 fn readme() {
