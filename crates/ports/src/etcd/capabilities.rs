@@ -72,6 +72,12 @@ impl Version {
         self.minor_version() >= Minor { major: 3, minor: 3 }
     }
 
+    /// Older versions miscount with `strict-reconfig-check`, and then never promote a cluster's second member.
+    /// Source: <https://github.com/etcd-io/etcd/issues/11633>
+    pub fn can_check_promotions(&self) -> bool {
+        *self >= Version { major: 3, minor: 4, patch: 4 }
+    }
+
     /// Older versions ignore `tls-min-version`.
     pub fn knows_tls_min_version(&self) -> bool {
         *self >= Version { major: 3, minor: 4, patch: 25 }

@@ -184,7 +184,8 @@ impl Settings {
                 "auto-compaction-retention",
                 text(rule.map_or("0", |rule| &rule.retention)).filter(|_| compacts),
             ),
-            ("strict-reconfig-check", Some(true.into())),
+            // Where it is off, the charm's own checks remain: it adds only learners, and counts before each removal.
+            ("strict-reconfig-check", Some((version.is_outdated() || version.can_check_promotions()).into())),
             // Off by default in 3.4: a member that was cut off would then disturb the raft leader when it
             // returns.
             ("pre-vote", Some(true.into())),

@@ -189,6 +189,9 @@ fn an_early_version_gets_only_values_that_it_starts_on() {
     for version in ["3.4.22", "3.5.0"] {
         assert_eq!(suite(version), full, "{version}");
     }
+    for (version, is_strict) in [("3.3.27", true), ("3.4.3", false), ("3.4.4", true)] {
+        assert_eq!(keys(&settings, version)["strict-reconfig-check"], is_strict, "{version}");
+    }
     assert!(!keys(&settings, "3.2.32").contains_key("auto-compaction-retention"));
     assert_eq!(keys(&settings, "3.3.0")["auto-compaction-retention"], "0");
 }
