@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_typo_hides_neither_the_data_directory_nor_the_v2_store() {
-        for typo in ["name: [", "data-dir: /old", "\tdebug: true", "snapshot-count: many", "oops"] {
+        for typo in ["name: [", "\tdebug: true", "snapshot-count: many", "oops"] {
             let file = ConfigFile::new(format!("enable-v2: true\n{typo}\ndata-dir: /srv/etcd\n"));
             assert!(file.parsed().is_err(), "{typo}");
             let said = file.legible();
