@@ -91,7 +91,7 @@ done"#;
         take_over(&model);
         model.settle(1);
         model.add_units(1).settle(2);
-        assert!(model.etcdctl("etcd/1", "endpoint status").contains(" 3.4.3,"));
+        assert!(model.shell("etcd/1", "snap list etcd").contains(" 3.4.3 "));
         writer.pause().verify();
         model.assert_one_cluster();
         model.assert_no_hook_failed();
