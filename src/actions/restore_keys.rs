@@ -108,9 +108,10 @@ impl Run<'_> {
         mut take: impl AsyncFnMut(Batch) -> Result<()>,
     ) -> Result<()> {
         let (path, (send, mut batches)) = (directory.join(DATABASE), tokio::sync::mpsc::channel(1));
+        let limits = self.world.host.valid_config().map(etcd::BatchLimits::of).unwrap_or_default();
         let (total, mut done) = (path.metadata()?.len(), 0);
         let reading = tokio::task::spawn_blocking(move || {
-            etcd::each_batch(&path, |batch| send.blocking_send(batch).is_ok())
+            etcd::each_batch(&path, limits, |batch| send.blocking_send(batch).is_ok())
         });
         while let Some(batch) = batches.recv().await {
             done += batch.iter().map(|it| (it.key.len() + it.value.len() + 48) as u64).sum::<u64>();

@@ -6,11 +6,38 @@ use etcd_client::{
 
 use super::Result;
 use super::client::Client;
+use super::config::OnDisk;
 
-/// The most keys and bytes in a request. etcd accepts 128 operations with their nested ones, and 1.5 MiB.
-pub const BATCH_KEYS: usize = 100;
-/// See [`BATCH_KEYS`]. A larger key goes alone.
-pub const BATCH_BYTES: usize = 512 << 10;
+/// How much one request may carry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BatchLimits {
+    /// The most keys.
+    pub keys: usize,
+    /// The most bytes of keys and values. A larger key goes alone.
+    pub bytes: usize,
+}
+
+impl Default for BatchLimits {
+    /// By default etcd accepts 128 operations with their nested ones, and 1.5 MiB.
+    fn default() -> BatchLimits {
+        BatchLimits { keys: 100, bytes: 512 << 10 }
+    }
+}
+
+impl BatchLimits {
+    /// For a server with this configuration. Higher limits than the default ones do not make a batch larger.
+    pub fn of(config: &OnDisk) -> BatchLimits {
+        let mut limits = BatchLimits::default();
+        if config.max_txn_ops > 0 {
+            // The receipt counts as one more operation, and the nested ones together as another.
+            limits.keys = config.max_txn_ops.saturating_sub(2).clamp(1, limits.keys);
+        }
+        if config.max_request_bytes > 0 {
+            limits.bytes = limits.bytes.min(config.max_request_bytes / 3);
+        }
+        limits
+    }
+}
 
 /// A key as etcd stores it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,8 +157,9 @@ mod against_etcd {
         on_every_version(async |binaries| {
             let pki = Pki::new();
             let server = Server::alone(&binaries, &pki).await;
+            let most = BatchLimits::default().keys;
             let (client, keys) =
-                (&server.client, Vec::from_iter((0..BATCH_KEYS).map(|number| vec![1, number as u8])));
+                (&server.client, Vec::from_iter((0..most).map(|number| vec![1, number as u8])));
             client.put(&keys[0], b"seen").await.unwrap();
             let revision = client.put(&keys[1], b"seen").await.unwrap();
             for key in &keys[1..3] {
@@ -146,7 +174,7 @@ mod against_etcd {
             };
             let swaps = keys.iter().zip(look(revision).await).map(swap).collect();
             let receipt = Receipt { key: "r/1".to_owned(), lease: client.grant(60).await.unwrap() };
-            assert_eq!(client.swap(swaps, Some(receipt)).await.unwrap(), BATCH_KEYS as u64 - 2);
+            assert_eq!(client.swap(swaps, Some(receipt)).await.unwrap(), most as u64 - 2);
             assert_eq!(client.receipts("r/").await.unwrap(), [("r/1".to_owned(), revision + 3)]);
             client.drop_receipts("r/").await.unwrap();
             assert_eq!(client.receipts("r/").await.unwrap(), []);

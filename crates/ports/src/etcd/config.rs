@@ -269,6 +269,12 @@ pub struct OnDisk {
     /// Entries between two raft snapshots; 0 for etcd's default.
     #[serde(deserialize_with = "null_is_default")]
     pub snapshot_count: u64,
+    /// The most operations in a transaction; 0 for etcd's default.
+    #[serde(deserialize_with = "null_is_default")]
+    pub max_txn_ops: usize,
+    /// The most bytes in a request; 0 for etcd's default.
+    #[serde(deserialize_with = "null_is_default")]
+    pub max_request_bytes: usize,
     /// The suites of TLS 1.2; empty for Go's own.
     #[serde(deserialize_with = "null_is_default")]
     pub cipher_suites: Vec<String>,

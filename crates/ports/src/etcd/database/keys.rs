@@ -9,7 +9,7 @@ use std::path::Path;
 use super::pages::{Item, Pages, damaged};
 use super::revisions::{RECORDS, Revision, compacted};
 use crate::digest::sha256;
-use crate::etcd::batch::{BATCH_BYTES, BATCH_KEYS, Stored};
+use crate::etcd::batch::{BatchLimits, Stored};
 use crate::etcd::records::{KeyValue, decode};
 
 /// etcd has about a dozen.
@@ -62,7 +62,11 @@ fn revision_of(record: &Item<'_>) -> io::Result<i64> {
 
 /// Gives `take` the keys of a database that has no history, as many at a time as fit into one request, until it returns
 /// false.
-pub fn each_batch(database: &Path, mut take: impl FnMut(Vec<Stored>) -> bool) -> io::Result<()> {
+pub fn each_batch(
+    database: &Path,
+    limits: BatchLimits,
+    mut take: impl FnMut(Vec<Stored>) -> bool,
+) -> io::Result<()> {
     let (pages, mut batch, mut bytes) = (Pages::open(database)?, Vec::new(), 0);
     let mut pass = |batch: Vec<Stored>| match batch.is_empty() || take(batch) {
         true => Ok(()),
@@ -73,7 +77,7 @@ pub fn each_batch(database: &Path, mut take: impl FnMut(Vec<Stored>) -> bool) ->
         let key = key.unwrap_or_default();
         // A request names each key twice.
         let more = 2 * key.len() + value.len();
-        if batch.len() == BATCH_KEYS || bytes + more > BATCH_BYTES {
+        if batch.len() >= limits.keys || bytes + more > limits.bytes {
             bytes = 0;
             pass(std::mem::take(&mut batch))?;
         }
