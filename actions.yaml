@@ -79,9 +79,9 @@ restore:
   additionalProperties: false
 list-changes:
   description: |
-    Show bursts of changes in the change log: when they happened, their revisions, how many keys were put and deleted,
-    and where. Without prefix or namespace it shows the largest bursts of deletions. It names the last revision before
-    the largest, and the command that brings its keys back. It shows no values, and changes nothing.
+    Find a mistake in the change log. It lists bursts of deletions, each with the command that undoes it: one that is
+    under way first, and then the largest. Routine deletions are only counted. With prefix or namespace it also lists the
+    last writes, and with key every write to that key. It shows no values, and changes nothing.
   params:
     since:
       type: string
@@ -94,11 +94,15 @@ list-changes:
     prefix:
       type: string
       default: ""
-      description: The keys that begin with this.
+      description: The keys that begin with this. Together with namespace, the API server's --etcd-prefix.
     namespace:
       type: string
       default: ""
-      description: The keys of this namespace of Kubernetes, in place of a prefix.
+      description: The keys of this namespace of Kubernetes.
+    key:
+      type: string
+      default: ""
+      description: This one key, in place of a prefix or namespace.
     source:
       type: string
       default: ""
@@ -112,22 +116,38 @@ list-changes:
   additionalProperties: false
 restore-keys:
   description: |
-    Put the keys that a prefix or a namespace had at an earlier revision back into the running cluster, byte for byte,
-    as new revisions, while etcd serves. Keys with a lease, and keys that are written meanwhile, are left out.
+    Put keys back into the running cluster as they were at an earlier revision, byte for byte, as new revisions, while
+    etcd serves. Keys with a lease, and keys that are written meanwhile, are left out.
     Without confirm=true it only says what it would do. It can be repeated, and its result says how to take it back.
   params:
     prefix:
       type: string
       default: ""
-      description: The keys that begin with this.
+      description: The keys that begin with this. Together with namespace, the API server's --etcd-prefix.
     namespace:
       type: string
       default: ""
-      description: The keys of this namespace of Kubernetes, in place of a prefix.
+      description: The keys of this namespace of Kubernetes.
+    key:
+      type: string
+      default: ""
+      description: This one key, in place of a prefix or namespace.
     revision:
       type: [string, integer]
       default: ""
       description: The key-value revision whose keys are meant, as list-changes names it.
+    through:
+      type: [string, integer]
+      default: ""
+      description: |
+        The last revision of the mistake, or latest. Only the keys that were deleted or marked for deletion after
+        revision and up to this one are meant, and those that are still marked lose their marks. A key that was put in
+        between keeps that put, unless it went with its namespace, definition or owner. With through, prefix, namespace
+        and key are optional.
+    except:
+      type: string
+      default: ""
+      description: Prefixes of keys to leave out, separated by commas. A namespace's own key stands for its objects too.
     time:
       type: string
       default: ""
@@ -149,7 +169,8 @@ restore-keys:
     overwrite:
       type: boolean
       default: false
-      description: Also replace keys that exist with another value. Otherwise only absent keys are put.
+      description: |
+        Also replace keys that exist with another value. A claim or volume of Kubernetes is replaced only if key names it.
     confirm:
       type: boolean
       default: false
@@ -159,7 +180,8 @@ restore-keys:
       default: false
       description: |
         Take back what this action has put in the last seven days for the same keys and revision. Keys that were changed
-        since then stay, and so do Kubernetes' Namespace objects. Without confirm=true it only says what it would do.
+        since then stay, and so do Kubernetes' namespaces, definitions, claims and volumes. No object gets its mark for
+        deletion back. Without confirm=true it only says what it would do.
   additionalProperties: false
 checkup:
   description: |

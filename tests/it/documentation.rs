@@ -87,6 +87,11 @@ const ALONE: [&str; 4] = [
 const NOT_RUN: &[(&str, &str)] = &[
     ("README.md", "make test"),
     ("docs/how-to/refresh.md", "juju refresh etcd --path ./earlier/etcd_amd64.charm"),
+    (
+        "docs/how-to/undo-a-mistake.md",
+        "juju exec --application kubernetes-control-plane -- snap stop kube-controller-manager",
+    ),
+    ("docs/how-to/undo-a-mistake.md", "juju exec --application k8s -- snap stop k8s.kube-controller-manager"),
 ];
 
 #[test]

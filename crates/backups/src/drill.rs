@@ -11,7 +11,7 @@ use super::names::Drill;
 use super::plan::{self, Plan};
 use super::reader::Unsound;
 use super::rebuild::Rebuild;
-use super::selection::Selection;
+use super::undo::selection::Selection;
 use super::{history, member, remembered, room};
 use crate::etcd::{self, Hash};
 

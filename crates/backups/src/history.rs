@@ -93,6 +93,11 @@ impl<'a> History<'a> {
         self.timeline.id
     }
 
+    /// Whether this revision of that timeline is part of the history.
+    pub fn has(&self, timeline: TimelineId, revision: i64) -> bool {
+        self.parts.iter().any(|(part, last)| part.id == timeline && revision <= *last)
+    }
+
     /// The full backups whose objects are neither missing nor damaged.
     pub fn whole_fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
         self.fulls.iter().filter(|full| full.is_whole())

@@ -11,10 +11,8 @@
 )]
 #![allow(missing_docs, missing_debug_implementations, reason = "only the charm uses this crate")]
 
-pub mod bursts;
 pub mod by_time;
 pub mod catalog;
-pub mod changes;
 pub mod choice;
 mod clocks;
 pub mod data;
@@ -33,7 +31,6 @@ pub mod overview;
 pub mod pack;
 pub mod plan;
 pub mod progress;
-pub mod put_back;
 mod read_back;
 pub mod reader;
 pub mod rebuild;
@@ -41,12 +38,12 @@ pub mod remembered;
 mod retention;
 mod room;
 pub mod segment;
-pub mod selection;
 pub mod service;
 #[cfg(test)]
 mod simulation;
 mod spool;
 pub mod store;
+pub mod undo;
 mod view;
 
 use etcd_charm_ports::{clock, digest, etcd, host, json, juju, network, paths, process, retry, times, tls};

@@ -10,7 +10,6 @@ use serde_json::Value;
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
-use crate::backups::bursts::Tally;
 use crate::backups::by_time::{self, Read};
 use crate::backups::catalog::Source;
 use crate::backups::choice::{self, Living, Until};
@@ -19,10 +18,12 @@ use crate::backups::kinship::Kinship;
 use crate::backups::listing::{self, Depth};
 use crate::backups::member;
 use crate::backups::names::{self, Point};
+use crate::backups::pack::Keys;
 use crate::backups::plan::Plan;
 use crate::backups::progress::Progress;
 use crate::backups::rebuild::Rebuild;
-use crate::backups::selection::Selection;
+use crate::backups::undo::selection::Selection;
+use crate::backups::undo::tally::Tally;
 use crate::data::restoring::archive::DATABASE;
 use crate::juju::Tools;
 use crate::options::moment;
@@ -60,6 +61,16 @@ pub(crate) struct Rebuilt {
     pub recipients: Vec<String>,
 }
 
+/// Where some rebuilt keys have come from.
+pub(crate) struct Provenance {
+    pub source: Source,
+    pub plan: Plan,
+    /// The state of the running cluster, if these are its backups.
+    pub living: Option<Living>,
+    /// Why the plan's revision may not be what the operator meant.
+    pub warning: Option<String>,
+}
+
 impl StoredState {
     /// Whether the parameters name a state in the store; otherwise the attached file is meant. Fails if they give only
     /// `source` or `identity`.
@@ -95,6 +106,11 @@ impl StoredState {
             .filter(|it| !it.1.is_empty())
             .filter_map(word)
             .collect()
+    }
+
+    /// The private keys that open these backups.
+    pub async fn keys(&self, opened: &Opened<'_>, tools: &Tools) -> Result<Keys> {
+        opened.keys(&self.identity, tools).await
     }
 
     /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.
@@ -160,8 +176,7 @@ impl StoredState {
         choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)
     }
 
-    /// Rebuilds a database with only the selected keys in the scratch directory. Returns the revision that it has
-    /// reached, and a warning if that may not be what the operator meant.
+    /// Rebuilds a database with only the selected keys in the scratch directory.
     pub async fn rebuild_keys(
         &self,
         world: &World,
@@ -169,14 +184,14 @@ impl StoredState {
         scratch_dir: &Path,
         progress: &Progress,
         tools: &Tools,
-    ) -> Result<(i64, Option<String>)> {
+    ) -> Result<Provenance> {
         let (opened, version) = (Opened::of(&world.host)?, &installed(world)?);
         let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let (source, living) = self.source(&opened, world).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         rebuild.write(&plan, plan.revision, selection).await?;
-        Ok((plan.revision, warning))
+        Ok(Provenance { source, plan, living, warning })
     }
 
     /// Rebuilds the state asked for as a snapshot in the scratch directory. With `counts`, it also reads the later log,
@@ -260,9 +275,7 @@ async fn given_up(
     living: Living,
     is_counted: bool,
 ) -> Option<String> {
-    let is_ancestor = |history: &History<'_>| {
-        history.parts.iter().any(|(it, last)| it.id == plan.timeline && plan.revision <= *last)
-    };
+    let is_ancestor = |history: &History<'_>| history.has(plan.timeline, plan.revision);
     let mut source = source.clone();
     history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
     let revisions = format!(

@@ -27,9 +27,9 @@ use crate::progress::Progress;
 use crate::reader::Unsound;
 use crate::rebuild::Rebuild;
 use crate::relations::s3::{Bucket, Secret};
-use crate::selection::Selection;
 use crate::spool::Spool;
 use crate::store::Store;
+use crate::undo::selection::Selection;
 use crate::world::backups::{Location, PrivateKeys, Settings};
 
 struct Stage {

@@ -1,0 +1,267 @@
+//! Groups removals into bursts, each of which may be one mistake, and finds the parameters that select a burst. Pure.
+//!
+//! A removal belongs with the one from which it follows, however much later it comes. Others belong together if one
+//! follows closely upon the other.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::cascade::{Act, Cascades, Event};
+use super::command::{TYPABLE_MAX, Target, Through, selecting, typable};
+use super::kubernetes::Object;
+use super::removals::{LEAP, Removal, Removals};
+use super::selection::{Selection, common, directory};
+use super::tally::Names;
+use crate::etcd::Revision;
+use crate::names::Point;
+
+/// The pause in milliseconds that ends a burst, and the one that ends it between keys of one directory.
+const PAUSE_MS: u64 = 5_000;
+const DIRECTORY_PAUSE_MS: u64 = 15_000;
+
+/// Reads the log, and finds the bursts among the selected keys.
+#[derive(Debug)]
+pub(super) struct Finder {
+    pub selection: Selection,
+    pub cascades: Cascades,
+    pub removals: Removals,
+}
+
+/// Removals that belong together, in the order of their first revisions.
+#[derive(Debug)]
+pub(super) struct Burst<'a> {
+    /// The first removal, which `removals` has too.
+    pub head: &'a Removal,
+    pub removals: Vec<&'a Removal>,
+}
+
+/// The burst that a removal in some realm would join.
+struct Lane<'a> {
+    burst: usize,
+    last: &'a Removal,
+    at_ms: u64,
+}
+
+impl Lane<'_> {
+    fn goes_on_with(&self, next: &Removal) -> bool {
+        let is_beside = directory(&self.last.key) == directory(&next.key);
+        let pause_ms = if is_beside { DIRECTORY_PAUSE_MS } else { PAUSE_MS };
+        let leaps = self.last.count.max(next.count) >= LEAP * self.last.count.min(next.count);
+        next.first.at_ms <= self.at_ms.saturating_add(pause_ms) && !leaps
+    }
+}
+
+impl Finder {
+    pub fn new(selection: Selection) -> Finder {
+        let mut cascades = Cascades::default();
+        if let Some(root) = selection.root() {
+            cascades.roots.add(root);
+        }
+        Finder { selection, cascades, removals: Removals::default() }
+    }
+
+    /// Takes in the next revision. `watch` sees each change of a selected key.
+    pub fn add(&mut self, revision: &Revision, mut watch: impl FnMut(&Event<'_>)) {
+        let at = Point { revision: revision.number, at_ms: revision.at_ms };
+        for change in &revision.changes {
+            if !self.selection.has(&change.key) {
+                self.cascades.roots.learn(&change.key, change.value.as_deref().unwrap_or_default());
+            } else if let Some(event) = self.cascades.read(revision, change) {
+                self.removals.add(at, &event);
+                watch(&event);
+            }
+        }
+        self.removals.end_revision(at);
+        self.removals.stay_bounded();
+    }
+
+    /// The object that was removed, if it was a single one.
+    pub fn object<'a>(&self, removal: &'a Removal) -> Option<Object<'a>> {
+        self.cascades.roots.object(&removal.key).filter(|_| removal.count == 1)
+    }
+
+    fn is_namespace(&self, removal: &Removal) -> bool {
+        self.object(removal).is_some_and(|it| it.is_namespace())
+    }
+
+    /// The encrypted puts that have not turned out to be marks: neither their keys nor what depends on them was deleted.
+    pub fn unconfirmed(&self) -> HashSet<i64> {
+        let all = || self.removals.all.values();
+        let suspected = all().filter(|it| it.act == Act::Suspected && it.parent.is_none());
+        let mut unconfirmed = HashSet::from_iter(suspected.map(|it| it.first.revision));
+        for parent in all().filter(|it| it.act == Act::Deleted && !it.is_derived).filter_map(|it| it.parent) {
+            unconfirmed.remove(&parent);
+        }
+        unconfirmed
+    }
+
+    /// The removals that are neither routine nor only suspected.
+    fn notable(&self) -> impl Iterator<Item = &Removal> {
+        let unconfirmed = self.unconfirmed();
+        let is_unconfirmed =
+            move |it: &Removal| unconfirmed.contains(&it.parent.unwrap_or(it.first.revision));
+        self.removals.all.values().filter(move |it| !is_unconfirmed(it) && !self.removals.is_churn(it))
+    }
+
+    /// All bursts, in the order in which they began.
+    pub fn bursts(&self) -> Vec<Burst<'_>> {
+        // A burst also goes on after a finalizer has let an object go, since its dependents are deleted only then.
+        let mut moments = Vec::from_iter(self.notable().flat_map(|it| [(it.first, it), (it.last, it)]));
+        moments.sort_by_key(|(at, _)| *at);
+        moments.dedup_by_key(|(at, _)| *at);
+        let mut bursts: Vec<Burst<'_>> = Vec::new();
+        let mut burst_of: HashMap<i64, usize> = HashMap::new();
+        let mut lanes: HashMap<&[u8], Lane<'_>> = HashMap::new();
+        for (at, removal) in moments {
+            let known = burst_of.get(&removal.first.revision).copied();
+            let inherited = removal.parent.and_then(|parent| burst_of.get(&parent).copied());
+            let lane = lanes.get(removal.realm()).filter(|lane| lane.goes_on_with(removal));
+            let burst = known.or(inherited).or(lane.map(|lane| lane.burst)).unwrap_or(bursts.len());
+            if burst == bursts.len() {
+                bursts.push(Burst { head: removal, removals: Vec::new() });
+            }
+            if known.is_none() {
+                bursts[burst].removals.push(removal);
+                burst_of.insert(removal.first.revision, burst);
+            }
+            if self.may_cause_more(at, removal) {
+                lanes.insert(removal.realm(), Lane { burst, last: removal, at_ms: at.at_ms });
+            }
+        }
+        bursts
+    }
+
+    /// Whether the next deletion may be due to this step. What a namespace or a controller deletes is known already.
+    fn may_cause_more(&self, at: Point, removal: &Removal) -> bool {
+        let parent = removal.parent.and_then(|parent| self.removals.all.get(&parent));
+        let is_in_namespace = parent.is_some_and(|it| self.is_namespace(it));
+        let ends_namespace = at != removal.first && self.is_namespace(removal);
+        !(removal.is_derived || is_in_namespace || ends_namespace)
+    }
+
+    /// The burst's removals, without those of keys that controllers would replace or that have probably expired.
+    fn lasting<'a>(&self, burst: &Burst<'a>) -> Vec<&'a Removal> {
+        let lasts = |it: &&Removal| !it.is_derived && !self.removals.may_have_expired(it);
+        burst.removals.iter().copied().filter(lasts).collect()
+    }
+
+    /// How many keys the burst has taken that nothing replaces.
+    pub fn weight(&self, burst: &Burst<'_>) -> u64 {
+        self.lasting(burst).iter().map(|it| it.count).sum()
+    }
+
+    /// Whether one of those keys is still gone or marked.
+    pub fn has_losses(&self, burst: &Burst<'_>) -> bool {
+        self.lasting(burst).iter().any(|it| it.back < it.count)
+    }
+
+    /// The parameters that select the burst, and as little else as they can.
+    pub fn target(&self, burst: &Burst<'_>) -> Target {
+        let (selection, first) = (self.narrowest(burst), burst.head.first.revision);
+        let last = burst.removals.last().map_or(first, |it| it.first.revision);
+        let is_open = burst.is_under_way() && self.is_namespace(burst.head) && selection.root().is_some();
+        let through = if is_open { Through::Latest } else { Through::Revision(last) };
+        let mut target =
+            Target { selection, revision: first - 1, through: Some(through), except: Vec::new() };
+        if !is_open {
+            target.except = self.beside(burst, &target, last);
+        }
+        target
+    }
+
+    fn narrowest(&self, burst: &Burst<'_>) -> Selection {
+        let head = burst.head;
+        let shared = burst.removals.iter().fold(&head.key[..], |shared, it| common(shared, &it.key));
+        let mut choices = Vec::new();
+        if burst.count() == 1 && !self.is_namespace(head) {
+            choices.push(Selection::Key(head.key.clone()));
+        }
+        if let Some(Object { root, namespace: Some(name), .. }) = self.object(head) {
+            let namespace = Selection::Namespace { root: root.into(), name: name.into() };
+            let is_inside = |it: &&Removal| it.count == 1 && namespace.has(&it.key);
+            choices.extend(burst.removals.iter().all(is_inside).then_some(namespace));
+        }
+        if self.selection.has_all_below(directory(shared)) {
+            choices.push(Selection::Prefix(directory(shared).into()));
+        }
+        let typable = choices.into_iter().find(|it| selecting(it).is_some());
+        typable.unwrap_or_else(|| self.selection.clone())
+    }
+
+    /// Prefixes for the other keys that were being removed during the burst, as many as a command has room for.
+    fn beside(&self, burst: &Burst<'_>, target: &Target, last: i64) -> Vec<String> {
+        let own = Own::of(burst, self);
+        let (mut prefixes, mut bytes) = (BTreeSet::new(), 0);
+        for (revision, other) in self.removals.all.range(..=last) {
+            let is_over = other.last.revision <= target.revision;
+            if is_over || own.revisions.contains(revision) || !target.selection.has(&other.key) {
+                continue;
+            }
+            // A namespace's objects are excepted with it.
+            let parent = other.parent.and_then(|parent| self.removals.all.get(&parent));
+            let namespace = parent.filter(|it| self.is_namespace(it));
+            let widest_first = namespace.into_iter().chain([other]).flat_map(|it| [it.family(), &it.key[..]]);
+            let mut fitting = widest_first.filter(|prefix| !own.has_key_below(prefix)).filter_map(typable);
+            let Some(prefix) = fitting.find(|text| !text.contains(',')) else { continue };
+            if bytes + prefix.len() < TYPABLE_MAX && prefixes.insert(prefix) {
+                bytes += prefix.len() + 1;
+            }
+        }
+        prefixes.into_iter().map(str::to_owned).collect()
+    }
+}
+
+/// What a burst's command must not except.
+struct Own<'a> {
+    revisions: HashSet<i64>,
+    /// Its keys, and those of the namespaces that they are in.
+    keys: BTreeSet<Vec<u8>>,
+    /// The prefixes of the keys that it has deleted several at a time.
+    ranges: Vec<&'a [u8]>,
+}
+
+impl<'a> Own<'a> {
+    fn of(burst: &Burst<'a>, finder: &Finder) -> Own<'a> {
+        let mut own = Own { revisions: HashSet::new(), keys: BTreeSet::new(), ranges: Vec::new() };
+        for &removal in &burst.removals {
+            own.revisions.insert(removal.first.revision);
+            own.keys.insert(removal.key.clone());
+            own.keys.extend(finder.object(removal).and_then(|it| it.namespace_key()));
+            own.ranges.extend((removal.count > 1).then_some(&removal.key[..]));
+        }
+        own
+    }
+
+    fn has_key_below(&self, prefix: &[u8]) -> bool {
+        let next = self.keys.range(prefix.to_vec()..).next();
+        next.is_some_and(|key| key.starts_with(prefix))
+            || self.ranges.iter().any(|range| prefix.starts_with(range))
+    }
+}
+
+impl Burst<'_> {
+    /// How many keys were deleted or marked.
+    pub fn count(&self) -> u64 {
+        self.removals.iter().map(|it| it.count).sum()
+    }
+
+    /// Whether Kubernetes has yet to delete an object that it has marked.
+    pub fn is_under_way(&self) -> bool {
+        self.removals.iter().any(|it| it.act != Act::Deleted && it.back == 0 && !it.is_derived)
+    }
+
+    pub fn last(&self) -> Point {
+        self.removals.iter().map(|it| it.last).max().unwrap_or(self.head.last)
+    }
+}
+
+/// The keys of these removals.
+pub(super) fn names<'a>(removals: impl IntoIterator<Item = &'a Removal>) -> Names {
+    let mut names = Names::default();
+    for removal in removals {
+        match removal.count {
+            1 => names.add(&removal.key),
+            count => names.add_below(&removal.key, count),
+        }
+    }
+    names
+}

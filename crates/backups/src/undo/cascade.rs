@@ -1,0 +1,230 @@
+//! What each change of the log does to its key, and from which earlier deletion it follows. Pure.
+//!
+//! Kubernetes often begins a deletion with a put, which marks the object, and then deletes what is in it or belongs to
+//! it. A deletion has no value, and a value may be encrypted, so owners are recognized by their names: a controller
+//! names what it makes after its owner.
+
+use std::collections::HashMap;
+
+use super::kubernetes::{self, Content, Controller, Object, Roots};
+use crate::etcd::{Change, Revision};
+use crate::options::OWN_KEYS;
+
+/// For how many milliseconds an encrypted put can turn out to have been a mark.
+const SUSPICION_MS: u64 = 120_000;
+/// For how many milliseconds after an object's deletion those of its dependents and its volume are expected.
+const AFTERMATH_MS: u64 = 300_000;
+/// The most marked objects, and the most deleted owners, that are followed at a time.
+const FOLLOWED_MAX: usize = 50_000;
+
+/// What a change does to its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Act {
+    Put,
+    /// An encrypted put, which may be a mark.
+    Suspected,
+    Marked,
+    Deleted,
+}
+
+/// How the removal of a key came about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Cause {
+    /// The revision that first marked or deleted the key.
+    pub begun: i64,
+    /// The revision that began the removal of its namespace, its definition or its owner.
+    pub parent: Option<i64>,
+    /// Controllers create and delete such objects, so without a parent their removal is routine.
+    pub is_derived: bool,
+}
+
+/// A change, and what it means.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Event<'a> {
+    pub change: &'a Change,
+    pub object: Option<Object<'a>>,
+    pub act: Act,
+    pub cause: Cause,
+}
+
+/// An object that is marked or suspected, or an owner that was deleted.
+#[derive(Debug, Clone, Copy)]
+struct Followed {
+    cause: Cause,
+    act: Act,
+    until_ms: u64,
+}
+
+impl Followed {
+    /// Whether this change of the same object is a further step of its removal.
+    fn goes_on(&self, event: &Event<'_>, now_ms: u64) -> bool {
+        // However long a finalizer has held an object, its last put before the deletion had the mark.
+        if event.act == Act::Deleted || self.act == Act::Marked {
+            return true;
+        }
+        // A marked claim or volume is rarely written again, so of two encrypted puts the first was an edit.
+        let was_edit = self.cause.parent.is_none() && event.object.is_some_and(|it| it.is_storage());
+        now_ms <= self.until_ms && !was_edit
+    }
+}
+
+/// The removals that are in progress at some point of the log.
+#[derive(Debug, Default)]
+pub(super) struct Cascades {
+    pub roots: Roots,
+    marked: HashMap<Vec<u8>, Followed>,
+    owners: HashMap<Owner, Followed>,
+    /// The suspected objects that were deleted. The next put creates such an object, and so is no mark.
+    deleted: HashMap<Vec<u8>, Followed>,
+    /// When a claim was last deleted, in milliseconds since 1970.
+    claim_deleted_ms: Option<u64>,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Owner {
+    controller: Controller,
+    /// The root, the namespace and the name.
+    path: Vec<u8>,
+}
+
+impl Owner {
+    fn named(name: &[u8], controller: Controller, beside: &Object<'_>) -> Owner {
+        Owner { controller, path: [beside.root, beside.namespace.unwrap_or_default(), b"/", name].concat() }
+    }
+
+    fn of(object: &Object<'_>) -> Option<Owner> {
+        Some(Owner::named(object.name, object.owns_through()?, object))
+    }
+}
+
+impl Cascades {
+    /// Takes in the next change; `None` if it is of one of the charm's own keys.
+    pub fn read<'a>(&mut self, revision: &Revision, change: &'a Change) -> Option<Event<'a>> {
+        if change.key.starts_with(OWN_KEYS.as_bytes()) {
+            return None;
+        }
+        if let Some(value) = &change.value {
+            self.roots.learn(&change.key, value);
+        }
+        let object = self.roots.object(&change.key);
+        let act = if change.value.is_some() { Act::Put } else { Act::Deleted };
+        let cause = Cause { begun: revision.number, parent: None, is_derived: false };
+        let mut event = Event { change, object, act, cause };
+        let Some(object) = object else { return Some(event) };
+        if act == Act::Put {
+            self.notice_new_namespace(&object);
+        }
+        // An API server changes one key in a revision, so any other is the work of a person or of `restore-keys`.
+        if revision.changes.len() == 1 {
+            self.interpret(&mut event, &object, revision.at_ms);
+        }
+        self.follow(&event, &object, revision.at_ms);
+        Some(event)
+    }
+
+    /// A namespace gets its service account just after its creation, so the encrypted put before that was no mark.
+    fn notice_new_namespace(&mut self, put: &Object<'_>) {
+        if put.is("serviceaccounts")
+            && put.name == b"default"
+            && let Some(namespace) = put.namespace_key()
+            && self.marked.get(&namespace).is_some_and(|it| it.act == Act::Suspected)
+        {
+            self.marked.remove(&namespace);
+        }
+    }
+
+    /// Whether an encrypted put is of an object that is always marked before its deletion, or whose deletion is due.
+    fn may_be_mark(&self, change: &Change, object: &Object<'_>, now_ms: u64) -> bool {
+        change.lease == 0
+            && !self.deleted.contains_key(&change.key)
+            && (object.is_protected() || self.parent(object, now_ms).is_some())
+    }
+
+    fn interpret(&self, event: &mut Event<'_>, object: &Object<'_>, now_ms: u64) {
+        let value = event.change.value.as_deref();
+        match value {
+            None => {}
+            Some(value)
+                if kubernetes::is_encrypted(value) && self.may_be_mark(event.change, object, now_ms) =>
+            {
+                event.act = Act::Suspected;
+            }
+            Some(value) if kubernetes::is_marked(value) => event.act = Act::Marked,
+            Some(_) => return,
+        }
+        if let Some(earlier) = self.marked.get(&event.change.key).filter(|it| it.goes_on(event, now_ms)) {
+            event.cause = earlier.cause;
+            return;
+        }
+        let content = value.and_then(Content::of);
+        let is_bare_pod = object.is("pods") && content.is_some_and(|it| !it.has_owner());
+        let follows_claim = self.claim_deleted_ms.is_some_and(|at_ms| now_ms <= at_ms + AFTERMATH_MS);
+        let is_reclaimed = object.is_volume() && follows_claim && !content.is_some_and(Content::is_bound);
+        event.cause.parent = self.parent(object, now_ms);
+        event.cause.is_derived =
+            (object.made_by().is_some() && !is_bare_pod) || is_reclaimed || object.is_allocation();
+    }
+
+    /// The revision that began the removal of what this object is in or belongs to.
+    fn parent(&self, object: &Object<'_>, now_ms: u64) -> Option<i64> {
+        let top =
+            |it: &Followed| (now_ms <= it.until_ms).then_some(it.cause.parent.unwrap_or(it.cause.begun));
+        for container in [object.namespace_key(), object.definition_key()].into_iter().flatten() {
+            if let Some(revision) = self.marked.get(&container).and_then(top) {
+                return Some(revision);
+            }
+        }
+        let (controller, mut name) = (object.made_by()?, object.name);
+        // Each controller appends one part to the name, and a pod may have a ReplicaSet or a Job in between.
+        let generations = if object.is("pods") { 2 } else { 1 };
+        for _ in 0..=generations {
+            if let Some(revision) = self.owners.get(&Owner::named(name, controller, object)).and_then(top) {
+                return Some(revision);
+            }
+            name = &name[..name.iter().rposition(|byte| *byte == b'-')?];
+        }
+        None
+    }
+
+    fn follow(&mut self, event: &Event<'_>, object: &Object<'_>, now_ms: u64) {
+        let key = &event.change.key;
+        let lasting =
+            |ms: u64| Followed { cause: event.cause, act: event.act, until_ms: now_ms.saturating_add(ms) };
+        match event.act {
+            Act::Put => {
+                self.marked.remove(key);
+                self.deleted.remove(key);
+            }
+            Act::Deleted => {
+                if let Some(suspected) = self.marked.remove(key).filter(|it| it.act == Act::Suspected) {
+                    remember(&mut self.deleted, key.clone(), suspected);
+                }
+            }
+            Act::Marked => remember(&mut self.marked, key.clone(), lasting(u64::MAX)),
+            Act::Suspected => remember(&mut self.marked, key.clone(), lasting(SUSPICION_MS)),
+        }
+        match (Owner::of(object), event.act) {
+            (Some(owner), Act::Put) => {
+                self.owners.remove(&owner);
+            }
+            (Some(owner), Act::Marked | Act::Deleted) => {
+                remember(&mut self.owners, owner, lasting(AFTERMATH_MS))
+            }
+            _ => {}
+        }
+        if event.act == Act::Deleted && object.is_claim() {
+            self.claim_deleted_ms = Some(now_ms);
+        }
+    }
+}
+
+/// If too many are followed, the older half is forgotten first.
+fn remember<K: Eq + std::hash::Hash>(all: &mut HashMap<K, Followed>, key: K, followed: Followed) {
+    if all.len() >= FOLLOWED_MAX {
+        let mut begun = Vec::from_iter(all.values().map(|it| it.cause.begun));
+        let middle = *begun.select_nth_unstable(FOLLOWED_MAX / 2).1;
+        // The namespace or definition whose objects these are is older than all of them.
+        all.retain(|_, it| it.cause.begun > middle || Some(it.cause.begun) == followed.cause.parent);
+    }
+    all.insert(key, followed);
+}

@@ -1,0 +1,265 @@
+//! What `list-changes` says about a part of the log: bursts of deletions, the likeliest mistake first, each with the
+//! command that undoes it. Pure. It shows no values.
+
+use std::cmp::Reverse;
+use std::collections::{HashSet, VecDeque};
+
+use super::bursts::{self, Burst, Finder};
+use super::cascade::Act;
+use super::command::{Commands, Target, Through};
+use super::key_history::KeyHistory;
+use super::period::Found;
+use super::removals::Removal;
+use super::selection::{Selection, shown};
+use super::tally::Names;
+use super::{Results, receipts};
+use crate::etcd::Revision;
+use crate::names::Point;
+use crate::times;
+
+/// The most bursts of deletions that are shown, and the most runs of other writes.
+const SHOWN_MAX: usize = 20;
+/// The most directories that are shown of each.
+const DIRECTORIES_SHOWN: usize = 4;
+/// A run of writes ends after so many milliseconds without one.
+const PAUSE_MS: u64 = 15_000;
+/// The most runs of `restore-keys` that are remembered.
+const RUNS_MAX: usize = 10_000;
+
+pub(super) const STOP_NOW: &str = "Stop every kube-controller-manager now: it goes on deleting, volumes too.";
+
+/// Takes in the revisions of a period, and describes them.
+#[derive(Debug)]
+pub struct Changes {
+    finder: Finder,
+    /// The writes to the selected key, if it is a single one.
+    history: KeyHistory,
+    /// The last runs of writes to the selected keys, unless all are selected.
+    writes: VecDeque<Writes>,
+    /// The prefixes of the receipts that `restore-keys` has left.
+    put_back: HashSet<Vec<u8>>,
+}
+
+/// Writes without a pause.
+#[derive(Debug)]
+struct Writes {
+    first: Point,
+    last: Point,
+    puts: u64,
+    deletions: u64,
+    /// The first few different keys.
+    keys: Vec<Vec<u8>>,
+}
+
+/// A burst, as it is listed.
+struct Entry<'a> {
+    burst: &'a Burst<'a>,
+    target: Target,
+    /// `restore-keys` has run for it, and that was not taken back.
+    was_put_back: bool,
+    /// Nothing of it is left to bring back.
+    is_settled: bool,
+}
+
+/// The lines of the result `output`, and what to do first.
+#[derive(Debug, Default)]
+pub(super) struct Listing {
+    pub lines: Vec<String>,
+    pub revision_before: Option<i64>,
+    pub next: Option<String>,
+}
+
+impl Changes {
+    pub fn new(selection: Selection) -> Changes {
+        Changes {
+            finder: Finder::new(selection),
+            history: KeyHistory::default(),
+            writes: VecDeque::new(),
+            put_back: HashSet::new(),
+        }
+    }
+
+    /// Takes in the next revision.
+    pub fn add(&mut self, revision: &Revision) {
+        let at = Point { revision: revision.number, at_ms: revision.at_ms };
+        let mut is_put_back = false;
+        for change in &revision.changes {
+            let Some(prefix) = receipts::prefix_of(&change.key) else { continue };
+            is_put_back = true;
+            if change.value.is_none() {
+                self.put_back.remove(prefix);
+            } else if self.put_back.len() < RUNS_MAX {
+                self.put_back.insert(prefix.to_vec());
+            }
+        }
+        let is_key = matches!(self.finder.selection, Selection::Key(_));
+        let is_all = self.finder.selection == Selection::All;
+        self.finder.add(revision, |event| {
+            if is_key {
+                self.history.add(at, event, is_put_back);
+            } else if !is_all {
+                note_write(&mut self.writes, at, &event.change.key, event.act);
+            }
+        });
+    }
+
+    /// The action's results. The period began at `since_ms`, and `found` says what the log lacks of it.
+    pub fn results(&self, since_ms: u64, found: &Found, commands: &Commands) -> Results {
+        let selection = &self.finder.selection;
+        let mut listing = match selection {
+            Selection::Key(_) => self.history.listing(selection, commands),
+            _ => self.listing(since_ms, commands),
+        };
+        if listing.lines.is_empty() {
+            listing.lines.push(format!("The log has no changes of the {selection}{}.", selection.hint()));
+        }
+        // A hole may hide the largest deletion of all, so it is named first.
+        let place = if found.before_hole.is_some() { 0 } else { listing.lines.len() };
+        listing.lines.splice(place..place, found.gaps.iter().cloned());
+        let mut results = Results::from([("output".to_owned(), listing.lines.join("\n"))]);
+        if let Some(revision) = listing.revision_before.or(found.before_hole) {
+            results.insert("revision-before".to_owned(), revision.to_string());
+        }
+        results.extend(listing.next.map(|command| ("next".to_owned(), command)));
+        results
+    }
+
+    fn listing(&self, since_ms: u64, commands: &Commands) -> Listing {
+        let mut bursts = self.finder.bursts();
+        bursts.sort_by_cached_key(|it| {
+            Reverse((it.is_under_way(), self.finder.has_losses(it), self.finder.weight(it), it.head.first))
+        });
+        let mut entries = Vec::from_iter(bursts.iter().take(SHOWN_MAX).map(|burst| self.entry(burst)));
+        entries.sort_by_key(|entry| entry.is_settled);
+
+        let mut listing = Listing::default();
+        if let Some(first) = entries.first().filter(|entry| !entry.is_settled) {
+            if first.burst.is_under_way() {
+                listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
+            }
+            if first.burst.head.first.at_ms < since_ms + 1000 {
+                listing
+                    .lines
+                    .push("The first deletion may have begun earlier: look further back with since=.".into());
+            }
+            listing.revision_before = Some(first.target.revision);
+            listing.next = commands.restore_keys(&first.target, "");
+        }
+        listing.lines.extend(entries.iter().flat_map(|entry| entry.lines(commands)));
+        listing.lines.extend(self.suspicions(commands));
+        if bursts.len() > SHOWN_MAX {
+            listing.lines.push(format!("{} smaller bursts are not shown.", bursts.len() - SHOWN_MAX));
+        }
+        if bursts.is_empty() && (self.finder.selection == Selection::All || !self.writes.is_empty()) {
+            listing.lines.push("The log shows no deletion that looks like a mistake.".to_owned());
+        }
+        listing.lines.extend(self.routine());
+        if let Some(at) = self.finder.removals.overflow_ms.map(times::text) {
+            listing.lines.push(format!(
+                "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with until=, prefix= or namespace=."
+            ));
+        }
+        if !self.writes.is_empty() {
+            listing
+                .lines
+                .push("The last writes (key= lists those of one key, with the way back):".to_owned());
+            listing.lines.extend(self.writes.iter().map(Writes::line));
+        }
+        listing
+    }
+
+    fn entry<'a>(&self, burst: &'a Burst<'a>) -> Entry<'a> {
+        let target = self.finder.target(burst);
+        let was_put_back = self.put_back.contains(receipts::prefix(&target).as_bytes());
+        let is_settled = !self.finder.has_losses(burst) || (was_put_back && !burst.is_under_way());
+        Entry { burst, target, was_put_back, is_settled }
+    }
+
+    /// The last encrypted puts that may be marks, although nothing has been deleted yet.
+    fn suspicions(&self, commands: &Commands) -> Vec<String> {
+        let unconfirmed = self.finder.unconfirmed();
+        let is_meant = |it: &&Removal| it.back == 0 && unconfirmed.contains(&it.first.revision);
+        let mut lines = Vec::new();
+        for removal in self.finder.removals.all.values().rev().filter(is_meant).take(DIRECTORIES_SHOWN) {
+            let burst = Burst { head: removal, removals: vec![removal] };
+            let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
+            let (at, key) = (times::text(removal.first.at_ms), shown(&removal.key));
+            lines.push(format!(
+                "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
+            ));
+            lines.push(format!("    {key}"));
+            lines.extend(commands.restore_keys(&target, "").map(|it| format!("  {}", it.trim_end())));
+        }
+        lines
+    }
+
+    fn routine(&self) -> Option<String> {
+        let removals = &self.finder.removals;
+        let mut routine = removals.routine.clone();
+        for removal in removals.all.values().filter(|it| it.act == Act::Deleted && removals.is_churn(it)) {
+            routine.add(shown(removal.family()), removal.count);
+        }
+        (routine.total > 0).then(|| format!("Not listed, since they are routine: deletions of {routine}."))
+    }
+}
+
+impl Entry<'_> {
+    fn lines(&self, commands: &Commands) -> Vec<String> {
+        let (burst, first) = (self.burst, self.burst.head.first);
+        let count = |is_meant: fn(&Removal) -> bool| -> u64 {
+            burst.removals.iter().filter(|it| is_meant(it)).map(|it| it.count).sum()
+        };
+        let mut line =
+            format!("{}  {} deleted", period(first, burst.last()), count(|it| it.act == Act::Deleted));
+        let marked = count(|it| it.act != Act::Deleted);
+        if marked > 0 {
+            line += &format!(", {marked} marked for deletion");
+        }
+        let back: u64 = burst.removals.iter().map(|it| it.back).sum();
+        if back > 0 {
+            line += &format!(", {back} written again since");
+        }
+        if self.was_put_back {
+            line += ", undone by restore-keys";
+        }
+        let names: Names = bursts::names(burst.removals.iter().copied());
+        let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
+        lines.extend(commands.restore_keys(&self.target, "").map(|it| format!("  {}", it.trim_end())));
+        lines
+    }
+}
+
+fn note_write(writes: &mut VecDeque<Writes>, at: Point, key: &[u8], act: Act) {
+    if writes.back().is_none_or(|run| at.at_ms > run.last.at_ms.saturating_add(PAUSE_MS)) {
+        writes.drain(..writes.len().saturating_sub(SHOWN_MAX - 1));
+        writes.push_back(Writes { first: at, last: at, puts: 0, deletions: 0, keys: Vec::new() });
+    }
+    let Some(run) = writes.back_mut() else { return };
+    run.last = at;
+    match act {
+        Act::Deleted => run.deletions += 1,
+        _ => run.puts += 1,
+    }
+    if run.keys.len() <= DIRECTORIES_SHOWN && !run.keys.iter().any(|known| known == key) {
+        run.keys.push(key.to_vec());
+    }
+}
+
+impl Writes {
+    fn line(&self) -> String {
+        let mut keys = Vec::from_iter(self.keys.iter().take(DIRECTORIES_SHOWN).map(|key| shown(key)));
+        keys.extend((self.keys.len() > DIRECTORIES_SHOWN).then(|| "others".to_owned()));
+        format!(
+            "{}  {} put, {} deleted: {}",
+            period(self.first, self.last),
+            self.puts,
+            self.deletions,
+            keys.join(", ")
+        )
+    }
+}
+
+fn period(first: Point, last: Point) -> String {
+    let lasted = times::lasting(last.at_ms.saturating_sub(first.at_ms) / 1000);
+    format!("{} for {lasted}  revisions {} to {}", times::text(first.at_ms), first.revision, last.revision)
+}

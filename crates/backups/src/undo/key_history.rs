@@ -1,0 +1,100 @@
+//! The history of one key: a line for each write, with the command that goes back to before it. Pure.
+
+use std::collections::VecDeque;
+
+use super::cascade::{Act, Event};
+use super::changes::{Listing, STOP_NOW};
+use super::command::{Commands, Target, Through};
+use super::selection::Selection;
+use crate::names::Point;
+use crate::times;
+
+/// The most writes that are shown.
+const SHOWN_MAX: usize = 40;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+enum Kind {
+    #[display("put, {_0} bytes")]
+    Put(usize),
+    #[display("created again, {_0} bytes")]
+    Created(usize),
+    #[display("put back by restore-keys")]
+    PutBack,
+    #[display("marked for deletion")]
+    Marked,
+    #[display("deleted")]
+    Deleted,
+}
+
+#[derive(Debug)]
+struct Write {
+    at: Point,
+    kind: Kind,
+    /// The last revision before this write, or before the mark with which this deletion began.
+    before: i64,
+}
+
+/// The last writes to a key.
+#[derive(Debug, Default)]
+pub(super) struct KeyHistory {
+    writes: VecDeque<Write>,
+    /// How many earlier ones are not kept.
+    earlier: u64,
+}
+
+impl KeyHistory {
+    pub fn add(&mut self, at: Point, event: &Event<'_>, is_put_back: bool) {
+        let bytes = event.change.value.as_ref().map_or(0, Vec::len);
+        let was_deleted = self.writes.back().is_some_and(|last| last.kind == Kind::Deleted);
+        let kind = match event.act {
+            Act::Deleted => Kind::Deleted,
+            Act::Marked => Kind::Marked,
+            _ if is_put_back => Kind::PutBack,
+            _ if was_deleted => Kind::Created(bytes),
+            Act::Put | Act::Suspected => Kind::Put(bytes),
+        };
+        let begun =
+            if matches!(kind, Kind::Marked | Kind::Deleted) { event.cause.begun } else { at.revision };
+        if self.writes.len() == SHOWN_MAX {
+            self.writes.pop_front();
+            self.earlier += 1;
+        }
+        self.writes.push_back(Write { at, kind, before: begun - 1 });
+    }
+
+    pub fn listing(&self, selection: &Selection, commands: &Commands) -> Listing {
+        let mut listing = Listing::default();
+        if self.writes.back().is_some_and(|last| last.kind == Kind::Marked) {
+            listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
+        }
+        if self.earlier > 0 {
+            listing.lines.push(format!("{} earlier writes are not shown: until= shows them.", self.earlier));
+        }
+        for write in &self.writes {
+            let (at, revision) = (times::text(write.at.at_ms), write.at.revision);
+            let mut line = format!("{at}  revision {revision}  {}", write.kind);
+            if let Some(command) = write.way_back(selection, commands) {
+                line += &format!("; before it: {}", command.trim_end());
+                let is_offered = write.kind != Kind::PutBack;
+                listing.revision_before = is_offered.then_some(write.before);
+                listing.next = is_offered.then_some(command);
+            }
+            listing.lines.push(line);
+        }
+        listing
+    }
+}
+
+impl Write {
+    /// `None` if the key was absent before.
+    fn way_back(&self, selection: &Selection, commands: &Commands) -> Option<String> {
+        let (through, more) = match self.kind {
+            Kind::Created(_) => return None,
+            Kind::Put(_) | Kind::PutBack => (None, " overwrite=true"),
+            Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.at.revision)), ""),
+        };
+        let target =
+            Target { selection: selection.clone(), revision: self.before, through, except: Vec::new() };
+        commands.restore_keys(&target, more)
+    }
+}

@@ -1,0 +1,200 @@
+//! What a run of `restore-keys` would do, key by key, and what the operator has to know before it. Pure.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use super::changes::STOP_NOW;
+use super::command::Target;
+use super::fate::Fate;
+use super::kubernetes::{self, Content, Object};
+use super::selection::Selection;
+use super::site::growth;
+use super::taken::Taken;
+use super::tally::Names;
+use crate::etcd::Stored;
+
+/// The most claims whose volumes are looked up.
+const CLAIMS_MAX: usize = 10_000;
+
+/// A claim that comes back or loses its mark.
+#[derive(Debug)]
+pub(super) struct Claim {
+    key: Vec<u8>,
+    uid: Option<Vec<u8>>,
+    /// The key of its volume.
+    pub volume: Vec<u8>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Preview {
+    pub fates: BTreeMap<Fate, Names>,
+    /// About how many bytes the database grows by.
+    pub bytes: u64,
+    /// Objects of Kubernetes come back, which its controllers may delete again.
+    pub has_objects: bool,
+    has_services: bool,
+    /// A namespace or a definition was marked at the chosen revision already.
+    was_too_late: bool,
+    /// A namespace or a definition is marked, and stays so.
+    pub is_doomed: bool,
+    /// A claim or a volume is replaced by an earlier object.
+    replaces_storage: bool,
+    pub claims: Vec<Claim>,
+    /// The keys of the volumes that are put.
+    volumes: HashSet<Vec<u8>>,
+    /// The volumes that were deleted, and come back.
+    revived: Names,
+    /// The claims whose volumes are gone, going or taken.
+    lost: Names,
+    /// The claims whose volumes cannot be checked.
+    unchecked: Names,
+    /// The objects whose encrypted values may have a mark.
+    doubtful: Names,
+    /// The keys that were written after the chosen revision, and before they were taken.
+    outdated: BTreeSet<Vec<u8>>,
+    /// Those of them that are put without that write.
+    set_back: Names,
+}
+
+impl Preview {
+    pub fn new(taken: &Taken) -> Preview {
+        Preview { doubtful: taken.suspected.clone(), ..Preview::default() }
+    }
+
+    pub fn add(&mut self, then: &Stored, fate: Fate, taken: &Taken) {
+        self.fates.entry(fate).or_default().add(&then.key);
+        if taken.rewritten.contains(&then.key) {
+            self.outdated.insert(then.key.clone());
+            if fate.is_put() && !taken.is_revised(&then.key) {
+                self.set_back.add(&then.key);
+            }
+        }
+        if fate.is_put() {
+            self.bytes += growth(then);
+        }
+        let Some(object) = taken.roots.object(&then.key) else { return };
+        let is_container = object.is_namespace() || object.is_definition();
+        self.was_too_late |= is_container && fate == Fate::Terminating;
+        self.is_doomed |= is_container && fate == Fate::Doomed;
+        // A finalizer may have held such an object for any time after its mark.
+        let may_be_held = object.is_storage() || (object.group.is_some() && !is_container);
+        let is_recent = taken.recent.is_none_or(|recent| then.revision >= recent);
+        let may_have_mark = fate.is_put() && then.revision > then.created && (is_recent || may_be_held);
+        if kubernetes::is_encrypted(&then.value) && (may_have_mark || is_container && fate == Fate::Differs) {
+            self.doubtful.add(&then.key);
+        }
+        if fate.is_put() {
+            self.add_object(then, fate, object);
+        }
+    }
+
+    fn add_object(&mut self, then: &Stored, fate: Fate, object: Object<'_>) {
+        self.has_objects |= fate != Fate::Overwritten || object.may_hide_mark(&then.value);
+        self.has_services |= object.is("services") && fate == Fate::Absent;
+        self.replaces_storage |= object.is_storage() && fate == Fate::Replaced;
+        if object.is_volume() && self.volumes.len() < CLAIMS_MAX {
+            self.volumes.insert(then.key.clone());
+        }
+        if object.is_volume() && fate == Fate::Absent {
+            self.revived.add(&then.key);
+        }
+        if !object.is_claim() {
+            return;
+        }
+        let Some(content) = Content::of(&then.value).filter(|_| self.claims.len() < CLAIMS_MAX) else {
+            return self.unchecked.add(&then.key);
+        };
+        if let Some(name) = content.volume() {
+            let volume = [object.root, b"persistentvolumes/", &name].concat();
+            self.claims.push(Claim { key: then.key.clone(), uid: content.uid(), volume });
+        }
+    }
+
+    /// Notes whether a claim will find its volume, which the cluster has as `volume`.
+    pub fn check_claim(&mut self, claim: &Claim, volume: Option<&Stored>) {
+        if self.volumes.contains(&claim.volume) {
+            return;
+        }
+        match volume.map(|it| Content::of(&it.value)) {
+            None => self.lost.add(&claim.key),
+            Some(None) => self.unchecked.add(&claim.key),
+            Some(Some(volume)) => {
+                if volume.is_marked() || volume.claim().is_some_and(|uid| Some(uid) != claim.uid) {
+                    self.lost.add(&claim.key);
+                }
+            }
+        }
+    }
+
+    pub fn count(&self, is_meant: impl Fn(Fate) -> bool) -> u64 {
+        self.fates.iter().filter(|(fate, _)| is_meant(**fate)).map(|(_, names)| names.total).sum()
+    }
+
+    /// Whether the command that does it may be offered for pasting.
+    pub fn is_sound(&self) -> bool {
+        self.count(Fate::is_put) > 0 && !self.was_too_late && !self.replaces_storage
+    }
+
+    pub fn describe(&self, target: &Target, taken: &Taken, is_confirmed: bool) -> String {
+        let (Target { selection, revision, .. }, count) = (target, self.count(|_| true));
+        let mut lines = vec![match (selection, target.through) {
+            (Selection::Key(_), _) => format!("The {selection} of revision {revision}:"),
+            (_, None) => format!("At revision {revision} the {selection} had {count} keys:"),
+            (_, Some(_)) => {
+                format!("After revision {revision}, {count} keys were deleted or marked for deletion:")
+            }
+        }];
+        for (fate, names) in &self.fates {
+            let heading = format!("  {} are {fate}", names.total);
+            lines.extend(if *fate == Fate::Same {
+                vec![heading]
+            } else {
+                names.under(&format!("{heading}:"))
+            });
+        }
+        let mut younger = Names::default();
+        taken.rewritten.difference(&self.outdated).for_each(|key| younger.add(key));
+        let lists = [
+            (&self.set_back, "WARNING: these were written during the deletion, and lose that write:"),
+            (&younger, "WARNING: these were created during the deletion, and do not come back:"),
+            (
+                &taken.missed,
+                "WARNING: these were deleted at about the same time, and this command leaves them out:",
+            ),
+            (&self.lost, "WARNING: these claims will be Lost, since their volumes are gone, going or taken:"),
+            (&self.revived, "WARNING: these volumes come back, but not storage that was deleted with them:"),
+            (&self.unchecked, "WARNING: these claims may have lost their volumes, which cannot be checked:"),
+            (
+                &self.doubtful,
+                "WARNING: these are encrypted, so it is unknown whether they have a mark for deletion:",
+            ),
+            (&taken.routine, "These deletions were routine or are in except=, and are left out:"),
+        ];
+        lines.extend(lists.into_iter().flat_map(|(names, heading)| names.under(heading)));
+        lines.extend(self.notes(is_confirmed).map(str::to_owned));
+        lines.join("\n")
+    }
+
+    fn notes(&self, is_confirmed: bool) -> impl Iterator<Item = &'static str> {
+        let is_under_way = self.count(|fate| matches!(fate, Fate::Spared | Fate::Doomed)) > 0;
+        let notes = [
+            (
+                self.was_too_late,
+                "WARNING: the deletion had already begun at that revision. Find an earlier one with list-changes.",
+            ),
+            (
+                self.replaces_storage,
+                "WARNING: Kubernetes may delete the present volume and its data. If that is meant, add confirm=true.",
+            ),
+            (is_under_way && !is_confirmed, STOP_NOW),
+            (
+                self.has_objects && !is_under_way && !is_confirmed,
+                "Stop every kube-controller-manager first: it may delete objects that come back.",
+            ),
+            (
+                self.has_services,
+                "Services come back: afterwards look for the events ClusterIPAlreadyAllocated and PortAlreadyAllocated.",
+            ),
+        ];
+        notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note)
+    }
+}

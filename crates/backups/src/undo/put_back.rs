@@ -1,0 +1,289 @@
+//! A run of `restore-keys`: puts keys of an earlier revision back into the running cluster, as new revisions. Pure.
+//!
+//! Each key is compared with the cluster as it is then, so no compaction can overtake a run. It is written only if it
+//! is still as it was compared, so a run needs no lock and can be repeated.
+
+use std::cell::OnceCell;
+
+use anyhow::{Context as _, Error, Result, bail, ensure};
+
+use super::Results;
+use super::command::{Commands, Target, Through};
+use super::fate::{Fate, Leave};
+use super::preview::Preview;
+use super::receipts::{self, Receipts};
+use super::selection::{Selection, shown};
+use super::site::Site;
+use super::taken::{Inspection, Taken};
+use crate::etcd::{Receipt, Stored, Swap};
+
+const UNCHANGED: &str = "nothing was changed";
+
+/// What the operator has asked for.
+#[derive(Debug)]
+pub struct Request {
+    pub target: Target,
+    pub overwrite: bool,
+    pub confirm: bool,
+    pub undo: bool,
+    pub commands: Commands,
+    /// The cluster's revision when the action began.
+    pub begun: i64,
+    /// The backups are this cluster's own, so their log leads up to its present.
+    pub is_own_log: bool,
+}
+
+/// One run of the action.
+pub(super) struct Run<'a, S: Site> {
+    pub site: &'a S,
+    /// The selected keys at the target's revision.
+    pub keys: &'a S::Keys,
+    pub request: &'a Request,
+    /// The first key whose value etcd has refused as too large.
+    too_large: OnceCell<String>,
+}
+
+/// A key as it was at an earlier revision, and as the cluster has it, if it does.
+pub(super) struct Pair {
+    pub then: Stored,
+    pub now: Option<Stored>,
+}
+
+/// Does what is asked, given the selected keys as they were at the target's revision. What it adds to `results` is
+/// worth showing also if it fails.
+pub async fn run<S: Site>(site: &S, keys: &S::Keys, request: &Request, results: &mut Results) -> Result<()> {
+    let run = Run { site, keys, request, too_large: OnceCell::new() };
+    if request.undo { run.take_back(results).await } else { run.put_back(results).await }
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Gives `take` the keys of the target's revision that `is_meant` accepts, batch by batch.
+    pub async fn each_pair(
+        &self,
+        phase: &'static str,
+        is_meant: impl Fn(&[u8]) -> bool,
+        mut take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
+    ) -> Result<()> {
+        let compare = async |mut batch: Vec<Stored>| {
+            batch.retain(|then| is_meant(&then.key));
+            if batch.is_empty() {
+                return Ok(());
+            }
+            let found = self.site.look_up(&Vec::from_iter(batch.iter().map(|it| &it.key[..]))).await?;
+            take(batch.into_iter().zip(found).map(|(then, now)| Pair { then, now }).collect()).await
+        };
+        self.site.each_batch(self.keys, phase, compare).await
+    }
+
+    /// Sets a result to the command that repeats this one, with more parameters.
+    pub fn offer(&self, results: &mut Results, key: &str, more: &str) {
+        let command = self.request.commands.restore_keys(&self.request.target, more);
+        results.extend(command.map(|command| (key.to_owned(), command)));
+    }
+
+    /// The receipts that earlier runs for these keys and this revision have left in etcd.
+    pub async fn receipts(&self) -> Result<Receipts> {
+        let prefix = receipts::prefix(&self.request.target);
+        let found = self.site.receipts(&prefix).await?;
+        Ok(Receipts::new(prefix, &found))
+    }
+
+    /// Reads the log around the target's revisions. Only `through` needs it; otherwise it is a check, and what is in
+    /// its way becomes a warning.
+    pub async fn inspect(&self, target: &Target, results: &mut Results) -> Result<Taken> {
+        let mut inspection = Inspection::new(target);
+        let last = target.through.map_or(target.revision, |through| through.last());
+        let read = self.site.read_log(target.revision, last, |revision| inspection.add(revision)).await;
+        match read {
+            Err(error) if target.through.is_none() => {
+                let warning = format!("the keys could not be checked against the log: {error:#}");
+                results.insert("warning".to_owned(), warning);
+            }
+            read => read?,
+        }
+        let present = self.request.is_own_log.then_some(self.request.begun);
+        let mut taken = inspection.finish(present).map_err(Error::msg)?;
+        let learn = async |batch: Vec<Stored>| {
+            batch.iter().for_each(|it| taken.roots.learn(&it.key, &it.value));
+            Ok(())
+        };
+        self.site.each_batch(self.keys, "reading the keys", learn).await?;
+        Ok(taken)
+    }
+
+    /// Gives `take` the keys that are meant, with the values that they are to get.
+    async fn each_meant(
+        &self,
+        phase: &'static str,
+        taken: &Taken,
+        mut take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
+    ) -> Result<()> {
+        let target = &self.request.target;
+        let is_meant = |key: &[u8]| {
+            target.has(key, taken.roots.object(key)) && (target.through.is_none() || taken.has(key))
+        };
+        let revise = async |pairs: Vec<Pair>| {
+            let mut unrevised = Vec::new();
+            for mut pair in pairs {
+                // A later value may be too large for the batch, so it goes alone.
+                if taken.revise(&mut pair.then) {
+                    take(vec![pair]).await?;
+                } else {
+                    unrevised.push(pair);
+                }
+            }
+            take(unrevised).await
+        };
+        self.each_pair(phase, is_meant, revise).await
+    }
+
+    fn fate(&self, Pair { then, now }: &Pair, taken: &Taken) -> Fate {
+        let Request { target, overwrite, begun, .. } = self.request;
+        let leave = Leave {
+            overwrite: *overwrite,
+            is_by_mistake: target.through.is_some(),
+            is_by_key: matches!(target.selection, Selection::Key(_)),
+            begun: *begun,
+        };
+        Fate::of(then, now.as_ref(), taken.roots.object(&then.key), leave)
+    }
+
+    /// What would become of each key. Changes nothing.
+    async fn preview(&self, taken: &Taken) -> Result<Preview> {
+        let mut preview = Preview::new(taken);
+        let note = async |pairs: Vec<Pair>| {
+            pairs.iter().for_each(|pair| preview.add(&pair.then, self.fate(pair, taken), taken));
+            Ok(())
+        };
+        self.each_meant("comparing the keys", taken, note).await?;
+        for claim in std::mem::take(&mut preview.claims) {
+            let volume = self.site.look_up(&[&claim.volume]).await?.pop().flatten();
+            preview.check_claim(&claim, volume.as_ref());
+        }
+        Ok(preview)
+    }
+
+    /// Puts the keys back. Without `confirm=true` it only reports what it would do.
+    async fn put_back(&self, results: &mut Results) -> Result<()> {
+        let Request { target, overwrite, confirm, commands, begun, .. } = self.request;
+        let taken = self.inspect(target, results).await.context(UNCHANGED)?;
+        let preview = self.preview(&taken).await.context(UNCHANGED)?;
+        results.insert("output".to_owned(), preview.describe(target, &taken, *confirm));
+        let whole = taken.whole.as_ref().and_then(|whole| commands.restore_keys(whole, ""));
+        results.extend(whole.map(|command| ("whole-deletion".to_owned(), command)));
+        if preview.is_doomed {
+            let open = Target { through: Some(Through::Latest), ..target.clone() };
+            results.extend(commands.restore_keys(&open, "").map(|command| ("next".to_owned(), command)));
+        }
+        self.check(&preview).await?;
+
+        let (receipts, wanted) = (self.receipts().await?, preview.count(Fate::is_put));
+        if !confirm || wanted == 0 {
+            if preview.is_sound() {
+                self.offer(
+                    results,
+                    "next",
+                    if *overwrite { " overwrite=true confirm=true" } else { " confirm=true" },
+                );
+            }
+            if !receipts.is_empty() {
+                self.offer(results, "undo", " undo=true");
+            }
+            results.insert("changed".to_owned(), "nothing".to_owned());
+            return Ok(());
+        }
+        if preview.count(Fate::replaces) > 0 {
+            let why =
+                "nothing was changed: to replace values, the store must have the present ones, for undo=true";
+            self.site.rebuild_own(*begun).await.context(why)?;
+        }
+
+        self.offer(results, "undo", " undo=true");
+        if let Some(undo) = results.get("undo") {
+            self.site
+                .tell(&format!("if this is interrupted, repeat it, or take it back: {}", undo.trim_end()))
+                .await;
+        }
+        let mut put = 0;
+        let outcome = self.write(&taken, &receipts, &mut put).await;
+        results.insert("put".to_owned(), put.to_string());
+        outcome?;
+        results.insert(
+            "changed".to_owned(),
+            changed(put, wanted + preview.count(|it| it == Fate::Busy), "put back"),
+        );
+        if preview.has_objects {
+            results.insert("next".to_owned(), "start the controller managers".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Fails if nothing may be put.
+    async fn check(&self, preview: &Preview) -> Result<()> {
+        let Target { selection, revision, through, .. } = &self.request.target;
+        let lack = match (selection, through) {
+            (_, Some(_)) => format!("these revisions have deleted nothing of the {selection}"),
+            (Selection::Key(_), None) => format!("the {selection} did not exist at revision {revision}"),
+            (_, None) => format!("the {selection} had no keys at revision {revision}"),
+        };
+        ensure!(
+            !preview.fates.is_empty(),
+            "{UNCHANGED}: {lack}; check its name, or find another revision with list-changes{}",
+            selection.hint()
+        );
+        ensure!(
+            !preview.is_doomed,
+            "{UNCHANGED}: Kubernetes is still deleting, and would delete the objects again. Stop every kube-controller-manager now, to save the volumes; then run the command in next"
+        );
+        match self.site.sizes().await?.refusal(preview.bytes) {
+            Some(why) => bail!("{UNCHANGED}: {why}"),
+            None => Ok(()),
+        }
+    }
+
+    /// Puts the keys, and counts them in `put`.
+    async fn write(&self, taken: &Taken, receipts: &Receipts, put: &mut u64) -> Result<()> {
+        let (lease, mut batches) = (self.site.grant(receipts::DAYS * 86_400).await?, 0);
+        let write = async |mut pairs: Vec<Pair>| {
+            pairs.retain(|pair| self.fate(pair, taken).is_put());
+            let swaps = pairs.into_iter().map(|Pair { then, now }| Swap {
+                key: then.key,
+                seen: now.map_or(0, |now| now.revision),
+                value: Some(then.value),
+            });
+            batches += 1;
+            let receipt = Receipt { key: receipts.key(self.request.begun, lease, batches), lease };
+            *put += self.swap(swaps.collect(), Some(receipt)).await?;
+            Ok(())
+        };
+        let written = self.each_meant("putting the keys back", taken, write).await;
+        written.context("not all keys are back; run the same command again")?;
+        self.check_none_too_large()
+    }
+
+    /// Makes the swaps, and returns how many were made. A value that only just fitted into a plain put must not hold
+    /// up the keys after it, so its key is noted and left out.
+    pub async fn swap(&self, swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
+        let only = (swaps.len() == 1).then(|| shown(&swaps[0].key));
+        match (self.site.swap(swaps, receipt).await, only) {
+            (Err(error), Some(key)) if error.to_string().contains("too large") => {
+                self.too_large.get_or_init(|| key);
+                Ok(0)
+            }
+            (made, _) => made,
+        }
+    }
+
+    pub fn check_none_too_large(&self) -> Result<()> {
+        let Some(key) = self.too_large.get() else { return Ok(()) };
+        bail!("keys such as {key} are too large for a guarded request, and are not back; all others are")
+    }
+}
+
+/// The result `changed`.
+pub(super) fn changed(made: u64, wanted: u64, what: &str) -> String {
+    match wanted.saturating_sub(made) {
+        0 => format!("{made} keys were {what}"),
+        left => format!("{made} keys were {what}; {left} were written meanwhile, and are left as they are"),
+    }
+}

@@ -1,0 +1,110 @@
+//! What the runs of `restore-keys` for some keys of one revision have written. Pure.
+//!
+//! Each batch leaves a receipt in the same transaction, so this is exact also after a run was killed, and whatever
+//! clients have written meanwhile.
+
+use std::collections::BTreeMap;
+
+use super::command::Target;
+use super::kubernetes::REGISTRY;
+use super::selection::Selection;
+use crate::digest::{hex, sha256};
+use crate::etcd::Stored;
+use crate::options::OWN_KEYS;
+
+/// For how many days a run can be taken back.
+pub(super) const DAYS: i64 = 7;
+const DIRECTORY: &str = "put-back/";
+
+/// The prefix of the receipts for this selection and revision. The revision at which the run read the cluster, the
+/// run's lease and the batch's number follow it.
+pub(super) fn prefix(target: &Target) -> String {
+    let keys = hex(sha256(match &target.selection {
+        Selection::All => Vec::new(),
+        Selection::Prefix(prefix) => [b"prefix=", &prefix[..]].concat(),
+        Selection::Namespace { root, name } if root == REGISTRY => [b"namespace=", &name[..]].concat(),
+        Selection::Namespace { root, name } => [b"namespace=", &root[..], name].concat(),
+        Selection::Key(key) => [b"key=", &key[..]].concat(),
+    }));
+    format!("{OWN_KEYS}{DIRECTORY}{}-{}/", target.revision, &keys[..16])
+}
+
+/// The [`prefix`] of a key that is a receipt.
+pub(super) fn prefix_of(key: &[u8]) -> Option<&[u8]> {
+    let rest = key.strip_prefix(OWN_KEYS.as_bytes())?.strip_prefix(DIRECTORY.as_bytes())?;
+    Some(&key[..=key.len() - rest.len() + rest.iter().position(|byte| *byte == b'/')?])
+}
+
+#[derive(Debug)]
+pub(super) struct Receipts {
+    pub prefix: String,
+    /// For the revision of each batch, the revision at which its run read the cluster.
+    batches: BTreeMap<i64, i64>,
+}
+
+/// What a run has done to a key that nobody has changed since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deed {
+    Created,
+    /// It has replaced the value that the key had at this revision.
+    Replaced(i64),
+}
+
+impl Receipts {
+    /// `found` has the keys below the prefix, each with the revision at which it was written.
+    pub fn new(prefix: String, found: &[(String, i64)]) -> Receipts {
+        let seen = |key: &str| key.strip_prefix(&prefix)?.split('/').next()?.parse().ok();
+        let batches = found.iter().filter_map(|(key, revision)| Some((*revision, seen(key)?))).collect();
+        Receipts { prefix, batches }
+    }
+
+    /// The key of the receipt for a batch of a run that read the cluster at the revision `seen`. The lease tells
+    /// apart runs that did so at once.
+    pub fn key(&self, seen: i64, lease: i64, batch: u64) -> String {
+        format!("{}{seen}/{lease:x}-{batch}", self.prefix)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    /// Whether one of the runs has created this key, whoever has written it since.
+    pub fn has_created(&self, now: &Stored) -> bool {
+        self.batches.contains_key(&now.created)
+    }
+
+    /// `None` unless one of the runs has put the key, and nobody has changed it since.
+    pub fn deed(&self, now: &Stored) -> Option<Deed> {
+        let seen = *self.batches.get(&now.revision)?;
+        Some(if now.created == now.revision { Deed::Created } else { Deed::Replaced(seen) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_a_batch_has_written_is_taken_back() {
+        let receipts =
+            Receipts::new("r/".to_owned(), &[("r/8/7-0".to_owned(), 10), ("r/20/7-0".to_owned(), 21)]);
+        let deed = |created, revision| {
+            receipts.deed(&Stored { key: b"a".into(), value: Vec::new(), lease: 0, created, revision })
+        };
+        assert_eq!([deed(10, 10), deed(2, 21)], [Some(Deed::Created), Some(Deed::Replaced(20))]);
+        assert_eq!([deed(10, 11), deed(15, 15)], [None, None]);
+        assert_ne!(receipts.key(8, 1, 0), receipts.key(8, 2, 0));
+    }
+
+    /// A run of an earlier revision of the charm can still be taken back after a refresh.
+    #[test]
+    fn receipts_keep_their_names() {
+        let of = |name, namespace| {
+            let selection = Selection::parse(name, namespace, "").unwrap();
+            prefix(&Target { selection, revision: 3, through: None, except: Vec::new() })
+        };
+        assert_eq!(of("a", ""), "etcd-charm/put-back/3-91d0cb4eea1d74d6/");
+        assert_eq!(of("", "a"), "etcd-charm/put-back/3-b2814f92d49c7853/");
+        assert_eq!(prefix_of(format!("{}8/7-0", of("a", "")).as_bytes()), Some(of("a", "").as_bytes()));
+    }
+}

@@ -1,0 +1,296 @@
+//! The deletions and marks of a part of the log, without a busy cluster's routine, in bounded memory. Pure.
+//!
+//! Routine is what had a lease, what controllers replace while its owner stays, and what belongs to a family of keys
+//! that are created and deleted in turns, such as a queue.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use super::cascade::{Act, Event};
+use super::hashed;
+use super::kubernetes::Object;
+use super::selection::{common, directory, shown, stem};
+use super::tally::Tally;
+use crate::names::Point;
+
+/// The most removals that are kept.
+const REMOVALS_MAX: usize = 50_000;
+/// The most keys whose puts are remembered, in each of two generations.
+const WRITTEN_MAX: usize = 200_000;
+/// The most deleted keys of which it is noticed that they are put again.
+const GONE_MAX: usize = 900_000;
+/// The most families whose keys are watched coming and going.
+const FAMILIES_MAX: usize = 20_000;
+/// After so many turns of creation and deletion, a family's deletions are routine.
+const TURNS: u32 = 3;
+/// Revisions whose deletions differ by this factor do not belong together: a range was deleted amid the usual work.
+pub(super) const LEAP: u64 = 10;
+
+/// One key that was marked or deleted, or all keys that one revision has deleted.
+#[derive(Debug)]
+pub(super) struct Removal {
+    pub first: Point,
+    /// The last mark or the deletion.
+    pub last: Point,
+    /// The key, or the prefix that all the keys have in common.
+    pub key: Vec<u8>,
+    pub count: u64,
+    /// How many of the keys were put again, or have lost their mark.
+    pub back: u64,
+    /// The last thing that was done to remove the key.
+    pub act: Act,
+    /// The first revision of the removal from which this one follows.
+    pub parent: Option<i64>,
+    pub is_derived: bool,
+    /// The length of the prefix that is the key's family.
+    family: usize,
+    /// The length of the prefix that is the API server's root, or a plain key's first part.
+    realm: usize,
+    /// When the oldest of the keys was first put; `None` if the log shows no put of one of them.
+    first_put: Option<Point>,
+}
+
+impl Removal {
+    pub fn family(&self) -> &[u8] {
+        &self.key[..self.family]
+    }
+
+    pub fn realm(&self) -> &[u8] {
+        &self.key[..self.realm]
+    }
+}
+
+/// A plain key's directory, up to the first part that looks like an id, as in `/jobs/17/state`.
+fn plain_family(key: &[u8]) -> &[u8] {
+    let mut end = 0;
+    for part in directory(key).split_inclusive(|byte| b"/:".contains(byte)) {
+        let digits = part.iter().filter(|byte| byte.is_ascii_digit()).count();
+        let is_first = end <= 1;
+        if !is_first && (digits >= 3 || part[0].is_ascii_digit()) {
+            break;
+        }
+        end += part.len();
+    }
+    &key[..end]
+}
+
+/// The prefix that a key shares with those that the same program makes: an object's name ends with a generated part.
+fn family<'a>(key: &'a [u8], object: Option<Object<'_>>) -> &'a [u8] {
+    let Some(object) = object else { return plain_family(key) };
+    let generated = object.name.iter().rev().position(|byte| b"-.".contains(byte)).unwrap_or(0);
+    &key[..key.len() - generated]
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    first: Point,
+    has_lease: bool,
+}
+
+#[derive(Debug, Default)]
+struct Family {
+    /// How often a key was first put after the last turn, and then deleted.
+    turns: u32,
+    /// The revision of the last turn, or else of the first deletion.
+    turned: i64,
+    removals: u64,
+    /// The removals of keys whose put the log shows.
+    of_new_keys: u64,
+    /// The fewest keys that one revision has deleted.
+    fewest: u64,
+    longest_life_ms: u64,
+    puts_with_lease: u64,
+    puts_without_lease: u64,
+}
+
+/// Collects the removals of consecutive revisions.
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    /// By their first revisions.
+    pub all: BTreeMap<i64, Removal>,
+    /// The deletions that were routine and are not in `all`, by resource or directory.
+    pub routine: Tally,
+    /// Removals up to this time were forgotten, or their keys' return was not noticed, for want of memory.
+    pub overflow_ms: Option<u64>,
+    begun_ms: Option<u64>,
+    /// The first revision of the removal whose keys the current revision has deleted.
+    ending: Option<i64>,
+    written: HashMap<u64, Written>,
+    written_earlier: HashMap<u64, Written>,
+    /// The removal of each key that is deleted or marked.
+    gone: HashMap<u64, i64>,
+    families: HashMap<u64, Family>,
+}
+
+impl Removals {
+    /// Takes in the next change of the revision `at`.
+    pub fn add(&mut self, at: Point, event: &Event<'_>) {
+        self.begun_ms.get_or_insert(at.at_ms);
+        let (key, cause) = (hashed(&event.change.key), event.cause);
+        let goes_on = self.update_earlier(at, key, event);
+        if event.act == Act::Put {
+            return self.note_put(at, key, event);
+        }
+        let written = self.written.remove(&key).or(self.written_earlier.remove(&key));
+        if event.act == Act::Suspected {
+            self.note_put(at, key, event);
+        }
+        if goes_on {
+            return;
+        }
+        let had_lease = event.object.is_some_and(|it| it.expires()) || written.is_some_and(|it| it.has_lease);
+        let is_routine = had_lease || (cause.is_derived && cause.parent.is_none());
+        if !is_routine {
+            self.note_removal(at, key, event, written.map(|it| it.first));
+        } else if event.act == Act::Deleted {
+            self.routine.add(kind(&event.change.key, event.object), 1);
+        }
+    }
+
+    /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same removal.
+    fn update_earlier(&mut self, at: Point, key: u64, event: &Event<'_>) -> bool {
+        let Some(removal) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
+            return false;
+        };
+        if event.act != Act::Put && removal.first.revision == event.cause.begun {
+            removal.last = at;
+            removal.act = event.act;
+            self.ending = (event.act == Act::Deleted).then_some(event.cause.begun);
+            return true;
+        }
+        match event.act {
+            Act::Deleted => removal.act = Act::Deleted,
+            _ => removal.back += 1,
+        }
+        self.gone.remove(&key);
+        false
+    }
+
+    fn note_put(&mut self, at: Point, key: u64, event: &Event<'_>) {
+        if event.object.is_some_and(|it| it.expires()) {
+            return;
+        }
+        if self.written.len() >= WRITTEN_MAX {
+            self.written_earlier = std::mem::take(&mut self.written);
+        }
+        let has_lease = event.change.lease != 0;
+        let first = self.written_earlier.get(&key).map_or(at, |it| it.first);
+        self.written.entry(key).or_insert(Written { first, has_lease }).has_lease = has_lease;
+        if event.object.is_none() {
+            let family = self.family_mut(hashed(plain_family(&event.change.key)));
+            family.puts_with_lease += u64::from(has_lease);
+            family.puts_without_lease += u64::from(!has_lease);
+        }
+    }
+
+    fn family_mut(&mut self, family: u64) -> &mut Family {
+        if self.families.len() >= FAMILIES_MAX {
+            self.families.retain(|_, it| it.turns > 0);
+            if self.families.len() > FAMILIES_MAX / 2 {
+                self.families.clear();
+            }
+        }
+        self.families.entry(family).or_default()
+    }
+
+    fn note_removal(&mut self, at: Point, key: u64, event: &Event<'_>, first_put: Option<Point>) {
+        let name = &event.change.key;
+        if self.gone.len() >= GONE_MAX {
+            self.gone.clear();
+            self.overflow_ms = Some(at.at_ms);
+        }
+        self.gone.insert(key, at.revision);
+        self.ending = (event.act == Act::Deleted).then_some(at.revision);
+        if let Some(removal) = self.all.get_mut(&at.revision) {
+            removal.key.truncate(common(&removal.key, name).len());
+            removal.count += 1;
+            removal.family = plain_family(&removal.key).len();
+            removal.realm = removal.realm.min(removal.key.len());
+            removal.first_put = removal.first_put.min(first_put);
+            return;
+        }
+        let removal = Removal {
+            first: at,
+            last: at,
+            key: name.clone(),
+            count: 1,
+            back: 0,
+            act: event.act,
+            parent: event.cause.parent,
+            is_derived: event.cause.is_derived,
+            family: family(name, event.object).len(),
+            realm: event.object.map_or(stem(name), |it| it.root).len(),
+            first_put,
+        };
+        self.all.insert(at.revision, removal);
+    }
+
+    /// Ends a revision, once all of its changes are added.
+    pub fn end_revision(&mut self, at: Point) {
+        let ended = self.ending.take().and_then(|begun| self.all.get(&begun));
+        let Some(removal) = ended.filter(|it| !it.is_derived) else { return };
+        let (count, first_put) = (removal.count, removal.first_put);
+        let family = self.family_mut(hashed(removal.family()));
+        if family.removals == 0 {
+            (family.turned, family.fewest) = (at.revision, count);
+        }
+        family.removals += 1;
+        family.fewest = family.fewest.min(count);
+        if let Some(put) = first_put {
+            family.of_new_keys += 1;
+            family.longest_life_ms = family.longest_life_ms.max(at.at_ms.saturating_sub(put.at_ms));
+            if put.revision > family.turned {
+                (family.turns, family.turned) = (family.turns + 1, at.revision);
+            }
+        }
+    }
+
+    /// Whether keys like this one come and go all the time, or it follows from the removal of such a key.
+    pub fn is_churn(&self, removal: &Removal) -> bool {
+        let top = removal.parent.and_then(|parent| self.all.get(&parent)).unwrap_or(removal);
+        let Some(family) = self.families.get(&hashed(top.family())) else { return false };
+        // The keys that are deleted first were put before the log that is read.
+        let is_early =
+            top.first.at_ms <= self.begun_ms.unwrap_or(0).saturating_add(2 * family.longest_life_ms);
+        family.turns >= TURNS
+            && 2 * family.of_new_keys >= family.removals
+            && top.count < LEAP * family.fewest
+            && (top.first_put.is_some() || is_early)
+    }
+
+    /// Whether the keys probably had a lease. The log shows that only with a put, so for older keys their family tells.
+    pub fn may_have_expired(&self, removal: &Removal) -> bool {
+        let Some(family) = self.families.get(&hashed(removal.family())) else { return false };
+        removal.first_put.is_none()
+            && family.puts_without_lease == 0
+            && removal.count <= family.puts_with_lease
+    }
+
+    /// Makes room if too many removals are kept: routine ones go first, and then the older ones of single keys.
+    pub fn stay_bounded(&mut self) {
+        if self.all.len() < REMOVALS_MAX {
+            return;
+        }
+        let churn =
+            Vec::from_iter(self.all.values().filter(|it| self.is_churn(it)).map(|it| it.first.revision));
+        for removal in churn.iter().filter_map(|revision| self.all.remove(revision)) {
+            self.routine.add(shown(removal.family()), removal.count);
+        }
+        if self.all.len() > REMOVALS_MAX / 2 {
+            // Whatever others follow from says where a large deletion began.
+            let parents = HashSet::<i64>::from_iter(self.all.values().filter_map(|it| it.parent));
+            let rank = |it: &Removal| (parents.contains(&it.first.revision), it.count, it.first);
+            let mut ranks = Vec::from_iter(self.all.values().map(rank));
+            ranks.sort_unstable();
+            for (_, _, first) in &ranks[..ranks.len() - REMOVALS_MAX / 2] {
+                self.all.remove(&first.revision);
+                self.overflow_ms = self.overflow_ms.max(Some(first.at_ms));
+            }
+        }
+        self.gone.retain(|_, begun| self.all.contains_key(begun));
+    }
+}
+
+/// What a key is counted under: its resource, or else its family.
+fn kind(key: &[u8], object: Option<Object<'_>>) -> String {
+    shown(object.map_or(plain_family(key), |it| it.resource))
+}

@@ -1,0 +1,159 @@
+//! Which keys an operator means, and how a key is shown. Pure.
+//!
+//! A namespace of Kubernetes is not a prefix: its keys are spread over the directories of all resources.
+
+use super::kubernetes::{Object, REGISTRY};
+
+/// The most bytes of a key that are shown.
+const SHOWN_MAX: usize = 100;
+
+/// The keys that an action works on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+pub enum Selection {
+    #[display("key space")]
+    All,
+    #[display("prefix {}", shown(_0))]
+    Prefix(Vec<u8>),
+    /// `root` is the API server's `--etcd-prefix`, with a slash at its end.
+    #[display("namespace {}", shown(name))]
+    Namespace { root: Vec<u8>, name: Vec<u8> },
+    #[display("key {}", shown(_0))]
+    Key(Vec<u8>),
+}
+
+/// A key as text on one line, whatever its bytes are.
+pub(super) fn shown(key: &[u8]) -> String {
+    let text = String::from_utf8_lossy(&key[..key.len().min(SHOWN_MAX)]).escape_debug().to_string();
+    if key.len() > SHOWN_MAX { text + "…" } else { text }
+}
+
+/// A key up to its last slash or colon, or else what stands before its first number.
+pub(super) fn directory(key: &[u8]) -> &[u8] {
+    let last = |sign| key.iter().rposition(|byte| *byte == sign);
+    last(b'/').or(last(b':')).map_or_else(|| stem(key), |at| &key[..=at])
+}
+
+/// A key's first part, or what stands before its first number.
+pub(super) fn stem(key: &[u8]) -> &[u8] {
+    let end = |(at, byte): (usize, &u8)| match byte {
+        b'/' | b':' => Some(at + 1),
+        _ => (byte.is_ascii_digit() || at == SHOWN_MAX).then_some(at),
+    };
+    &key[..key.iter().enumerate().skip(1).find_map(end).unwrap_or(key.len())]
+}
+
+/// The prefix that two keys have in common.
+pub(super) fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
+    &one[..one.iter().zip(other).take_while(|(one, other)| one == other).count()]
+}
+
+impl Selection {
+    /// Parses the actions' parameters `prefix`, `namespace` and `key`.
+    pub fn parse(prefix: &str, namespace: &str, key: &str) -> Result<Selection, String> {
+        let is_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        if prefix.ends_with('*') {
+            return Err(format!("prefix: {prefix:?} is taken literally; leave out the asterisk"));
+        }
+        if !namespace.bytes().all(is_name) {
+            return Err(format!(
+                "namespace: {namespace:?}; accepted: lower-case letters, digits and hyphens"
+            ));
+        }
+        match (prefix, namespace, key) {
+            ("", "", "") => Ok(Selection::All),
+            ("", "", _) => Ok(Selection::Key(key.into())),
+            (_, "", "") => Ok(Selection::Prefix(prefix.into())),
+            ("", _, "") => Ok(Selection::Namespace { root: REGISTRY.into(), name: namespace.into() }),
+            (_, _, "") => {
+                let root = match prefix.trim_matches('/') {
+                    "" => "/".to_owned(),
+                    path => format!("/{path}/"),
+                };
+                Ok(Selection::Namespace { root: root.into(), name: namespace.into() })
+            }
+            _ => Err("give key without prefix and namespace".to_owned()),
+        }
+    }
+
+    /// The namespace or the prefix that a key belongs to.
+    pub fn around(key: &[u8]) -> Selection {
+        match Object::below(REGISTRY, key) {
+            Some(Object { namespace: Some(name), .. }) => {
+                Selection::Namespace { root: REGISTRY.into(), name: name.into() }
+            }
+            Some(_) => Selection::Prefix(directory(key).into()),
+            None => Selection::Prefix(stem(key).into()),
+        }
+    }
+
+    pub fn has(&self, key: &[u8]) -> bool {
+        match self {
+            Selection::All => true,
+            Selection::Prefix(prefix) => key.starts_with(prefix),
+            Selection::Namespace { root, name } => {
+                Object::below(root, key).is_some_and(|it| it.namespace == Some(name))
+            }
+            Selection::Key(only) => key == only,
+        }
+    }
+
+    /// Whether it has every key that begins with this prefix.
+    pub(super) fn has_all_below(&self, prefix: &[u8]) -> bool {
+        match self {
+            Selection::All | Selection::Prefix(_) => self.has(prefix),
+            Selection::Namespace { root, .. } => {
+                self.has(prefix) && Object::below(root, prefix).is_some_and(|it| !it.is_namespace())
+            }
+            Selection::Key(_) => false,
+        }
+    }
+
+    pub(super) fn root(&self) -> Option<&[u8]> {
+        match self {
+            Selection::Namespace { root, .. } => Some(root),
+            _ => None,
+        }
+    }
+
+    /// What to try if it has selected nothing.
+    pub(super) fn hint(&self) -> &'static str {
+        match self.root() {
+            Some(REGISTRY) => "; if the API server has another --etcd-prefix, give that as prefix= too",
+            _ => "",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_has_exactly_its_own_keys() {
+        let has = |name: &str, key: &str| {
+            Selection::parse("", name, "").unwrap().has(format!("/registry/{key}").as_bytes())
+        };
+        for key in [
+            "pods/shop/a",
+            "namespaces/shop",
+            "services/specs/shop/a",
+            "services/endpoints/shop/a",
+            "a.io/b/shop/c",
+        ] {
+            assert!(has("shop", key), "{key}");
+        }
+        for (name, key) in
+            [("shop", "pods/shop-2/a"), ("shop", "pods/a/shop"), ("shop", "minions/shop"), ("b", "a.io/b/c")]
+        {
+            assert!(!has(name, key), "{key}");
+        }
+        assert!(!has("specs", "services/specs/shop/a"));
+        let elsewhere = Selection::parse("/cluster-a", "shop", "").unwrap();
+        assert!(elsewhere.has(b"/cluster-a/pods/shop/a") && !elsewhere.has(b"/registry/pods/shop/a"));
+    }
+
+    #[test]
+    fn any_key_stays_text() {
+        assert_eq!(shown(b"a\n\xff\x1b[0m"), "a\\n\u{fffd}\\u{1b}[0m");
+    }
+}

@@ -1,0 +1,177 @@
+//! `restore-keys undo=true`: takes back what the runs for some keys and one revision have put, by their receipts. Pure.
+//!
+//! It gives no object its mark for deletion back, and removes no namespace, definition, claim or volume: Kubernetes
+//! would then delete what is in them, also what was added since.
+
+use std::collections::{BTreeMap, HashMap};
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use super::Results;
+use super::command::Target;
+use super::kubernetes::{self, Roots};
+use super::put_back::{Pair, Run, changed};
+use super::receipts::{self, Deed, Receipts};
+use super::site::{Site, growth};
+use super::tally::Names;
+use crate::etcd::{Stored, Swap};
+
+/// The revision of the last change of some keys.
+type Revisions = HashMap<Vec<u8>, i64>;
+
+/// What the runs have left in the cluster.
+#[derive(Default)]
+struct Traces {
+    /// The unchanged keys that they have created.
+    created: Names,
+    /// The unchanged keys that they have overwritten, by the revision that has their earlier values.
+    overwritten: BTreeMap<i64, Revisions>,
+    /// The keys that they have created, and clients have written since.
+    adopted: Names,
+    /// The objects that only `kubectl` should delete.
+    kept: Names,
+    /// The objects that have lost a mark, or may have.
+    spared: Names,
+}
+
+/// Keys that get the values that they had at one revision.
+struct Earlier<K> {
+    values: K,
+    keys: Revisions,
+}
+
+fn is_protected(key: &[u8], roots: &Roots) -> bool {
+    roots.object(key).is_some_and(|it| it.is_protected())
+}
+
+impl<S: Site> Run<'_, S> {
+    /// Deletes the keys that the runs have created, and gives those that they have overwritten their earlier values.
+    /// Without `confirm=true` it only reports what it would do.
+    pub(super) async fn take_back(&self, results: &mut Results) -> Result<()> {
+        let target = &self.request.target;
+        let (receipts, revision) = (self.receipts().await?, target.revision);
+        // The receipts say which keys are meant, so the log is read only to learn which are objects of Kubernetes.
+        let roots = self.inspect(&Target { through: None, ..target.clone() }, results).await?.roots;
+        let mut traces = self.traces(&receipts, &roots).await.context("nothing was changed")?;
+        let (mut earlier, mut overwritten, mut bytes) = (Vec::new(), Names::default(), 0);
+        for (seen, mut keys) in std::mem::take(&mut traces.overwritten) {
+            let values = self.site.rebuild_own(seen).await.context("nothing was changed")?;
+            let note = async |batch: Vec<Stored>| {
+                for then in batch {
+                    if !keys.contains_key(&then.key) {
+                        continue;
+                    }
+                    if roots.object(&then.key).is_some() && kubernetes::is_marked(&then.value) {
+                        keys.remove(&then.key);
+                        traces.spared.add(&then.key);
+                    } else {
+                        overwritten.add(&then.key);
+                        bytes += growth(&then);
+                    }
+                }
+                Ok(())
+            };
+            self.site.each_batch(&values, "measuring the earlier values", note).await?;
+            earlier.push(Earlier { values, keys });
+        }
+        results.insert("output".to_owned(), describe(revision, &traces, &overwritten));
+        let wanted = traces.created.total + overwritten.total;
+        ensure!(
+            wanted > 0,
+            "nothing was changed: no key of the {} is left to take back; undo covers only unchanged keys that were put back from revision {revision} in the last {} days",
+            target.selection,
+            receipts::DAYS
+        );
+        if let Some(why) = self.site.sizes().await?.refusal(bytes) {
+            bail!("nothing was changed: {why}");
+        }
+        if !self.request.confirm {
+            results.insert("changed".to_owned(), "nothing".to_owned());
+            self.offer(results, "next", " undo=true confirm=true");
+            return Ok(());
+        }
+
+        let again = "not all keys are taken back; run the same command again";
+        let mut undone = self.delete_created(&receipts, &roots).await.context(again)?;
+        for earlier in &earlier {
+            undone += self.give_back(earlier).await.context(again)?;
+        }
+        self.check_none_too_large()?;
+        let dropped = self.site.drop_receipts(&receipts.prefix).await;
+        dropped.context("the keys are taken back, but their receipts stay")?;
+        results.insert("changed".to_owned(), changed(undone, wanted, "taken back"));
+        Ok(())
+    }
+
+    /// Whether the value that a run has replaced was encrypted, and may have had a mark.
+    fn may_have_spared(&self, then: &Stored, now: &Stored, roots: &Roots) -> bool {
+        let is_suspect = self.request.target.through.is_some() || is_protected(&then.key, roots);
+        is_suspect && then.created == now.created && kubernetes::is_encrypted(&then.value)
+    }
+
+    async fn traces(&self, receipts: &Receipts, roots: &Roots) -> Result<Traces> {
+        let mut traces = Traces::default();
+        let note = async |pairs: Vec<Pair>| {
+            for Pair { then, now } in pairs {
+                let Some(now) = now else { continue };
+                match receipts.deed(&now) {
+                    Some(Deed::Created) if is_protected(&now.key, roots) => traces.kept.add(&now.key),
+                    Some(Deed::Created) => traces.created.add(&now.key),
+                    Some(Deed::Replaced(_)) if self.may_have_spared(&then, &now, roots) => {
+                        traces.spared.add(&now.key)
+                    }
+                    Some(Deed::Replaced(seen)) => {
+                        traces.overwritten.entry(seen).or_default().insert(now.key, now.revision);
+                    }
+                    None if receipts.has_created(&now) => traces.adopted.add(&now.key),
+                    None => {}
+                }
+            }
+            Ok(())
+        };
+        self.each_pair("comparing the keys", |_| true, note).await?;
+        Ok(traces)
+    }
+
+    /// Returns how many keys were deleted.
+    async fn delete_created(&self, receipts: &Receipts, roots: &Roots) -> Result<u64> {
+        let mut deleted = 0;
+        let delete = async |pairs: Vec<Pair>| {
+            let present = pairs.into_iter().filter_map(|pair| pair.now);
+            let created = present.filter(|now| receipts.deed(now) == Some(Deed::Created));
+            let swaps = created.map(|now| Swap { key: now.key, seen: now.revision, value: None });
+            deleted += self.swap(swaps.collect(), None).await?;
+            Ok(())
+        };
+        self.each_pair("deleting the keys", |key| !is_protected(key, roots), delete).await?;
+        Ok(deleted)
+    }
+
+    /// Returns how many keys got their earlier values. A key is written only if it is still as it was seen.
+    async fn give_back(&self, Earlier { values, keys }: &Earlier<S::Keys>) -> Result<u64> {
+        let mut given = 0;
+        let write = async |batch: Vec<Stored>| {
+            let back = |then: Stored| {
+                Some(Swap { seen: *keys.get(&then.key)?, key: then.key, value: Some(then.value) })
+            };
+            given += self.swap(batch.into_iter().filter_map(back).collect(), None).await?;
+            Ok(())
+        };
+        self.site.each_batch(values, "giving the keys their earlier values", write).await?;
+        Ok(given)
+    }
+}
+
+fn describe(revision: i64, traces: &Traces, overwritten: &Names) -> String {
+    let mut lines = vec![format!("Of the keys that all runs for revision {revision} have put back:")];
+    for (names, what) in [
+        (&traces.created, "were absent, and are deleted"),
+        (overwritten, "were overwritten, and get their earlier values"),
+        (&traces.adopted, "were written since they came back, and stay"),
+        (&traces.spared, "were being deleted, and stay without their marks"),
+        (&traces.kept, "stay, since deleting one takes its contents too; only kubectl does that safely"),
+    ] {
+        lines.extend(names.under(&format!("  {} {what}:", names.total)));
+    }
+    lines.join("\n")
+}

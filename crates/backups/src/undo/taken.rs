@@ -1,0 +1,256 @@
+//! Which keys the revisions of a mistake have taken, and what the log shows that a command would miss. Pure.
+//!
+//! A key that was put between the start of the mistake and its own turn keeps that put. The exception is what goes with
+//! its namespace, definition or owner: controllers write such objects because of the deletion, to scale them down or to
+//! declare a Job failed, so they all get the values of the one revision before it.
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+
+use super::bursts::{self, Finder};
+use super::cascade::{Act, Event};
+use super::command::{Target, Through};
+use super::hashed;
+use super::kubernetes::Roots;
+use super::removals::Removal;
+use super::selection::Selection;
+use super::tally::Names;
+use crate::etcd::{Revision, Stored};
+
+/// Deletions within so many milliseconds of the selected ones are named, since they may be part of the mistake.
+const NEAR_MS: u64 = 60_000;
+/// An encrypted value that was written within so many milliseconds before the chosen revision may have a mark.
+const RECENT_MS: u64 = 60_000;
+/// The most keys that the revisions may take, and the most whose puts among them are noticed.
+const KEYS_MAX: usize = 3_000_000;
+/// The most keys that are named because they were written before they were taken.
+const REWRITTEN_MAX: usize = 20_000;
+/// The most bytes that are kept of the puts among the revisions.
+const PUTS_BYTES_MAX: usize = 16 << 20;
+
+/// The last put of a key before it was taken.
+#[derive(Debug)]
+struct Put {
+    revision: i64,
+    value: Vec<u8>,
+}
+
+impl Put {
+    /// About how much memory it takes in a map.
+    fn bytes(&self) -> usize {
+        self.value.len() + 100
+    }
+}
+
+/// Reads the log around a target's revisions.
+#[derive(Debug)]
+pub(super) struct Inspection<'a> {
+    target: &'a Target,
+    finder: Finder,
+    taken: Taken,
+    /// The last revision up to which the log is whole, from the target's revision on.
+    reached: i64,
+    /// The log goes on after a hole.
+    has_hole: bool,
+    /// The revisions of the last moments up to the target's, each with its time.
+    recent: VecDeque<(i64, u64)>,
+}
+
+/// What the log says about a target.
+#[derive(Debug, Default)]
+pub(super) struct Taken {
+    pub roots: Roots,
+    /// The keys that were deleted or marked. It is filled only for a target with `through`.
+    keys: HashSet<u64>,
+    /// The selected keys that were put without a lease after the target's revision.
+    written: HashSet<u64>,
+    /// Their last puts, where those are to come back and there is room for them.
+    puts: HashMap<u64, Put>,
+    puts_bytes: usize,
+    /// Those of `keys` that were put after the target's revision, and before they were taken.
+    pub rewritten: BTreeSet<Vec<u8>>,
+    /// The keys that these revisions have deleted as a matter of routine, or that are excepted.
+    pub routine: Names,
+    /// The objects that are not among `keys`, but had an encrypted put at about the same time, which may be a mark.
+    pub suspected: Names,
+    /// The other keys of the same deletion, and of those just before and after it.
+    pub missed: Names,
+    /// The parameters for all of the deletion, if the target has only a part.
+    pub whole: Option<Target>,
+    /// The first revision that is only moments older than the target's.
+    pub recent: Option<i64>,
+}
+
+impl Taken {
+    pub fn has(&self, key: &[u8]) -> bool {
+        self.keys.contains(&hashed(key))
+    }
+
+    /// Gives a key of the target's revision the later put that it is to keep. Returns whether there is one.
+    pub fn revise(&self, then: &mut Stored) -> bool {
+        let Some(put) = self.puts.get(&hashed(&then.key)) else { return false };
+        then.value.clone_from(&put.value);
+        then.revision = put.revision;
+        true
+    }
+
+    /// Whether the key comes back with a later value than that of the target's revision.
+    pub fn is_revised(&self, key: &[u8]) -> bool {
+        self.puts.contains_key(&hashed(key))
+    }
+
+    fn forget_put(&mut self, key: u64) {
+        self.puts_bytes -= self.puts.remove(&key).map_or(0, |put| put.bytes());
+    }
+
+    fn note_put(&mut self, key: u64, event: &Event<'_>, revision: i64) {
+        if self.keys.contains(&key) || event.change.lease != 0 || self.written.len() >= KEYS_MAX {
+            return;
+        }
+        self.written.insert(key);
+        self.forget_put(key);
+        let put = Put { revision, value: event.change.value.clone().unwrap_or_default() };
+        let may_be_mark = event.object.is_some_and(|it| it.may_hide_mark(&put.value));
+        if !may_be_mark && self.puts_bytes + put.bytes() <= PUTS_BYTES_MAX {
+            self.puts_bytes += put.bytes();
+            self.puts.insert(key, put);
+        }
+    }
+
+    /// Takes in a change of a selected key in one of the target's revisions.
+    fn note(&mut self, target: &Target, event: &Event<'_>, revision: i64) {
+        let (name, cause) = (&event.change.key, event.cause);
+        let key = hashed(name);
+        if event.act == Act::Put {
+            return self.note_put(key, event, revision);
+        }
+        let is_by_controller = cause.is_derived && !cause.parent.is_some_and(|parent| target.spans(parent));
+        let is_named = matches!(target.selection, Selection::Key(_));
+        if (is_by_controller && !is_named) || !target.has(name, event.object) {
+            if event.act == Act::Deleted {
+                self.routine.add(name);
+                self.forget_put(key);
+            }
+            return;
+        }
+        let is_new = self.keys.len() < KEYS_MAX && self.keys.insert(key);
+        let may_be_edit = event.act == Act::Suspected && revision > target.revision + 1;
+        if may_be_edit || (is_new && cause.parent.is_some()) {
+            self.forget_put(key);
+        }
+        let is_rewritten = may_be_edit || (is_new && self.written.contains(&key));
+        if is_rewritten && self.rewritten.len() < REWRITTEN_MAX {
+            self.rewritten.insert(name.clone());
+        }
+    }
+}
+
+impl<'a> Inspection<'a> {
+    pub fn new(target: &'a Target) -> Inspection<'a> {
+        let mut finder = Finder::new(Selection::All);
+        if let Some(root) = target.selection.root() {
+            finder.cascades.roots.add(root);
+        }
+        Inspection {
+            target,
+            finder,
+            taken: Taken::default(),
+            reached: target.revision,
+            has_hole: false,
+            recent: VecDeque::new(),
+        }
+    }
+
+    /// Takes in the next revision.
+    pub fn add(&mut self, revision: &Revision) {
+        let target = self.target;
+        if revision.number <= target.revision {
+            self.recent.push_back((revision.number, revision.at_ms));
+            let old = self.recent.iter().take_while(|(_, at_ms)| at_ms + RECENT_MS < revision.at_ms).count();
+            self.recent.drain(..old);
+        } else if revision.number == self.reached + 1 {
+            self.reached = revision.number;
+        } else {
+            self.has_hole = true;
+        }
+        let is_meant = target.through.is_some() && target.spans(revision.number);
+        self.finder.add(revision, |event| {
+            if is_meant && target.selection.has(&event.change.key) {
+                self.taken.note(target, event, revision.number);
+            }
+        });
+    }
+
+    /// Fails if the log lacks one of the target's revisions. `present` is the cluster's revision, if these are its
+    /// backups.
+    pub fn finish(mut self, present: Option<i64>) -> Result<Taken, String> {
+        let is_whole = match self.target.through {
+            None => true,
+            Some(Through::Revision(last)) => self.reached >= last,
+            Some(Through::Latest) => !self.has_hole && present.is_none_or(|present| self.reached >= present),
+        };
+        let remedy = "without through=, all absent keys of a prefix or namespace come back";
+        if !is_whole {
+            return Err(format!("the log lacks revision {}; {remedy}", self.reached + 1));
+        }
+        if self.taken.keys.len() >= KEYS_MAX {
+            return Err(format!("these revisions have deleted over {KEYS_MAX} keys; {remedy}"));
+        }
+        self.compare_with_bursts();
+        self.taken.roots = self.finder.cascades.roots;
+        self.taken.recent = self.recent.front().map(|(revision, _)| *revision);
+        Ok(self.taken)
+    }
+
+    fn covers(&self, removal: &Removal) -> bool {
+        let is_selected = match removal.count {
+            1 => self.target.has(&removal.key, self.finder.object(removal)),
+            _ => self.target.selection.has_all_below(&removal.key),
+        };
+        is_selected && self.target.spans(removal.first.revision)
+    }
+
+    /// The removals at about the time of these, except the routine of other families.
+    fn near(&self, covered: &[&Removal]) -> Vec<&Removal> {
+        let from_ms = covered.iter().map(|it| it.first.at_ms).min();
+        let to_ms = covered.iter().map(|it| it.last.at_ms).max();
+        let (Some(from_ms), Some(to_ms), Some(_)) = (from_ms, to_ms, self.target.through) else {
+            return Vec::new();
+        };
+        let is_near = |it: &&Removal| {
+            it.last.at_ms.saturating_add(NEAR_MS) >= from_ms
+                && it.first.at_ms <= to_ms.saturating_add(NEAR_MS)
+        };
+        let families: HashSet<&[u8]> = covered.iter().map(|it| it.family()).collect();
+        let removals = &self.finder.removals;
+        let is_routine = |it: &Removal| removals.is_churn(it) || removals.may_have_expired(it);
+        let is_notable = |it: &&Removal| !is_routine(it) || families.contains(it.family());
+        removals.all.values().filter(is_near).filter(is_notable).collect()
+    }
+
+    /// Finds what is still gone of the bursts that the target has a part of, and of the deletions beside them.
+    fn compare_with_bursts(&mut self) {
+        let is_left = |it: &&Removal| it.back < it.count && !self.covers(it);
+        let bursts = self.finder.bursts();
+        let covered = Vec::from_iter(self.finder.removals.all.values().filter(|it| self.covers(it)));
+        let (mut missed, mut whole) = (Vec::new(), None);
+        for burst in &bursts {
+            if burst.removals.iter().any(|it| self.covers(it)) && burst.removals.iter().any(is_left) {
+                missed.extend(burst.removals.iter().copied().filter(is_left));
+                whole = whole.or_else(|| Some(self.finder.target(burst)));
+            }
+        }
+        let mut suspected = Vec::new();
+        for removal in self.near(&covered).into_iter().filter(is_left) {
+            match removal.act {
+                Act::Suspected => suspected.push(removal),
+                _ => missed.push(removal),
+            }
+        }
+        missed.sort_by_key(|it| it.first);
+        missed.dedup_by_key(|it| it.first);
+        let (missed, suspected) = (bursts::names(missed), bursts::names(suspected));
+        self.taken.missed = missed;
+        self.taken.suspected = suspected;
+        self.taken.whole = whole.filter(|whole| whole != self.target);
+    }
+}
