@@ -172,12 +172,12 @@ impl Action {
         read.await.context("cannot read the action's parameters")
     }
 
-    /// Blanks around a text do not count, and an empty one means the default.
+    /// Blanks around a text do not count, unless it names keys. An empty text means the default.
     fn with(&self, given: Map<String, Value>) -> Result<Action> {
         let mut all = serde_json::to_value(self)?;
         for (name, value) in given {
-            let value =
-                value.as_str().map(|text| Value::from(crate::options::typed::bare(text))).unwrap_or(value);
+            let text = value.as_str().filter(|_| !["prefix", "key", "except"].contains(&name.as_str()));
+            let value = text.map(|text| Value::from(crate::options::typed::bare(text))).unwrap_or(value);
             if !value.is_null() && value != "" && name != "action" {
                 all[&name] = value;
                 Action::deserialize(&all).context(name)?;
@@ -237,6 +237,14 @@ mod tests {
             assert_eq!(snapshot(given).unwrap()["target"], "/home/ubuntu/etcd-snapshots");
         }
         assert_eq!(snapshot(json!({"target": " /srv "})).unwrap()["target"], "/srv");
+    }
+
+    #[test]
+    fn keys_are_taken_as_given() {
+        let given = json!({"prefix": "job ", "key": "'a'"});
+        let action = "restore-keys".parse::<Action>().unwrap().with(given.as_object().unwrap().clone());
+        let read = serde_json::to_value(action.unwrap()).unwrap();
+        assert_eq!([&read["prefix"], &read["key"]], ["job ", "'a'"]);
     }
 
     #[test]
