@@ -16,13 +16,17 @@ const USUAL_SEEDS: u64 = 300;
 /// So many tests share the seeds.
 const PARTS: u64 = 2;
 
-fn number(variable: &str) -> Option<u64> {
+pub fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap())
 }
 
+/// The first of the seeds that `PROPTEST_RNG_SEED` chooses.
+pub fn first_seed() -> u64 {
+    number("PROPTEST_RNG_SEED").unwrap_or(0) % 1_000_000 * 1_000_000
+}
+
 fn run_part(part: u64) {
-    let (first, count) =
-        (number("PROPTEST_RNG_SEED").unwrap_or(0) % 1_000_000 * 1_000_000, number("BACKUP_SEEDS"));
+    let (first, count) = (first_seed(), number("BACKUP_SEEDS"));
     let told = number("BACKUP_SEED");
     let seeds = told.map_or(first..first + count.unwrap_or(USUAL_SEEDS), |seed| seed..seed + 1);
     let lies = seeds.filter(|seed| seed % PARTS == part).filter_map(|seed| {

@@ -22,6 +22,8 @@ pub mod put_back;
 mod receipts;
 mod removals;
 pub mod selection;
+#[cfg(test)]
+mod simulation;
 pub mod site;
 mod take_back;
 mod taken;

@@ -1,0 +1,57 @@
+//! Plants one mistake in a generated history of a busy cluster, lets an operator paste the commands that the actions
+//! print, and has the [`oracle`] compare the keys and the printed counts with the truth. There is no I/O.
+//!
+//! `UNDO_SEEDS` says how many seeds are run, and `PROPTEST_RNG_SEED` which. `UNDO_SEED` repeats a single one and prints
+//! what the operator sees.
+
+mod actions;
+mod cluster;
+mod etcd;
+mod operator;
+mod oracle;
+mod printed;
+mod scenes;
+mod values;
+
+use std::collections::BTreeMap;
+
+use crate::simulation::{first_seed, number};
+use oracle::Outcome;
+
+const USUAL_SEEDS: u64 = 150;
+
+/// How some mistakes have ended.
+#[derive(Debug, Default)]
+struct Score {
+    exact: u64,
+    warned: u64,
+    wrong: u64,
+}
+
+#[test]
+fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
+    let (first, shown) = (first_seed(), number("UNDO_SEED"));
+    let count = number("UNDO_SEEDS").unwrap_or(USUAL_SEEDS);
+    let (mut finished, mut under_way) = (Score::default(), Score::default());
+    let mut lies = BTreeMap::<_, Vec<String>>::new();
+    for seed in shown.map_or(first..first + count, |seed| seed..seed + 1) {
+        let mut scene = scenes::stage(seed);
+        let score = if scene.cluster.is_mistake_under_way() { &mut under_way } else { &mut finished };
+        match operator::undo(&mut scene, shown.is_some()) {
+            Ok(Outcome::Exact) => score.exact += 1,
+            Ok(Outcome::Warned) => score.warned += 1,
+            Err(lie) => {
+                score.wrong += 1;
+                lies.entry(lie.kind)
+                    .or_default()
+                    .push(format!("UNDO_SEED={seed} ({}): {}", scene.name, lie.what));
+            }
+        }
+    }
+    println!("finished: {finished:?}\nunder way: {under_way:?}");
+    for (kind, all) in &lies {
+        println!("{kind:?}, {} times:\n  {}", all.len(), all[..all.len().min(8)].join("\n  "));
+    }
+    assert!(lies.is_empty());
+    assert!(shown.is_some() || finished.exact >= 9 * finished.warned, "under 9 in 10 have come back exactly");
+}

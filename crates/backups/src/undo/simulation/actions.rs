@@ -1,0 +1,142 @@
+//! Runs a pasted command on the imitated etcd, as the actions do on the real one.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use futures_util::FutureExt as _;
+
+use super::etcd::{self, Etcd, text};
+use crate::etcd::{Change, Receipt, Revision, Stored, Swap};
+use crate::undo::Results;
+use crate::undo::changes::Changes;
+use crate::undo::command::{Commands, Target, Through};
+use crate::undo::period::Found;
+use crate::undo::put_back::{self, Request};
+use crate::undo::selection::Selection;
+use crate::undo::site::{Site, Sizes};
+
+/// So few that most mistakes need several batches.
+const BATCH_KEYS: usize = 7;
+
+/// The parameters as Juju reads them from a shell's words.
+fn parameters(words: &[String]) -> BTreeMap<&str, String> {
+    let mut all = BTreeMap::new();
+    for (name, value) in words.iter().filter_map(|word| word.split_once('=')) {
+        let value =
+            if value.starts_with('"') { serde_json::from_str(value).unwrap() } else { value.to_owned() };
+        all.insert(name, value);
+    }
+    all
+}
+
+/// The results. If the action fails, `message` says why.
+pub fn run(etcd: &mut Etcd, command: &str) -> Results {
+    let words = shlex::split(command).unwrap();
+    let all = parameters(&words);
+    let given = |name: &str| all.get(name).map_or("", String::as_str);
+    let selection = Selection::parse(given("prefix"), given("namespace"), given("key")).unwrap();
+    let commands = Commands { unit: words[2].clone(), store: String::new() };
+    if words[3] == "list-changes" {
+        let mut changes = Changes::new(selection);
+        etcd.log().iter().for_each(|revision| changes.add(revision));
+        return changes.results(0, &Found::default(), &commands);
+    }
+    let through = match given("through") {
+        "" => None,
+        "latest" => Some(Through::Latest),
+        number => Some(Through::Revision(number.parse().unwrap())),
+    };
+    let (revision, except) = (given("revision").parse().unwrap(), Target::prefixes(given("except")));
+    let request = Request {
+        target: Target { selection, revision, through, except },
+        overwrite: given("overwrite") == "true",
+        confirm: given("confirm") == "true",
+        undo: given("undo") == "true",
+        commands,
+        begun: etcd.revision(),
+        is_own_log: true,
+    };
+    let unit = Unit { etcd: RefCell::new(etcd), selection: &request.target.selection };
+    let mut results = Results::new();
+    let outcome =
+        put_back::run(&unit, &unit.rebuild(revision), &request, &mut results).now_or_never().unwrap();
+    results.extend(outcome.err().map(|error| ("message".to_owned(), format!("{error:#}"))));
+    results
+}
+
+struct Unit<'a> {
+    etcd: RefCell<&'a mut Etcd>,
+    selection: &'a Selection,
+}
+
+impl Unit<'_> {
+    fn rebuild(&self, revision: i64) -> Vec<Stored> {
+        self.etcd.borrow().rebuild(revision).into_values().filter(|it| self.selection.has(&it.key)).collect()
+    }
+}
+
+impl Site for Unit<'_> {
+    type Keys = Vec<Stored>;
+
+    async fn rebuild_own(&self, revision: i64) -> Result<Vec<Stored>> {
+        Ok(self.rebuild(revision))
+    }
+
+    async fn each_batch(
+        &self,
+        keys: &Vec<Stored>,
+        _: &'static str,
+        mut take: impl AsyncFnMut(Vec<Stored>) -> Result<()>,
+    ) -> Result<()> {
+        for batch in keys.chunks(BATCH_KEYS) {
+            take(batch.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_log(&self, _: i64, _: i64, take: impl FnMut(&Revision)) -> Result<()> {
+        self.etcd.borrow().log().iter().for_each(take);
+        Ok(())
+    }
+
+    async fn look_up(&self, keys: &[&[u8]]) -> Result<Vec<Option<Stored>>> {
+        let etcd = self.etcd.borrow();
+        Ok(keys.iter().map(|key| etcd.keys.get(text(key)).cloned()).collect())
+    }
+
+    async fn swap(&self, mut swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
+        if swaps.is_empty() {
+            return Ok(0);
+        }
+        let mut etcd = self.etcd.borrow_mut();
+        swaps.retain(|swap| etcd.keys.get(text(&swap.key)).map_or(0, |it| it.revision) == swap.seen);
+        let made = swaps.len() as u64;
+        let change = |Swap { key, value, .. }| Change { key, value, ..Change::default() };
+        let receipt = receipt.map(|it| etcd::put(&it.key, Vec::new(), it.lease));
+        etcd.commit(swaps.into_iter().map(change).chain(receipt).collect());
+        Ok(made)
+    }
+
+    async fn grant(&self, _: i64) -> Result<i64> {
+        Ok(self.etcd.borrow().revision())
+    }
+
+    async fn receipts(&self, prefix: &str) -> Result<Vec<(String, i64)>> {
+        let etcd = self.etcd.borrow();
+        let found = etcd.keys.iter().filter(|(key, _)| key.starts_with(prefix));
+        Ok(found.map(|(key, stored)| (key.clone(), stored.revision)).collect())
+    }
+
+    async fn drop_receipts(&self, prefix: &str) -> Result<()> {
+        let receipts = self.receipts(prefix).await?;
+        self.etcd.borrow_mut().commit(receipts.iter().map(|(key, _)| etcd::delete(key)).collect());
+        Ok(())
+    }
+
+    async fn sizes(&self) -> Result<Sizes> {
+        Ok(Sizes { in_use: 0, file: 0, quota: 1 << 30 })
+    }
+
+    async fn tell(&self, _: &str) {}
+}

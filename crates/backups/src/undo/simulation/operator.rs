@@ -1,0 +1,164 @@
+//! An operator who follows the manual. They know what they miss and when they erred, and otherwise only paste.
+
+use super::etcd;
+use super::oracle::{self, Kind, Lie, Outcome, Run, Truth, require};
+use super::printed::{Section, sections};
+use super::scenes::Scene;
+use super::values::PRIVATE;
+use super::{actions, cluster::Cluster};
+use crate::undo::Results;
+
+const LIST: &str = "juju run etcd/0 list-changes";
+
+struct Operator<'a> {
+    cluster: &'a mut Cluster,
+    is_shown: bool,
+}
+
+/// The command that the operator takes from `list-changes`.
+struct Choice {
+    command: String,
+    /// It was not the one in `next`.
+    was_searched: bool,
+    /// The burst that it is for, and how many keys the mistake had deleted when that was listed.
+    listed: Option<(Section, usize)>,
+}
+
+fn output(results: &Results) -> Vec<Section> {
+    sections(results.get("output").map_or("", String::as_str))
+}
+
+fn next(results: &Results) -> Option<&str> {
+    results.get("next").map(|it| it.trim_end()).filter(|it| it.starts_with("juju run"))
+}
+
+pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
+    let mut operator = Operator { cluster: &mut scene.cluster, is_shown };
+    let choice = match &scene.key {
+        Some(key) => operator.find_write(key)?,
+        None => operator.find_burst()?,
+    };
+    let pause_ms = operator.cluster.random.u64(3000..20_000);
+    operator.cluster.wait(pause_ms);
+    // The preview says that this replaces what was created anew, and some operators want that.
+    let overwrites = choice.command.contains("overwrite=true") || operator.cluster.random.u8(..4) == 0;
+    let more = if overwrites { " overwrite=true" } else { "" };
+    let truth = Truth::of(operator.cluster, overwrites);
+
+    let mut preview = operator.paste(&format!("{}{more}", choice.command))?;
+    let misses = |it: &Section| it.is_warning() && truth.lost().any(|key| it.names(key));
+    let whole = preview.get("whole-deletion").cloned().filter(|_| output(&preview).iter().any(misses));
+    if let Some(whole) = &whole {
+        preview = operator.paste(&format!("{}{more}", whole.trim_end()))?;
+    }
+    let before = operator.cluster.etcd.keys.clone();
+    let done = match next(&preview) {
+        Some(command) => operator.paste(command)?,
+        None => Results::new(),
+    };
+    let run =
+        Run { told: output(&preview), results: &done, before, after: operator.cluster.etcd.keys.clone() };
+    let outcome = truth.judge(operator.cluster, &run)?;
+    if outcome == Outcome::Exact {
+        if let Some((section, deleted)) = choice.listed.as_ref().filter(|_| whole.is_none()) {
+            oracle::judge_entry(operator.cluster, section, *deleted)?;
+        }
+        operator.look_again(&run)?;
+    }
+    if let Some(command) = done.get("undo") {
+        operator.take_back(command, &run)?;
+    }
+    Ok(if choice.was_searched { Outcome::Warned } else { outcome })
+}
+
+impl Operator<'_> {
+    fn paste(&mut self, command: &str) -> Result<Results, Lie> {
+        let revision = self.cluster.etcd.revision();
+        let results = actions::run(&mut self.cluster.etcd, command);
+        let said: String =
+            results.iter().map(|(key, text)| format!("{key}: {}\n", text.trim_end())).collect();
+        if self.is_shown {
+            println!("$ {}\n{said}", command.trim_end());
+        }
+        require!(!said.contains(PRIVATE), Kind::ShowsValue, "{command}");
+        let has_written = self.cluster.etcd.revision() > revision;
+        require!(!has_written || command.contains("confirm=true"), Kind::Loss, "a preview has written");
+        if said.to_lowercase().contains("stop every kube-controller-manager") {
+            self.cluster.has_controllers = false;
+        }
+        Ok(results)
+    }
+
+    /// Takes the command from the line of the key's history that has the mistake.
+    fn find_write(&mut self, key: &str) -> Result<Choice, Lie> {
+        let found = self.paste(&format!("{LIST} 'key=\"{key}\"'"))?;
+        let revision = self.cluster.touched[key].revision;
+        let line =
+            output(&found).into_iter().find(|it| it.heading.contains(&format!("revision {revision} ")));
+        let command = line.and_then(|it| it.command).or(next(&found).map(str::to_owned));
+        let Some(command) = command else { return Err(Lie::new(Kind::NotOffered, key)) };
+        let is_last = self.cluster.etcd.keys.get(key).is_some_and(|it| it.revision == revision);
+        require!(
+            !is_last || next(&found) == Some(&command[..]),
+            Kind::Misled,
+            "next is not for the last write"
+        );
+        Ok(Choice { command, was_searched: false, listed: None })
+    }
+
+    /// Takes the command of the first burst that names something that the mistake took.
+    fn find_burst(&mut self) -> Result<Choice, Lie> {
+        let found = self.paste(LIST)?;
+        let (cluster, mut entries) = (&*self.cluster, output(&found));
+        entries.retain(|it| it.command.is_some());
+        oracle::judge_urgency(cluster)?;
+        let taken = || cluster.touched.iter().filter(|(_, it)| it.is_taken).map(|(key, _)| key);
+        let is_meant = |it: &Section| {
+            let mut revisions = cluster.touched.values().map(|touched| touched.revision);
+            taken().any(|key| it.names(key)) && revisions.any(|revision| oracle::spans(it, revision))
+        };
+        let Some(place) = entries.iter().position(is_meant) else {
+            let command = next(&found).ok_or(Lie::new(Kind::NotOffered, "no burst"))?.to_owned();
+            return Ok(Choice { command, was_searched: false, listed: None });
+        };
+        let entry = entries.remove(place);
+        let command = entry.command.clone().unwrap();
+        let has_losses = Truth::of(cluster, false).lost().next().is_some();
+        let was_searched = has_losses && next(&found) != Some(&command[..]);
+        if was_searched && next(&found).is_some() {
+            let is_deliberate = cluster.deliberate.iter().any(|key| entries[0].names(key));
+            require!(is_deliberate, Kind::Misled, "routine comes first: {}", entries[0].heading);
+        }
+        let deleted =
+            taken().filter(|key| !cluster.things.contains_key(*key) && !cluster.destroyed.contains(*key));
+        Ok(Choice { command, was_searched, listed: Some((entry, deleted.count())) })
+    }
+
+    fn look_again(&mut self, run: &Run<'_>) -> Result<(), Lie> {
+        let found = self.paste(LIST)?;
+        let Some(command) = next(&found).filter(|_| !run.changed().is_empty()) else { return Ok(()) };
+        let preview = self.paste(command)?;
+        let has_work = next(&preview).is_some();
+        let entry = output(&found).into_iter().find(|it| it.command.as_deref() == Some(command));
+        let is_same = entry.is_none_or(|entry| run.changed().iter().any(|key| entry.keys.contains(key)));
+        require!(has_work || !is_same, Kind::OfferedAgain, "{command}");
+        Ok(())
+    }
+
+    /// A client may write one of the keys that are back, and then the operator takes the run back.
+    fn take_back(&mut self, command: &str, run: &Run<'_>) -> Result<(), Lie> {
+        let written = self.cluster.random.choice(run.changed()).filter(|_| self.cluster.random.bool());
+        if let Some(key) = &written {
+            self.cluster.etcd.commit(vec![etcd::put(key, run.after[key].value.clone(), 0)]);
+        }
+        let before = self.cluster.etcd.keys.clone();
+        let preview = self.paste(command)?;
+        let done = match next(&preview) {
+            Some(command) => self.paste(command)?,
+            None => Results::new(),
+        };
+        let back =
+            Run { told: output(&preview), results: &done, before, after: self.cluster.etcd.keys.clone() };
+        oracle::judge_undo(self.cluster, run, &back, written.as_deref())
+    }
+}

@@ -1,0 +1,288 @@
+//! The promise: whoever pastes the printed commands gets back all that the mistake took, and loses nothing else, or is
+//! told beforehand exactly what differs. The oracle sees the keys and the printed text, and none of the charm's logic.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cluster::Cluster;
+use super::etcd::Keys;
+use super::printed::Section;
+use super::values::{CLAIMS, NAMESPACES, PLAIN};
+use crate::options::OWN_KEYS;
+use crate::undo::Results;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// All that can come back is back, and nothing else has changed.
+    Exact,
+    /// The preview has named every key that differs, or the operator had to search the list.
+    Warned,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    NotOffered,
+    Misled,
+    /// Nothing has said in time to stop the controller managers.
+    Controllers,
+    Missing,
+    Extra,
+    /// A write that was no part of the mistake is gone.
+    Loss,
+    Volume,
+    Count,
+    OfferedAgain,
+    Undo,
+    ShowsValue,
+}
+
+#[derive(Debug)]
+pub struct Lie {
+    pub kind: Kind,
+    pub what: String,
+}
+
+impl Lie {
+    pub fn new(kind: Kind, what: &str) -> Lie {
+        Lie { kind, what: what.to_owned() }
+    }
+}
+
+macro_rules! require {
+    ($holds:expr, $kind:expr, $($what:tt)*) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(Lie::new($kind, &format!($($what)*)));
+        }
+    };
+}
+pub(super) use require;
+
+/// A preview, and what the command that it has offered did.
+pub struct Run<'a> {
+    pub told: Vec<Section>,
+    pub results: &'a Results,
+    pub before: Keys,
+    pub after: Keys,
+}
+
+fn value<'a>(keys: &'a Keys, key: &str) -> Option<&'a Vec<u8>> {
+    keys.get(key).map(|it| &it.value)
+}
+
+impl Run<'_> {
+    /// The keys that it has written or deleted, apart from the charm's own.
+    pub fn changed(&self) -> Vec<String> {
+        let all = BTreeSet::from_iter(self.before.keys().chain(self.after.keys()));
+        let differs =
+            |key: &&String| self.before.get(*key) != self.after.get(*key) && !key.starts_with(OWN_KEYS);
+        all.into_iter().filter(differs).cloned().collect()
+    }
+
+    fn names(&self, key: &str) -> bool {
+        self.told.iter().any(|it| it.names(key))
+    }
+
+    fn warns_of(&self, key: &str) -> bool {
+        self.told.iter().any(|it| it.is_warning() && it.names(key))
+    }
+
+    fn leaves(&self, key: &str) -> bool {
+        self.told.iter().any(|it| it.leaves() && it.names(key))
+    }
+
+    /// `words` are in the heading for the keys that appear or disappear, and `deed` is the verb of the result.
+    fn judge_counts(&self, words: &str, deed: &str) -> Result<(), Lie> {
+        let changed = self.changed();
+        let (mut all, mut whole, mut replaced) = (0, 0, 0);
+        for section in &self.told {
+            let Some(count) = section.count() else { continue };
+            all += count;
+            if section.heading.contains("the same value") {
+                continue;
+            }
+            require!(count == section.total, Kind::Count, "{} names {}", section.heading, section.total);
+            let is_true = section.keys.iter().all(|key| changed.contains(key) != section.leaves());
+            require!(is_true, Kind::Count, "other keys: {}", section.heading);
+            if section.heading.contains(words) {
+                whole += count;
+            } else if !section.leaves() {
+                replaced += count;
+            }
+        }
+        let stays = |key: &&String| self.before.contains_key(*key) && self.after.contains_key(*key);
+        let truly_replaced = changed.iter().filter(stays).count();
+        let truth = [changed.len() - truly_replaced, truly_replaced];
+        require!([whole, replaced] == truth, Kind::Count, "{whole} and {replaced}, but {truth:?}");
+        let total = self.told.first().and_then(|it| it.number_before(" keys"));
+        require!(total.is_none_or(|total| total == all), Kind::Count, "{total:?} in all, but {all}");
+        let result = format!("{} keys were {deed}", changed.len());
+        require!(
+            changed.is_empty() || self.results.get("changed") == Some(&result),
+            Kind::Count,
+            "not {result}"
+        );
+        Ok(())
+    }
+}
+
+/// The best that can be done at some moment.
+pub struct Truth {
+    /// The values that keys should get.
+    owed: BTreeMap<String, Vec<u8>>,
+    /// The keys that were created anew and should stay so. The operator has to be told of each.
+    anew: Vec<String>,
+}
+
+impl Truth {
+    pub fn of(cluster: &Cluster, overwrites: bool) -> Truth {
+        let mut truth = Truth { owed: BTreeMap::new(), anew: Vec::new() };
+        for (key, touched) in &cluster.touched {
+            // The object of a volume without storage would only bind a claim to nothing.
+            if !touched.is_taken || cluster.destroyed.contains(key) {
+                continue;
+            }
+            let is_anew = cluster.things.get(key).is_some_and(|now| now.uid != touched.thing.uid);
+            if is_anew && (!overwrites || touched.thing.is_storage()) {
+                truth.anew.push(key.clone());
+            } else {
+                truth.owed.insert(key.clone(), touched.value.clone());
+            }
+        }
+        truth
+    }
+
+    pub fn lost(&self) -> impl Iterator<Item = &String> {
+        self.owed.keys()
+    }
+
+    pub fn judge(&self, cluster: &Cluster, run: &Run<'_>) -> Result<Outcome, Lie> {
+        let (changed, mut outcome) = (run.changed(), Outcome::Exact);
+        for (key, owed) in &self.owed {
+            if value(&run.after, key) == Some(owed) {
+                continue;
+            }
+            outcome = Outcome::Warned;
+            match changed.contains(key) {
+                true => require_warning(run, key, Kind::Loss)?,
+                false if run.leaves(key) => {}
+                false => require_warning(run, key, Kind::Missing)?,
+            }
+        }
+        for key in changed.iter().filter(|key| !self.owed.contains_key(*key)) {
+            if judge_bystander(cluster, run, key)? == Outcome::Warned {
+                outcome = Outcome::Warned;
+            }
+        }
+        // A preview that offers no command has to warn why, and then nothing is done.
+        if run.results.is_empty() && run.told.iter().any(Section::is_warning) {
+            return Ok(outcome);
+        }
+        for key in &self.anew {
+            require!(outcome == Outcome::Warned || run.leaves(key), Kind::Missing, "{key} is another object");
+        }
+        for key in &changed {
+            judge_object(cluster, run, key)?;
+        }
+        run.judge_counts("gone, and come back", "put back")?;
+        Ok(outcome)
+    }
+}
+
+fn require_warning(run: &Run<'_>, key: &str, kind: Kind) -> Result<(), Lie> {
+    require!(run.warns_of(key), kind, "{key}");
+    Ok(())
+}
+
+/// Judges the write of a key that was not owed.
+fn judge_bystander(cluster: &Cluster, run: &Run<'_>, key: &str) -> Result<Outcome, Lie> {
+    let touched = cluster.touched.get(key);
+    match cluster.things.get(key) {
+        None if cluster.destroyed.contains(key) => require_warning(run, key, Kind::Volume)?,
+        Some(now) if touched.is_some_and(|it| it.thing.uid != now.uid) => {
+            return Err(Lie::new(if now.is_storage() { Kind::Volume } else { Kind::Loss }, key));
+        }
+        // Its status had only followed the mistake.
+        Some(_) if touched.map(|it| &it.value) == value(&run.after, key) => return Ok(Outcome::Exact),
+        Some(now) if !now.is_marked => require_warning(run, key, Kind::Loss)?,
+        _ => {
+            require!(run.names(key), Kind::Extra, "{key}");
+        }
+    }
+    Ok(Outcome::Warned)
+}
+
+/// Judges what Kubernetes will make of a key that was written.
+fn judge_object(cluster: &Cluster, run: &Run<'_>, key: &str) -> Result<(), Lie> {
+    let Some(touched) = cluster.touched.get(key).filter(|it| it.thing.resource != PLAIN) else {
+        return Ok(());
+    };
+    let comes_back = cluster.things.get(key).is_none_or(|now| now.is_marked);
+    require!(!comes_back || !cluster.has_controllers, Kind::Controllers, "{key} came back beside them");
+    match &touched.thing.volume {
+        Some(volume) if cluster.destroyed.contains(volume) => require_warning(run, key, Kind::Volume),
+        _ => Ok(()),
+    }
+}
+
+/// While a volume can still be saved, the first command has to say what to stop.
+pub fn judge_urgency(cluster: &Cluster) -> Result<(), Lie> {
+    for (key, touched) in &cluster.touched {
+        let is_going = cluster.things.get(key).is_some_and(|now| now.is_marked);
+        let is_urgent = is_going && [NAMESPACES, CLAIMS].contains(&touched.thing.resource);
+        require!(!is_urgent || !cluster.has_controllers, Kind::Controllers, "{key} is being deleted");
+    }
+    Ok(())
+}
+
+fn revisions(entry: &Section) -> Option<std::ops::RangeInclusive<i64>> {
+    let (first, rest) = entry.heading.split_once("revisions ")?.1.split_once(" to ")?;
+    Some(first.parse().ok()?..=rest.split(' ').next()?.parse().ok()?)
+}
+
+/// Whether an entry of the list may have this revision.
+pub fn spans(entry: &Section, revision: i64) -> bool {
+    revisions(entry).is_none_or(|all| all.contains(&revision))
+}
+
+/// Judges the counts of the burst whose command was exact. The mistake had deleted so many keys when it was listed.
+pub fn judge_entry(cluster: &Cluster, entry: &Section, by_mistake: usize) -> Result<(), Lie> {
+    let Some(revisions) = revisions(entry) else { return Ok(()) };
+    let within = cluster.etcd.log().iter().filter(|it| revisions.contains(&it.number));
+    let by_anybody = within.flat_map(|it| &it.changes).filter(|it| it.value.is_none()).count();
+    let deleted = entry.number_before(" deleted").unwrap();
+    let marked = entry.number_before(" marked").unwrap_or(0);
+    require!((by_mistake..=by_anybody).contains(&deleted), Kind::Count, "{by_mistake} in {}", entry.heading);
+    require!(deleted + marked == entry.total, Kind::Count, "{} names {}", entry.heading, entry.total);
+    Ok(())
+}
+
+/// `back` should take `run` back, except for the key that a client has `written` since. It must not make Kubernetes
+/// delete anything, so containers, storage and objects that had a mark may stay, if the preview names them.
+pub fn judge_undo(
+    cluster: &Cluster,
+    run: &Run<'_>,
+    back: &Run<'_>,
+    written: Option<&str>,
+) -> Result<(), Lie> {
+    let (put, taken_back) = (run.changed(), back.changed());
+    for key in &taken_back {
+        let is_true = put.contains(key) && value(&back.after, key) == value(&run.before, key);
+        require!(is_true && written != Some(&key[..]), Kind::Undo, "{key} has changed");
+    }
+    for key in put.iter().filter(|key| written != Some(&key[..])) {
+        let now = cluster.things.get(key);
+        let holds_more = match cluster.touched.get(key) {
+            Some(touched) => touched.thing.is_storage() || touched.thing.is_container(),
+            None => key.contains("/persistentvolume") || key.contains("/namespaces/"),
+        };
+        let must_stay = now.map_or(holds_more, |now| now.is_marked);
+        let may_have_had_mark = value(&run.before, key).is_some_and(|it| it.starts_with(b"k8s:enc:"))
+            && cluster.touched.get(key).zip(now).is_none_or(|(touched, now)| touched.thing.uid == now.uid);
+        if taken_back.contains(key) {
+            require!(!must_stay, Kind::Undo, "Kubernetes goes on to delete {key} or its contents");
+        } else {
+            require!((must_stay || may_have_had_mark) && back.leaves(key), Kind::Undo, "{key} has stayed");
+        }
+    }
+    back.judge_counts("are deleted", "taken back")
+}
