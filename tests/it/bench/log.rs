@@ -12,6 +12,10 @@ const REVISIONS: u32 = 1_000_000;
 const AT_A_TIME: u32 = 100_000;
 const TIMED: u32 = 10_000;
 
+/// Kubernetes writes a segment every four seconds.
+const WEEK_SEGMENTS: u32 = 151_200;
+const WEEK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/bench/week.py");
+
 const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-wals 1; \
                          ./load fast https://127.0.0.1:3379 1 1 >/dev/null; begun=$(date +%s%N); \
                          ./load fast https://127.0.0.1:3379";
@@ -19,6 +23,11 @@ const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-
 #[test]
 fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
     tell("a long log", &COLUMNS, &a_long_log());
+}
+
+#[test]
+fn a_week_of_changes_is_listed_beside_unpacking_it() {
+    tell("a week of changes", &COLUMNS, &a_week_of_changes());
 }
 
 #[test]
@@ -81,6 +90,7 @@ fn a_long_log() -> Vec<Vec<String>> {
     stored(&model, many.trim_start_matches("revision="));
     model.shell(UNIT, "systemctl stop etcd-backup");
     let reading = seconds(|| model.run_action(UNIT, &["list-changes", "since=1d", "prefix=none"]));
+    let finding = seconds(|| model.run_action(UNIT, &["list-changes", "since=1d"]));
     model.run_action(UNIT, &["restore-keys", "prefix=load/1", &revision]);
     model.run_action(UNIT, &["restore", "check=true", &id, &many]);
     let most = peaks(&model);
@@ -97,8 +107,34 @@ fn a_long_log() -> Vec<Vec<String>> {
         row("the same from a store 30 ms away, beside a near one", "s", &[(far, whole)], 2.0),
         under("memory of a rebuild with a million keys", most["action restore"], 256.0),
         row("`list-changes` over that log, beside the restore", "s", &[(reading, whole)], 1.0),
+        row("`list-changes` for all keys, beside one that selects none", "s", &[(finding, reading)], 2.0),
         under("memory of `list-changes`", most["action list-changes"], 128.0),
         under("memory of `restore-keys`", most["action restore-keys"], 128.0),
+    ]
+}
+
+fn a_week_of_changes() -> Vec<Vec<String>> {
+    let model = cluster(PRESENT, 1, &["backup_schedule=yearly"]);
+    model.settle(1);
+    model.shell(UNIT, "mkdir /srv/backups");
+    model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    model.run(&["scp", WEEK, &format!("{UNIT}:/root/week.py")]);
+    let list = |source: &str, segments: u32| {
+        model.shell(UNIT, &format!("python3 /root/week.py /srv/backups/{source} {segments}"));
+        seconds(|| {
+            let found = model.run_action(UNIT, &["list-changes", "since=8d", &format!("source={source}")]);
+            assert!(found["next"].to_string().contains("namespace=shop"), "{found}");
+        })
+    };
+    let (day, week) = (list("day", WEEK_SEGMENTS / 7), list("week", WEEK_SEGMENTS));
+    let unpack =
+        "cp -r /srv/backups/week/*/log /root/log && zstd -qdcr /root/log >/dev/null && rm -r /root/log";
+    let by_hand = seconds(|| model.shell(UNIT, unpack));
+    vec![
+        row("`list-changes` over a week, beside fetching and unpacking it", "s", &[(week, by_hand)], 2.0),
+        row("the same, beside seven times a day", "s", &[(week, 7.0 * day)], 1.5),
+        under("its memory", peaks(&model)["action list-changes"], 128.0),
     ]
 }
 
