@@ -29,7 +29,7 @@ pub use consumer::DATA;
 pub use cos::Cos;
 pub use driver::Model;
 #[cfg(target_arch = "x86_64")]
-pub use kubernetes::Kubernetes;
+pub use kubernetes::{Controllers, Kubernetes};
 pub use wait::Status::{Active, Blocked};
 pub use wait::{assert_at_most, wait_until, wait_within};
 pub use writer::{RESTART_MS, Writer};

@@ -16,6 +16,7 @@ use super::driver::Model;
 use super::given;
 use super::ledger::Writes;
 use super::wait::wait_until;
+pub use controllers::Controllers;
 use judge::{Keys, Span, Write};
 
 const UNIT: &str = "consumer/0";

@@ -6,14 +6,19 @@ use std::process::Child;
 use serde_json::{Value, json};
 
 use super::{DATA, Kubernetes, UNIT};
-use crate::sim::given;
+use crate::sim::{given, wait_until};
 
 const PROGRAM: &str = "kube-controller-manager";
+/// Shell, in the directory of the API server's files.
+const CURL: &str =
+    r#"curl -sS --cacert apiserver.crt --noproxy '*' -H "Authorization: Bearer $(cut -d, -f1 tokens.csv)""#;
+const SERVER: &str = "https://127.0.0.1:6443";
 
-/// A running controller manager.
+/// A controller manager.
 pub struct Controllers<'a> {
     kubernetes: &'a Kubernetes<'a>,
-    child: Child,
+    /// `None` while it is stopped.
+    child: Option<Child>,
 }
 
 impl Kubernetes<'_> {
@@ -21,41 +26,80 @@ impl Kubernetes<'_> {
         let (model, program) = (self.model, given("KUBE_APISERVER").with_file_name(PROGRAM));
         model.run(&["scp", &program.display().to_string(), &format!("{UNIT}:{DATA}/kubernetes/")]);
         let token = model.shell(UNIT, &format!("cut -d, -f1 {DATA}/kubernetes/tokens.csv"));
-        let server = json!({ "server": "https://127.0.0.1:6443", "certificate-authority": "apiserver.crt" });
+        let server = json!({ "server": SERVER, "certificate-authority": "apiserver.crt" });
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "it",
             "clusters": [{ "name": "it", "cluster": server }],
             "users": [{ "name": "it", "user": { "token": token.trim() } }],
             "contexts": [{ "name": "it", "context": { "cluster": "it", "user": "it" } }],
         });
-        let line = format!(
-            "cd {DATA}/kubernetes && echo '{config}' > config && echo $$ > controllers.pid && exec ./{PROGRAM} \
-             --kubeconfig=config --leader-elect=false --secure-port=0 --root-ca-file=apiserver.crt >> log 2>&1"
-        );
-        Controllers { kubernetes: self, child: model.start(&["ssh", UNIT, &line]) }
+        self.shell(&format!("echo '{config}' > config"));
+        // The program gives up unless the API server is healthy within ten seconds.
+        wait_until("a healthy API server", || self.shell(&format!("{CURL} {SERVER}/healthz")).trim() == "ok");
+        let mut controllers = Controllers { kubernetes: self, child: None };
+        controllers.start();
+        controllers
+    }
+
+    /// Runs a line on the API server's machine, in the directory of its files.
+    pub fn shell(&self, line: &str) -> String {
+        self.model.shell(UNIT, &format!("cd {DATA}/kubernetes && {line}"))
     }
 
     /// The API server's answer, which is a `Status` if it refuses.
     pub fn request(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = if body.is_null() { String::new() } else { format!("--json '{body}'") };
-        let line = format!(
-            "cd {DATA}/kubernetes && curl -sS -X {method} {body} --cacert apiserver.crt --noproxy '*' \
-             -H \"Authorization: Bearer $(cut -d, -f1 tokens.csv)\" https://127.0.0.1:6443{path}"
+        serde_json::from_str(&self.shell(&format!("{CURL} -X {method} {body} '{SERVER}{path}'"))).unwrap()
+    }
+
+    pub fn get(&self, path: &str) -> Value {
+        self.request("GET", path, &Value::Null)
+    }
+
+    /// From now on the namespace `busy` loses a ConfigMap and a ReplicaSet's pod every two seconds, and gets new ones.
+    /// Returns after a few rounds. The loop ends with its machine.
+    pub fn keep_deleting(&self) {
+        let labels = json!({ "app": "worker" });
+        let pod = json!({ "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "it", "image": "none" }] } });
+        let set = json!({ "metadata": { "name": "worker" }, "spec": { "selector": { "matchLabels": labels }, "template": pod } });
+        self.request("POST", "/api/v1/namespaces", &json!({ "metadata": { "name": "busy" } }));
+        self.request("POST", "/apis/apps/v1/namespaces/busy/replicasets", &set);
+        let busy = format!("{SERVER}/api/v1/namespaces/busy");
+        let script = format!(
+            r#"for round in $(seq 2000); do
+    {CURL} --json '{{"metadata": {{"name": "tick-'$round'"}}}}' {busy}/configmaps
+    sleep 2
+    {CURL} -X DELETE {busy}/configmaps/tick-$round {busy}/pods
+    echo $round > round
+done"#
         );
-        serde_json::from_str(&self.model.shell(UNIT, &line)).unwrap()
+        self.shell(&format!("echo 0 > round && cat > busy <<'END'\n{script}\nEND\nsetsid -f sh busy </dev/null >/dev/null 2>&1"));
+        wait_until("routine deletions", || {
+            self.shell("cat round").trim().parse().is_ok_and(|round: u32| round > 4)
+        });
     }
 }
 
 impl Controllers<'_> {
-    pub fn stop(mut self) {
-        self.kubernetes.model.shell(UNIT, &format!("kill -9 $(cat {DATA}/kubernetes/controllers.pid)"));
-        self.child.wait().unwrap();
+    pub fn start(&mut self) {
+        let line = format!(
+            "cd {DATA}/kubernetes && echo $$ > controllers.pid && exec ./{PROGRAM} \
+             --kubeconfig=config --leader-elect=false --secure-port=0 --root-ca-file=apiserver.crt >> log 2>&1"
+        );
+        self.child = Some(self.kubernetes.model.start(&["ssh", UNIT, &line]));
+    }
+
+    pub fn stop(&mut self) {
+        self.kubernetes.shell("kill -9 $(cat controllers.pid)");
+        self.child.take().unwrap().wait().unwrap();
     }
 }
 
 impl Drop for Controllers<'_> {
     /// The program itself ends with its machine.
     fn drop(&mut self) {
-        let _ = self.child.kill().and_then(|()| self.child.wait());
+        if let Some(child) = &mut self.child {
+            let _ = child.kill().and_then(|()| child.wait());
+        }
     }
 }
