@@ -98,6 +98,9 @@ struct Family {
     /// The fewest keys that one revision has deleted.
     fewest: u64,
     longest_life_ms: u64,
+    /// The lives of all of its new keys together, and when the last of them ended.
+    lives_ms: u64,
+    last_ms: u64,
     puts_with_lease: u64,
     puts_without_lease: u64,
 }
@@ -237,7 +240,10 @@ impl Removals {
         family.fewest = family.fewest.min(count);
         if let Some(put) = first_put {
             family.of_new_keys += 1;
-            family.longest_life_ms = family.longest_life_ms.max(at.at_ms.saturating_sub(put.at_ms));
+            let life_ms = at.at_ms.saturating_sub(put.at_ms);
+            family.longest_life_ms = family.longest_life_ms.max(life_ms);
+            family.lives_ms = family.lives_ms.saturating_add(life_ms);
+            family.last_ms = at.at_ms;
             if put.revision > family.turned {
                 (family.turns, family.turned) = (family.turns + 1, at.revision);
             }
@@ -251,7 +257,11 @@ impl Removals {
         // The keys that are deleted first were put before the log that is read.
         let is_early =
             top.first.at_ms <= self.begun_ms.unwrap_or(0).saturating_add(2 * family.longest_life_ms);
+        // An edit looks like a creation, but the keys that were only edited have lived for much of the log.
+        let watched_ms = family.last_ms.saturating_sub(self.begun_ms.unwrap_or(0));
+        let mean_life_ms = family.lives_ms / family.of_new_keys.max(1);
         family.turns >= TURNS
+            && mean_life_ms <= watched_ms / u64::from(TURNS)
             && 2 * family.of_new_keys >= family.removals
             && top.count < LEAP * family.fewest
             && (top.first_put.is_some() || is_early)
