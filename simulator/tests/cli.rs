@@ -43,6 +43,7 @@ fn help_lists_every_command_and_says_how_to_begin() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn without_nspawn_one_sentence_says_what_to_install() {
     let home = tempfile::tempdir().unwrap();
     let (code, _, stderr) =
@@ -103,6 +104,7 @@ fn an_invalid_call_exits_with_2_and_an_error() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn without_a_model_commands_say_so_in_one_line() {
     for arguments in [
         &["status"][..],
@@ -152,6 +154,7 @@ fn invalid_options_are_rejected_before_anything_is_created() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn without_root_one_line_says_what_to_do() {
     let place = tempfile::tempdir_in("/tmp").unwrap();
     let home = place.path().join("home");

@@ -174,6 +174,7 @@ fn answer(stream: &mut (impl Read + Write), response: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs curl"]
 async fn the_models_proxies_are_used() {
     let home = tempfile::tempdir().unwrap();
     let into = home.path().join("etcd.tar.gz");
@@ -193,6 +194,7 @@ async fn the_models_proxies_are_used() {
 }
 
 #[tokio::test]
+#[ignore = "needs curl"]
 async fn a_download_over_tls_is_not_redirected_to_plain_http() {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let home = tempfile::tempdir().unwrap();

@@ -92,9 +92,13 @@ mod tests {
         ] {
             assert_eq!(read(&at(name)).unwrap(), expected, "{name}");
         }
-        if own_uid() == 0 {
-            std::os::unix::fs::chown(at("own"), Some(1), None).unwrap();
-            assert_eq!(read(&at("own")).unwrap(), foreign("it belongs to another user"));
-        }
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn a_file_of_another_user_is_foreign() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::os::unix::fs::chown(file.path(), Some(1), None).unwrap();
+        assert_eq!(read(file.path()).unwrap(), Found::Foreign("it belongs to another user"));
     }
 }

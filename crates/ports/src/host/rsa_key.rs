@@ -15,6 +15,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs openssl"]
     async fn the_key_has_the_form_that_requests_need() {
         assert!(rsa_key().await.unwrap().starts_with("-----BEGIN PRIVATE KEY-----\n"));
     }

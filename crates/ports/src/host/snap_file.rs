@@ -59,6 +59,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs squashfs-tools"]
     async fn a_file_that_is_not_a_snap_is_recognized() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("etcd.snap");
@@ -78,6 +79,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs squashfs-tools"]
     async fn name_and_version_are_read() {
         let home = tempfile::tempdir().unwrap();
         let (content, path) = (home.path().join("content"), home.path().join("etcd.snap"));

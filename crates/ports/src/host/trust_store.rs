@@ -192,6 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs update-ca-certificates"]
     async fn trusted_certificates_are_added_once_changed_and_removed() {
         let host = Host::new();
         let (one, two) = (pem("AAAA"), pem("AAAA") + "\n# the next one\n" + &pem("BBBB") + "\n");
@@ -210,6 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs update-ca-certificates"]
     async fn an_interrupted_change_is_completed() {
         let host = Host::new();
         // Never the only one: without any certificate the program leaves the bundle unchanged.
@@ -227,6 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs update-ca-certificates"]
     async fn other_files_are_left_alone() {
         let host = Host::new();
         files::make_dir(&host.store.sources, 0o755).unwrap();

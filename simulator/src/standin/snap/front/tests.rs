@@ -106,6 +106,7 @@ fn pair(revision: &str, number: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "needs squashfs-tools"]
 fn a_snap_from_the_store_has_its_number_and_tracks_its_channel() {
     let machine = Machine::new();
     assert_eq!(machine.snap("install etcd --channel=3.4/stable"), Ok(0));
@@ -143,6 +144,7 @@ fn a_snap_from_the_store_has_its_number_and_tracks_its_channel() {
 }
 
 #[test]
+#[ignore = "needs squashfs-tools"]
 fn changing_a_links_target_keeps_its_time() {
     let machine = Machine::new();
     machine.snap("install etcd --channel=3.4").unwrap();
@@ -159,6 +161,7 @@ fn changing_a_links_target_keeps_its_time() {
 }
 
 #[test]
+#[ignore = "needs squashfs-tools"]
 fn a_file_that_an_operator_installs_gets_no_store_number() {
     let machine = Machine::new();
     machine.snap("install etcd --channel=3.4").unwrap();
@@ -172,6 +175,7 @@ fn a_file_that_an_operator_installs_gets_no_store_number() {
 }
 
 #[test]
+#[ignore = "needs squashfs-tools"]
 fn the_next_call_finishes_what_a_killed_one_left() {
     let pending = |machine: &Machine| {
         let mut record = machine.front.records.read().unwrap();
@@ -217,6 +221,7 @@ fn the_next_call_finishes_what_a_killed_one_left() {
 }
 
 #[test]
+#[ignore = "needs squashfs-tools"]
 fn failed_changes_and_missing_releases_change_nothing() {
     let machine = Machine::new();
     machine.snap("install etcd --channel=3.4").unwrap();
