@@ -102,7 +102,7 @@ doc: export RUSTDOCFLAGS := -D warnings -A rustdoc::private_intra_doc_links
 doc: needs-doc ## build the API documentation: target/doc/etcd_charm/index.html
 	@cargo doc --locked --quiet --no-deps --workspace --document-private-items
 
-test: needs-test quick sim ## run the unit tests, those against one real etcd, and the main job on whole models
+test: needs-test ## run the unit tests, those against one real etcd, and the main job on whole models
 	@scripts/test-short
 
 test-all: machines needs-test-all ## run all tests but the long ones: make test, then make test-rest
@@ -110,9 +110,10 @@ test-all: machines needs-test-all ## run all tests but the long ones: make test,
 	@$(MAKE) test-rest
 
 # The image and the largest crates each use only one processor, so they are made side by side. Nothing goes through the pipe;
-# the second attempt fails if the first one has.
+# the second attempt fails if the first one has. `make -n` would run a line that names $(MAKE) itself.
+BESIDE := $(MAKE)
 test-rest: machines needs-test-rest sim ## run what make test-all has beyond make test: linters, etcd 3.4 to 3.7, all models on the real package
-	@scripts/as-root $(JUJU_SIM) image >&2 | $(MAKE) charm lint doc PLATFORM=$(ARCHITECTURE)
+	@scripts/as-root $(JUJU_SIM) image >&2 | $(BESIDE) charm lint doc PLATFORM=$(ARCHITECTURE)
 	@scripts/as-root $(JUJU_SIM) image
 	@scripts/lint-python
 	@ETCD_TRACKS='3.4 3.6 3.7' scripts/test
