@@ -27,7 +27,7 @@ use crate::relations::refusal::Refusal;
 use crate::state::config_change::{ConfigChange, Outcome};
 use crate::step::{Step, StepKind};
 use crate::world::changes::{Refused, config_refused_elsewhere, usable_file};
-use crate::world::{Data, Service, World};
+use crate::world::{Service, World};
 
 /// Ends a change that is over, and reopens one whose inputs have changed.
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -85,14 +85,16 @@ pub(super) fn roll_back(w: &World, settings: &Settings, version: &Version) -> Op
     )
 }
 
-/// The file that this member keeps instead of the `wanted` settings, if it has to.
+/// The file that this member keeps instead of the `wanted` settings, if it has to. It also keeps it when it joins again
+/// with no data, as after a restore.
 pub(super) fn earlier_file(w: &World, wanted: &Settings) -> Option<EarlierFile> {
     let change = w.host.server.change.as_ref();
     let is_given_up = change.is_some_and(|change| change.outcome != Outcome::Open);
-    if w.host.disk.data != Data::Present || (!is_given_up && config_refused_elsewhere(w).is_none()) {
+    if !is_given_up && config_refused_elsewhere(w).is_none() {
         return None;
     }
-    let text = change.map(|change| change.earlier.as_str()).or_else(|| usable_file(w))?;
+    let present = w.host.whole_config().and(w.host.config_text());
+    let text = change.map(|change| change.earlier.as_str()).or(present)?;
     let file = read_config(text).ok()?;
     let peer_port = port_of(wanted.initial_advertise_peer_urls.first()?);
     let has_peer_port = file.listen_peer_urls.iter().any(|url| port_of(url) == peer_port);

@@ -22,14 +22,15 @@ pub(super) fn check_file(w: &World, settings: &Settings, version: &Version) -> V
     if settings.earlier.is_none() {
         let is_refused = w.host.server.change.as_ref().is_some_and(|change| change.refusal().is_some())
             || others(w).any(|record| record.refused_config.is_some());
-        let has_served = w.host.disk.data == Data::Present && w.host.whole_config().is_some();
-        return demand(!is_refused || !has_served, "etcd has rejected this configuration");
+        let has_file = w.host.whole_config().is_some();
+        return demand(!is_refused || !has_file, "etcd has rejected this configuration");
     }
     let text = settings.render(version);
     let file = read_config(&text).map_err(|error| error.to_string())?;
     demand(file.name == Some(w.member_name()), "the earlier file names another member")?;
     demand(file.data_dir.as_ref() == Some(&settings.data_dir), "the earlier file points away from the data")?;
-    let begins = file.force_new_cluster || text.contains("initial-cluster-state: new");
+    let has_data = w.host.disk.data == Data::Present;
+    let begins = file.force_new_cluster || (has_data && text.contains("initial-cluster-state: new"));
     demand(!begins, "the earlier file may begin a new history")?;
     let port_trust = &w.host.tls.port_trust.record;
     let has_revoked = !port_trust.trust.is_empty() && !port_trust.revoked.is_empty();

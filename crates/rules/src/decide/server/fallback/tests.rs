@@ -5,7 +5,7 @@ use crate::decide::next;
 use crate::decide::rig::worlds::{done, settled, three};
 use crate::paths::port_trust::REVOKED;
 use crate::world::changes::begun_by;
-use crate::world::{ConfigFile, OwnServer, RestartDue};
+use crate::world::{ConfigFile, Data, OwnServer, RestartDue};
 
 const WORDS: &str = "it ended";
 
@@ -95,6 +95,23 @@ fn a_unit_that_hears_of_a_refusal_takes_its_file_back_without_a_restart() {
             .to_string()
             .starts_with("blocked debug: etcd did not start with this change on etcd/1")
     );
+}
+
+#[test]
+fn a_member_that_joins_again_without_its_data_keeps_the_file_that_works() {
+    let mut warned = settled(0, &three());
+    warned.options.as_mut().unwrap().debug = true;
+    refuse_elsewhere(&mut warned);
+    for mut w in [warned, rolled_back(|options| options.debug = true)] {
+        let members = w.members().unwrap().to_vec();
+        (w.host.disk.data, w.etcd.own_server) = (Data::Empty, OwnServer::Down);
+        let Next::Do(Step::WriteConfig { settings, version, .. }) = service::start_as_joiner(&w, &members)
+        else {
+            panic!("{:?}", service::start_as_joiner(&w, &members))
+        };
+        let file = settings.render(&version);
+        assert!(file.contains("log-level: info") && file.contains("etcd2=https://"), "{file}");
+    }
 }
 
 #[test]
