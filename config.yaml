@@ -165,7 +165,7 @@ options:
     default: ""
     description: |
       Further settings by etcd's own names, as YAML or as name=value, with or without dashes in front:
-      max-request-bytes=10MiB max-txn-ops=1024 log-level=warn. Each name is checked against the installed etcd, and
+      max-request-bytes=8MiB max-txn-ops=1024 log-level=warn. Each name is checked against the installed etcd, and
       against the next version before an upgrade. Settings that the charm chooses itself, or that endanger the data,
       are refused. Members restart one at a time.
   snap_proxy:

@@ -224,6 +224,11 @@ impl Kind {
     }
 }
 
+/// The largest `max-request-bytes` that is safe on this version, if the value is above it.
+pub fn request_limit_below(value: &Value, version: &Version) -> Option<u64> {
+    version.request_bytes_max().filter(|most| value.as_u64() > Some(*most))
+}
+
 /// The name without the prefix of settings that are on trial.
 fn stable(name: &str) -> &str {
     name.strip_prefix(EXPERIMENTAL).unwrap_or(name)

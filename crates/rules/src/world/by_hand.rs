@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::{World, quota};
-use crate::etcd::tuning::{METRICS_URLS, Tunable, Tuning};
+use crate::etcd::tuning::{METRICS_URLS, REQUEST_BYTES, Tunable, Tuning, request_limit_below};
 use crate::etcd::{self, Compaction, Version, host_of};
 use crate::options::{Options, etcd_settings};
 use crate::yaml::{self, Value};
@@ -81,7 +81,7 @@ impl ByHand {
         found
     }
 
-    /// Those that no option replaces. A quota that is refused replaces nothing.
+    /// Those that no option replaces. A value that is refused replaces nothing.
     pub fn holding(w: &World, options: &Options) -> ByHand {
         let mut held = ByHand::found(w);
         let option = options.quota_backend_bytes;
@@ -91,7 +91,14 @@ impl ByHand {
         if options.auto_compaction.is_some() {
             held.compaction = None;
         }
-        held.tuning.retain(|name, _| !options.etcd_settings.contains_key(name));
+        let version = w.installed_version();
+        for (name, value) in &options.etcd_settings {
+            let is_refused = *name == REQUEST_BYTES
+                && version.as_ref().is_some_and(|version| request_limit_below(value, version).is_some());
+            if !is_refused {
+                held.tuning.remove(name);
+            }
+        }
         held
     }
 
@@ -170,7 +177,8 @@ mod tests {
     use super::*;
     use crate::decide::rig::worlds::{converge_files, settled, three};
     use crate::decide::server::service::own_file;
-    use crate::world::ConfigFile;
+    use crate::host::Installed;
+    use crate::world::{ConfigFile, Reading};
 
     const EARLIER: &str = include_str!("../../../../tests/charms/earlier-etcd/etcd.conf.yml");
     const EDITS: &str = "quota-backend-bytes: 8589934592\nmax-request-bytes: 8388608\n\
@@ -224,6 +232,21 @@ mod tests {
         w.options = defaults;
         converge_files(&mut w);
         assert_eq!(w.host.valid_config().unwrap().quota_backend_bytes, 0);
+    }
+
+    #[test]
+    fn a_refused_size_of_requests_leaves_the_limit_as_it_is() {
+        let mut by_option = taken_over("");
+        by_option.options.as_mut().unwrap().etcd_settings.insert(REQUEST_BYTES, 8_388_608.into());
+        for (mut w, is_by_hand) in [(taken_over(EDITS), true), (by_option, false)] {
+            w.host.software.snap =
+                Reading::Known(Some(Installed { revision: "1".into(), version: "3.4.23".into() }));
+            w.host.server.config = own_file(&w).map(ConfigFile::new);
+            w.options.as_mut().unwrap().etcd_settings.insert(REQUEST_BYTES, (10 << 20).into());
+            w.host.server.config = own_file(&w).map(ConfigFile::new);
+            assert!(w.host.config_text().unwrap().contains("\nmax-request-bytes: 8388608\n"));
+            assert_eq!(ByHand::found(&w).tuning.contains_key(REQUEST_BYTES), is_by_hand);
+        }
     }
 
     #[test]

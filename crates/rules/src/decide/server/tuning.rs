@@ -1,13 +1,15 @@
 //! The further settings that this unit's server gets. Invariant: none is written that the installed etcd would
 //! ignore without the status saying so, and no upgrade begins that would lose one.
 
-use crate::etcd::tuning::{Kind, LOG_LEVEL, METRICS_URLS, REQUEST_BYTES, Tunable, Tuning};
+use crate::etcd::tuning::{
+    Kind, LOG_LEVEL, METRICS_URLS, REQUEST_BYTES, Tunable, Tuning, request_limit_below,
+};
 use crate::etcd::{Minor, Version};
 use crate::options::Options;
 use crate::reason::{Obstacle, OptionReason, Reason};
 use crate::world::World;
 use crate::world::by_hand::ByHand;
-use crate::yaml::Value;
+use crate::yaml::{self, Value};
 
 /// What the operator has chosen, by hand or in the option, as far as the installed version can follow it.
 pub(super) fn chosen(w: &World, options: &Options) -> Tuning {
@@ -16,9 +18,19 @@ pub(super) fn chosen(w: &World, options: &Options) -> Tuning {
     for (name, value) in &options.etcd_settings {
         if why_not(name, value, &version).is_none() {
             tuning.insert(name, value.clone());
+        } else if let Some(present) =
+            in_file(w, name).filter(|present| why_not(name, present, &version).is_none())
+        {
+            // A limit that cannot be raised must not fall back to etcd's default.
+            tuning.insert(name, present);
         }
     }
     tuning
+}
+
+fn in_file(w: &World, key: &str) -> Option<Value> {
+    let file: Value = yaml::from_str(w.host.config_text()?).ok()?;
+    file.get(key).cloned()
 }
 
 /// The same for etcd's file. `metrics` decides where metrics are served.
@@ -40,7 +52,7 @@ pub(crate) fn why_setting_waits(w: &World, options: &Options) -> Option<Reason> 
 
 fn why_not(name: &'static str, value: &Value, version: &Version) -> Option<OptionReason> {
     if name == REQUEST_BYTES {
-        let most = version.request_bytes_max().filter(|most| value.as_u64() > Some(*most))?;
+        let most = request_limit_below(value, version)?;
         return Some(OptionReason::RequestsTooLarge { version: version.clone(), most });
     }
     let tunable = Tunable::named(name).filter(|tunable| tunable.key(version).is_none())?;
