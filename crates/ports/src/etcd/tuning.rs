@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub use reserved::{Reserved, reserved};
 
 use self::Key::{Absent, Experimental, Other, Plain};
-use self::Kind::{Bytes, Flag, Gate, Number, Pairs, Text, Time, Word};
+use self::Kind::{Bytes, Flag, Gate, Number, Pairs, Pause, Text, Time, Word};
 use super::version::{Minor, Version};
 use crate::yaml::Value;
 
@@ -61,6 +61,8 @@ pub enum Kind {
     Bytes(u64, u64),
     /// A duration. etcd's flags take `5s`, but its file only nanoseconds.
     Time,
+    /// The same, for a wait between two batches of work. With a long one, compaction never catches up.
+    Pause,
     /// One of these words.
     Word(&'static [&'static str]),
     /// A word, or several with commas between them.
@@ -96,7 +98,7 @@ const LARGE: u64 = i32::MAX as u64;
 pub const TUNABLES: &[Tunable] = &[
     tunable("auth-token", Pairs, ALWAYS),
     tunable("auth-token-ttl", Number(1, LARGE), &[(v3(4, 10), Plain)]),
-    tunable("backend-batch-interval", Time, ALWAYS),
+    tunable("backend-batch-interval", Pause, ALWAYS),
     tunable("backend-batch-limit", Number(0, LARGE), ALWAYS),
     tunable(
         "backend-bbolt-freelist-type",
@@ -107,7 +109,7 @@ pub const TUNABLES: &[Tunable] = &[
     tunable("bcrypt-cost", Number(4, 15), ALWAYS),
     tunable("compact-hash-check-time", Time, &[(v3(5, 5), Experimental), (v3(6, 0), Plain)]),
     tunable("compaction-batch-limit", Number(1, LARGE), TRIED_IN_3_4),
-    tunable("compaction-sleep-interval", Time, &[(v3(5, 16), Experimental), (v3(6, 0), Plain)]),
+    tunable("compaction-sleep-interval", Pause, &[(v3(5, 16), Experimental), (v3(6, 0), Plain)]),
     tunable("corrupt-check-time", Time, TRIED_IN_3_4),
     tunable("cors", Text, ALWAYS),
     tunable("distributed-tracing-address", Text, TRIED_IN_3_5),
@@ -217,7 +219,7 @@ impl Kind {
     pub fn fits(self, value: &Value) -> bool {
         match self {
             Flag | Gate(_) => value.is_bool(),
-            Number(..) | Bytes(..) | Time => value.is_u64(),
+            Number(..) | Bytes(..) | Time | Pause => value.is_u64(),
             Word(words) => value.as_str().is_some_and(|word| words.contains(&word)),
             Text | Pairs => value.as_str().is_some_and(|text| !text.is_empty()),
         }

@@ -18,6 +18,8 @@ const TEXT_BYTES_MAX: usize = 8192;
 const PROBLEMS_MAX: usize = 3;
 /// Only this much of a name or value is quoted.
 const QUOTED_CHARS_MAX: usize = 60;
+/// The longest wait between two batches of etcd's work.
+const PAUSE_MAX_NS: u64 = 5_000_000_000;
 /// The server may not bind lower ones, and the charm's own metrics take the two ports after etcd's.
 const METRICS_PORTS: std::ops::RangeInclusive<u16> = 1024..=65_530;
 
@@ -106,6 +108,10 @@ fn parse(tunable: &Tunable, text: &str) -> Result<Value, String> {
         Kind::Time => {
             let accepted = "a time with its unit, such as 500ms, 5s or 1h";
             nanoseconds(text).map(Value::from).ok_or_else(|| accepted.to_owned())
+        }
+        Kind::Pause => {
+            let pause = nanoseconds(text).filter(|pause| *pause <= PAUSE_MAX_NS);
+            pause.map(Value::from).ok_or_else(|| "a time up to 5s with its unit, such as 100ms".to_owned())
         }
         Kind::Word(words) => {
             let word = words.iter().find(|word| word.eq_ignore_ascii_case(text));

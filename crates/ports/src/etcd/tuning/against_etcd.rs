@@ -38,7 +38,7 @@ fn each_version_reads_exactly_the_keys_that_the_charm_writes_for_it() {
             let types: &[&str] = match tunable.kind {
                 Flag | Gate(_) => &["bool"],
                 Number(..) | Bytes(..) => &["int", "uint", "uint32", "uint64"],
-                Time => &["time.Duration"],
+                Time | Pause => &["time.Duration"],
                 Word(_) | Text | Pairs => &["string"],
             };
             let found = type_of(&key, &binaries).unwrap_or_else(|| panic!("{version} ignores {key}"));

@@ -100,6 +100,10 @@ fn each_mistake_is_named_with_what_to_do() {
     let cases = [
         ("max-request-byte=1", "etcd has no setting \"max-request-byte\": did you mean max-request-bytes?"),
         ("max-wals=9 log-levle=warn", "etcd has no setting \"log-levle\": did you mean log-level?"),
+        (
+            "compaction-sleep-interval=1h",
+            "compaction-sleep-interval is \"1h\"; accepted: a time up to 5s with its unit, such as 100ms",
+        ),
         ("faster", "etcd has no setting \"faster\"; accepted: pairs such as max-txn-ops=256"),
         ("@etcd.yaml", "etcd has no setting \"@etcd.yaml\"; accepted: pairs such as max-txn-ops=256"),
         ("max-request-bytes=10", &format!("max-request-bytes is \"10\"; {size}")),
