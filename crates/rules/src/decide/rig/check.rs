@@ -90,8 +90,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             rollbacks::check_file(w, settings, version)
         }
         Step::RollBackConfig { settings, version } => {
-            data::check_config(w, settings)?;
-            data::check_restart(w)?;
+            data::check_rollback(w, settings)?;
             rollbacks::check_exits(w)?;
             rollbacks::check_file(w, settings, version)
         }

@@ -17,10 +17,14 @@ use crate::state::restore::Phase;
 use crate::step::StepKind;
 use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, SetAside, World};
 
-pub(super) fn check_start(w: &World) -> Verdict {
+fn check_counted_on(w: &World) -> Verdict {
     // The holder of the restart lock counts on a member whose removal has to wait for that lock.
     let is_counted_on = is_needed(w) || w.attempts.refused(StepKind::RemoveMember);
-    demand(!w.event.is_leaving() || is_counted_on, "no remaining unit needs this member")?;
+    demand(!w.event.is_leaving() || is_counted_on, "no remaining unit needs this member")
+}
+
+pub(super) fn check_start(w: &World) -> Verdict {
+    check_counted_on(w)?;
     let is_recorded = w.host.disk.owner.is_some() || is_on_storage(w);
     // Juju may hide the relation from a departing unit.
     let is_known = w.peers.relation.is_some() || (w.event.is_leaving() && is_recorded);
@@ -154,6 +158,17 @@ pub(super) fn check_version(w: &World, to: Minor) -> Verdict {
 
 pub(super) fn check_config(w: &World, settings: &Settings) -> Verdict {
     demand(!w.event.is_leaving(), "a leaving unit must not change its configuration")?;
+    check_settings(w, settings)
+}
+
+/// A leaving unit may go back to its earlier configuration as long as it may start its member.
+pub(super) fn check_rollback(w: &World, settings: &Settings) -> Verdict {
+    check_counted_on(w)?;
+    check_whole(w)?;
+    check_settings(w, settings)
+}
+
+fn check_settings(w: &World, settings: &Settings) -> Verdict {
     demand(!settings.force_new_cluster, "only an action may set force-new-cluster")?;
     demand(settings.name == w.member_name(), "this is another member's name")?;
     let place = Place { data: settings.data_dir.clone(), log: settings.wal_dir.clone() };
