@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use super::membership;
 use crate::decide::data::{ownership, storage};
 use crate::decide::disasters::{recovering, recovery_marks};
-use crate::decide::server::starting;
+use crate::decide::server::{fallback, starting};
 use crate::decide::versions::upgrade;
 use crate::decide::{Next, Waiting};
 use crate::etcd::{Member, MemberId};
@@ -65,6 +65,7 @@ fn leave_cluster(w: &World) -> Option<Next> {
             // What members from before a recovery acknowledge now would be discarded with them.
             .or_else(|| if recovery_marks::predates_recovery(w) { starting::stop(w) } else { None })
             .or_else(|| serve_again(w))
+            .or_else(|| fall_back(w))
             .or_else(|| stay(w, &why));
     }
     let members = w.members()?;
@@ -90,6 +91,15 @@ fn serve_again(w: &World) -> Option<Next> {
         return None;
     }
     upgrade::unfinished(w).or_else(|| may_start(w).then_some(Next::Do(Step::StartService)))
+}
+
+/// A run may have been killed while etcd was exiting on a new configuration.
+fn fall_back(w: &World) -> Option<Next> {
+    let is_down = matches!((&w.host.disk.data, &w.etcd.own_server), (Data::Present, OwnServer::Down));
+    if !is_down || stayers(w).is_empty() || !may_start(w) || w.host.software.pending_upgrade.is_some() {
+        return None;
+    }
+    fallback::before_leaving(w)
 }
 
 /// The data is this unit's, complete, and belongs to the current cluster, and nothing else is under way here.

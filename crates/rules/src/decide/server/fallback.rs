@@ -85,6 +85,22 @@ pub(super) fn roll_back(w: &World, settings: &Settings, version: &Version) -> Op
     )
 }
 
+/// For a departing unit whose member is still needed: it tries no other change, but takes back the one under way.
+pub(crate) fn before_leaving(w: &World) -> Option<Next> {
+    let server = &w.host.server;
+    if server.change.is_none() || !matches!(server.service, Service::Failing(_)) {
+        return None;
+    }
+    if let Some(next) = reject(w) {
+        return Some(next);
+    }
+    let (settings, version) = service::own_settings(w)?;
+    if settings.earlier.is_none() || w.host.config_text() == Some(&settings.render(&version)) {
+        return None;
+    }
+    Next::unless_failed(w, Step::RollBackConfig { settings: Box::new(settings), version })
+}
+
 /// The file that this member keeps instead of the `wanted` settings, if it has to. It also keeps it when it joins again
 /// with no data, as after a restore.
 pub(super) fn earlier_file(w: &World, wanted: &Settings) -> Option<EarlierFile> {

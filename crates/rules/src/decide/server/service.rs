@@ -137,7 +137,7 @@ pub(crate) fn settings_in(w: &World, data_dir: &'static str) -> Option<(Settings
 }
 
 /// A member with data must never start a new history, whatever happens to its directory later.
-fn own_settings(w: &World) -> Option<(Settings, Version)> {
+pub(super) fn own_settings(w: &World) -> Option<(Settings, Version)> {
     let settings = settings(w, w.options.as_ref().ok()?, ClusterState::Existing, alone(w))?;
     Some((settings, w.installed_version()?))
 }

@@ -134,6 +134,12 @@ fn the_hook_that_meets_a_rejection_may_be_killed_anywhere() {
     }
 }
 
+#[test]
+fn a_departing_member_that_is_needed_gets_its_earlier_configuration_back() {
+    use Op::*;
+    assert_eq!(play(2, &[SpoilOption(true), Advance(0), Advance(0), RemoveUnit(0), KillHook(0)]), Ok(()));
+}
+
 /// A rejection would block the units until an operator acts, and nobody does here.
 #[test]
 fn a_slow_start_a_missing_quorum_and_a_full_disk_are_no_rejection() {
