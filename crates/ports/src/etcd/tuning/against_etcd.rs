@@ -73,6 +73,7 @@ fn example(tunable: &Tunable) -> Option<Value> {
         (_, Number(least, _)) => (least + 7).into(),
         (_, Bytes(_, most)) => most.into(),
         (_, Time) => 7_000_000_000_u64.into(),
+        (_, Pause) => 70_000_000_u64.into(),
         (_, Word(words)) => words[0].into(),
         (_, Text | Pairs) => "http://localhost:1".into(),
     })
