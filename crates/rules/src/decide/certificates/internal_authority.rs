@@ -119,24 +119,27 @@ pub fn to_issue(w: &World) -> Option<Issue> {
     Some(Issue { units, client, consumers, keep: is_new || is_kept_in_the_open, record })
 }
 
-/// Whether a request has the unit's own common name, no address of another unit, and one host name at most beside
-/// those that every unit has. The leader cannot know all addresses of a unit, or its host name.
+/// Whether a request has the unit's own common name, no address of another unit, and two host names at most: the
+/// machine's and its public address. Names that every unit has, or that this one has inherited, do not count. The leader
+/// cannot know all addresses of a unit, or its host names.
 fn names_only_itself(w: &World, unit: &UnitName, request: &str) -> bool {
     let Some(asked) = tls::asked(request) else { return false };
     let extra = w.options.as_ref().map(|options| &options.extra_sans[..]).unwrap_or_default();
     let own = w.peers.units.get(unit).and_then(|peer| peer.ingress.as_ref());
+    let inherited = w.peers.units.get(unit).map(|peer| &peer.record.inherited_names);
+    let is_inherited = |name: &String| !name.contains('*') && inherited.is_some_and(|all| all.contains(name));
     let is_common =
         |name: &String| name == "localhost" || extra.iter().any(|one| one.eq_ignore_ascii_case(name));
     let (addresses, hosts): (Vec<_>, Vec<_>) = asked
         .sans
         .iter()
-        .filter(|name| !is_common(name) && Some(*name) != own)
+        .filter(|name| !is_common(name) && !is_inherited(name) && Some(*name) != own)
         .partition(|name| name.parse::<IpAddr>().is_ok());
     let mut others =
         w.peers.existing().filter_map(|(_, peer)| peer.ingress.as_ref()).chain(&w.addresses.peer);
     asked.common_name == unit.to_string().replace('/', "-")
         && !others.any(|address| addresses.contains(&address))
-        && (w.options.is_err() || (hosts.len() <= 1 && !hosts.iter().any(|name| name.contains('*'))))
+        && (w.options.is_err() || (hosts.len() <= 2 && !hosts.iter().any(|name| name.contains('*'))))
 }
 
 /// Which unit waits in vain for its certificate.
@@ -207,11 +210,12 @@ mod tests {
         w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
         w.juju.options.as_mut().unwrap().extra_sans = vec!["*.example.com".into()];
         w.peers.expected = None;
-        let all: [(&str, &[&str], bool); 5] = [
+        let all: [(&str, &[&str], bool); 6] = [
             ("etcd-1", &["10.0.0.2", "192.0.2.7", "localhost", "machine", "*.example.com"], true),
             ("root", &["10.0.0.2"], false),
             ("etcd-1", &["10.0.0.1"], false),
-            ("etcd-1", &["machine", "bank.example.org"], false),
+            ("etcd-1", &["machine", "machine.maas"], true),
+            ("etcd-1", &["machine", "machine.maas", "bank.example.org"], false),
             ("etcd-1", &["*.example.org"], false),
         ];
         for (name, sans, is_signed) in all {
@@ -222,6 +226,18 @@ mod tests {
                 (is_signed, is_signed)
             );
         }
+    }
+
+    #[test]
+    fn the_leader_signs_the_names_that_a_unit_has_inherited() {
+        let mut w = internal(Leadership::Leader);
+        w.peers.authority = w.peers.authority.with(Some(&draft()), w.now_s);
+        w.peers.expected = None;
+        let names = ["10.0.0.1", "one.example", "two.example", "three.example"];
+        let mut peer = Peer { request: Some(asking("etcd-1", &names)), ..Peer::default() };
+        peer.record.inherited_names = names.map(str::to_owned).into();
+        w.peers.units.insert("etcd/1".parse().unwrap(), peer);
+        assert_eq!(to_issue(&w).unwrap().units.len(), 1);
     }
 
     #[test]
