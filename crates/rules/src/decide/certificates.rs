@@ -92,7 +92,10 @@ pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
     let days = ends_s.saturating_sub(tls::seconds(w.now_s)).div_euclid(86_400);
     let within = if days < 1 { "a day".to_owned() } else { format!("{} days", days + 1) };
     let (authority, application) = (w.authority.signer().to_owned(), w.unit.application());
-    let remedy = if w.authority.is_internal() {
+    let remedy = if w.is_outdated() {
+        "raise channel to 3.4 now, one minor version at a time; only then does the charm ask for new ones"
+            .to_owned()
+    } else if w.authority.is_internal() {
         "see the leader's status".to_owned()
     } else {
         format!("have it issue new ones, or run juju config {application} certificate_authority=internal")

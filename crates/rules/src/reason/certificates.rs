@@ -75,7 +75,7 @@ reasons! {
         meaning: "the authority's own code and message follow. If the status names `the client \"…\"`, that \
             client keeps another certificate. If it says `rejected IP addresses in certificates`, the \
             authority signs no IP addresses, and etcd's members need them",
-        remedy: "allow the name or address at the authority, or remove it from `extra_sans`";
+        remedy: "allow the name or address at the authority; a name in `extra_sans` can also be removed there";
     Withdrawn { authority: String = "vault", whose: String = "the server" }
         Blocked: "{authority} withdrew the certificate of {whose}, which stays in use until replaced: remove \
             the relation to {authority} and add it again",

@@ -53,7 +53,8 @@ fn departure(w: &World, leaver: &Member) -> Reason {
 
 fn of(w: &World) -> Reason {
     if let Some(outdated) = outdated::status(w) {
-        return without_quorum(w).or_else(|| sick_members(w)).unwrap_or(outdated);
+        let urgent = without_quorum(w).or_else(|| sick_members(w)).or_else(|| certificates::not_renewed(w));
+        return urgent.unwrap_or(outdated);
     }
     // The request for a certificate for the new address must be published, so nothing waits for a quorum or
     // another member then.
