@@ -53,6 +53,10 @@ reasons! {
         meaning: "starting it, or setting it aside, could lose writes",
         remedy: "bring the other members back, or \
             [decide](../how-to/use-storage.md#storage-with-data-of-an-earlier-unit)";
+    NotCleared { error: String }
+        Blocked: "The etcd of an earlier unit cannot be removed from this machine: {error}; {AGAIN}",
+        meaning: "this unit installs the etcd that its own options name; no data is touched",
+        remedy: "fix the cause; every hook retries";
     StillInUse { error: String }
         Blocked: "Storage cannot be unmounted: {error}; stop the program that uses it (fuser -vm {STORAGE} \
             names it)",

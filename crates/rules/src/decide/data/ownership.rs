@@ -13,7 +13,7 @@ use crate::etcd::Identity;
 use crate::event::Event;
 use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
-use crate::step::Step;
+use crate::step::{Step, StepKind};
 use crate::world::{Data, DataPlace, Host, OwnServer, Owner, World};
 
 /// On a machine with another unit's data, the charm only reports it.
@@ -46,7 +46,11 @@ pub(crate) fn clear(w: &World) -> Option<Next> {
     let is_installed = host.installed_version().is_some() && !host.software.package;
     let is_unused =
         host.has_no_data() && host.disk.root_data == Data::Empty && host.server.service.is_stopped();
-    if is_installed && is_unused { Next::unless_failed(w, Step::ClearMachine(claim_of(w))) } else { None }
+    // Going on would claim the machine, and the earlier unit's etcd would stay for good.
+    if let Some(error) = w.attempts.failed(StepKind::ClearMachine) {
+        return Some(Next::done(DataReason::NotCleared { error: error.to_owned() }));
+    }
+    (is_installed && is_unused).then(|| Next::Do(Step::ClearMachine(claim_of(w))))
 }
 
 /// The machine is marked as this unit's before it has any data.
@@ -408,6 +412,10 @@ mod tests {
         assert_eq!(clear(&w), None, "there is still data in the usual place");
         w.host.disk.root_data = Data::Empty;
         assert_eq!(next(&w), Next::Do(Step::ClearMachine(claim_of(&w))));
+        let mut failed = w.clone();
+        failed.attempts.failed.insert(StepKind::ClearMachine, "snapd is busy".into());
+        let told = "blocked The etcd of an earlier unit cannot be removed from this machine: snapd is busy; ";
+        assert!(matches!(next(&failed), Next::Done(why) if why.to_string().starts_with(told)));
         w.host.server.service = Service::Running;
         assert_eq!(clear(&w), None, "its server may be about to join a cluster");
         w.host.server.service = Service::Stopped;
