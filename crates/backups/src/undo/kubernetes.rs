@@ -139,6 +139,11 @@ impl<'a> Object<'a> {
         self.is_namespace() || self.is_definition() || self.is_storage()
     }
 
+    /// Whether it is of a kind that often owns claims, which Kubernetes deletes with their owner.
+    pub fn may_own_claims(&self) -> bool {
+        self.is("statefulsets") || (self.group.is_some() && self.namespace.is_some())
+    }
+
     /// Whether it may have a mark that cannot be seen in this value. A Secret rarely has a finalizer.
     pub fn may_hide_mark(&self, value: &[u8]) -> bool {
         is_encrypted(value) && !self.is("secrets")

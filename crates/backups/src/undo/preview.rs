@@ -34,10 +34,16 @@ pub(super) struct Preview {
     has_services: bool,
     /// A namespace or a definition was marked at the chosen revision already.
     was_too_late: bool,
-    /// A namespace or a definition is marked, and stays so.
+    /// A namespace, a definition, a claim or a volume is marked, and stays so.
     pub is_doomed: bool,
-    /// A claim or a volume is replaced by an earlier object.
+    /// A claim, a volume or what may own them is replaced by an earlier object.
     replaces_storage: bool,
+    /// The keys include objects that may own claims.
+    has_owners: bool,
+    /// Such an object was created anew, and so owns none of the earlier claims.
+    has_new_owners: bool,
+    /// The claims that are put, and name an owner.
+    owned: Names,
     pub claims: Vec<Claim>,
     /// The keys of the volumes that are put.
     volumes: HashSet<Vec<u8>>,
@@ -74,7 +80,9 @@ impl Preview {
         let Some(object) = taken.roots.object(&then.key) else { return };
         let is_container = object.is_namespace() || object.is_definition();
         self.was_too_late |= is_container && fate == Fate::Terminating;
-        self.is_doomed |= is_container && fate == Fate::Doomed;
+        self.is_doomed |= object.is_protected() && fate == Fate::Doomed;
+        self.has_owners |= object.may_own_claims();
+        self.has_new_owners |= object.may_own_claims() && fate == Fate::Anew;
         // A finalizer may have held such an object for any time after its mark.
         let may_be_held = object.is_storage() || (object.group.is_some() && !is_container);
         let is_recent = taken.recent.is_none_or(|recent| then.revision >= recent);
@@ -90,7 +98,7 @@ impl Preview {
     fn add_object(&mut self, then: &Stored, fate: Fate, object: Object<'_>) {
         self.has_objects |= fate != Fate::Overwritten || object.may_hide_mark(&then.value);
         self.has_services |= object.is("services") && fate == Fate::Absent;
-        self.replaces_storage |= object.is_storage() && fate == Fate::Replaced;
+        self.replaces_storage |= (object.is_storage() || object.may_own_claims()) && fate == Fate::Replaced;
         if object.is_volume() && self.volumes.len() < CLAIMS_MAX {
             self.volumes.insert(then.key.clone());
         }
@@ -103,6 +111,9 @@ impl Preview {
         let Some(content) = Content::of(&then.value).filter(|_| self.claims.len() < CLAIMS_MAX) else {
             return self.unchecked.add(&then.key);
         };
+        if content.has_owner() {
+            self.owned.add(&then.key);
+        }
         if let Some(name) = content.volume() {
             let volume = [object.root, b"persistentvolumes/", &name].concat();
             self.claims.push(Claim { key: then.key.clone(), uid: content.uid(), volume });
@@ -153,6 +164,8 @@ impl Preview {
         }
         let mut younger = Names::default();
         taken.rewritten.difference(&self.outdated).for_each(|key| younger.add(key));
+        let none = Names::default();
+        let orphans = if self.has_new_owners || !self.has_owners { &self.owned } else { &none };
         let lists = [
             (&self.set_back, "WARNING: these were written during the deletion, and lose that write:"),
             (&younger, "WARNING: these were created during the deletion, and do not come back:"),
@@ -161,6 +174,10 @@ impl Preview {
                 "WARNING: these were deleted at about the same time, and this command leaves them out:",
             ),
             (&self.lost, "WARNING: these claims will be Lost, since their volumes are gone, going or taken:"),
+            (
+                orphans,
+                "WARNING: Kubernetes deletes these claims again if their owners are gone or new; first set their volumes to Retain:",
+            ),
             (&self.revived, "WARNING: these volumes come back, but not storage that was deleted with them:"),
             (&self.unchecked, "WARNING: these claims may have lost their volumes, which cannot be checked:"),
             (
@@ -196,5 +213,54 @@ impl Preview {
             ),
         ];
         notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLAIM: &str = "/registry/persistentvolumeclaims/shop/data";
+    const OWNER: &str = "/registry/statefulsets/shop/database";
+
+    fn preview_of(keys: &[(&str, Fate)]) -> Preview {
+        let taken = Taken::default();
+        let mut preview = Preview::new(&taken);
+        for (key, fate) in keys {
+            let value = r#"{"metadata":{"ownerReferences":[{"uid":"1"}]}}"#.into();
+            preview.add(
+                &Stored { key: (*key).into(), value, lease: 0, created: 5, revision: 5 },
+                *fate,
+                &taken,
+            );
+        }
+        preview
+    }
+
+    #[test]
+    fn no_command_is_offered_that_replaces_the_owner_of_new_claims() {
+        assert!(preview_of(&[(OWNER, Fate::Absent)]).is_sound());
+        assert!(!preview_of(&[(OWNER, Fate::Replaced), (CLAIM, Fate::Storage)]).is_sound());
+    }
+
+    #[test]
+    fn a_claim_that_would_keep_its_mark_stops_the_run() {
+        assert!(preview_of(&[(OWNER, Fate::Absent), (CLAIM, Fate::Doomed)]).is_doomed);
+    }
+
+    #[test]
+    fn a_claim_that_comes_back_without_its_owner_is_named() {
+        let target = Target {
+            selection: Selection::Key(CLAIM.into()),
+            revision: 5,
+            through: None,
+            except: Vec::new(),
+        };
+        let warns = |keys: &[(&str, Fate)]| {
+            preview_of(keys).describe(&target, &Taken::default(), false).contains("to Retain")
+        };
+        assert!(warns(&[(CLAIM, Fate::Absent)]));
+        assert!(warns(&[(CLAIM, Fate::Absent), (OWNER, Fate::Anew)]));
+        assert!(!warns(&[(CLAIM, Fate::Absent), (OWNER, Fate::Absent)]));
     }
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::Results;
 use super::command::Target;
-use super::kubernetes::{self, Roots};
+use super::kubernetes::{self, Content, Roots};
 use super::put_back::{Pair, Run, changed};
 use super::receipts::{self, Deed, Receipts};
 use super::site::{Site, growth};
@@ -32,6 +32,10 @@ struct Traces {
     kept: Names,
     /// The objects that have lost a mark, or may have.
     spared: Names,
+    /// The claims that have an owner, or may have.
+    owned: Names,
+    /// Some of the created keys are objects that may own claims.
+    has_owners: bool,
 }
 
 /// Keys that get the values that they had at one revision.
@@ -114,9 +118,17 @@ impl<S: Site> Run<'_, S> {
         let note = async |pairs: Vec<Pair>| {
             for Pair { then, now } in pairs {
                 let Some(now) = now else { continue };
+                let object = roots.object(&now.key);
+                let is_claim = object.is_some_and(|it| it.is_claim());
+                if is_claim && Content::of(&now.value).is_none_or(|claim| claim.has_owner()) {
+                    traces.owned.add(&now.key);
+                }
                 match receipts.deed(&now) {
                     Some(Deed::Created) if is_protected(&now.key, roots) => traces.kept.add(&now.key),
-                    Some(Deed::Created) => traces.created.add(&now.key),
+                    Some(Deed::Created) => {
+                        traces.created.add(&now.key);
+                        traces.has_owners |= object.is_some_and(|it| it.may_own_claims());
+                    }
                     Some(Deed::Replaced(_)) if self.may_have_spared(&then, &now, roots) => {
                         traces.spared.add(&now.key)
                     }
@@ -172,6 +184,10 @@ fn describe(revision: i64, traces: &Traces, overwritten: &Names) -> String {
         (&traces.kept, "stay, since deleting one takes its contents too; only kubectl does that safely"),
     ] {
         lines.extend(names.under(&format!("  {} {what}:", names.total)));
+    }
+    if traces.has_owners {
+        let heading = "WARNING: Kubernetes deletes these claims and their data if their owners are among the deleted keys:";
+        lines.extend(traces.owned.under(heading));
     }
     lines.join("\n")
 }
