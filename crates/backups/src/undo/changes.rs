@@ -220,7 +220,7 @@ impl Entry<'_> {
             line += &format!(", {back} written again since");
         }
         if self.was_put_back {
-            line += ", undone by restore-keys";
+            line += ", restore-keys has run (its preview shows what is left)";
         }
         let names: Names = bursts::names(burst.removals.iter().copied());
         let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
