@@ -54,4 +54,8 @@ fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
     }
     assert!(lies.is_empty());
     assert!(shown.is_some() || finished.exact >= 9 * finished.warned, "under 9 in 10 have come back exactly");
+    assert!(
+        shown.is_some() || under_way.exact >= under_way.warned,
+        "most mistakes under way are only warned of"
+    );
 }
