@@ -49,7 +49,12 @@ impl Kubernetes<'_> {
     /// The API server's answer, which is a `Status` if it refuses.
     pub fn request(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = if body.is_null() { String::new() } else { format!("--json '{body}'") };
-        serde_json::from_str(&self.shell(&format!("{CURL} -X {method} {body} '{SERVER}{path}'"))).unwrap()
+        let answer = self.shell(&format!("{CURL} -X {method} {body} '{SERVER}{path}'"));
+        // A kind that is not served yet gets an answer in plain text.
+        if answer.starts_with("404 page not found") {
+            return json!({ "kind": "Status", "code": 404 });
+        }
+        serde_json::from_str(&answer).unwrap()
     }
 
     pub fn get(&self, path: &str) -> Value {
