@@ -36,8 +36,12 @@ pub(super) struct Preview {
     was_too_late: bool,
     /// A namespace, a definition, a claim or a volume is marked, and stays so.
     pub is_doomed: bool,
-    /// A claim, a volume or what may own them is replaced by an earlier object.
+    /// A claim or a volume is replaced by an earlier object.
     replaces_storage: bool,
+    /// So is an object that may own claims.
+    replaces_owners: bool,
+    /// A claim that names an owner has changed, and stays.
+    keeps_owned_claims: bool,
     /// The keys include objects that may own claims.
     has_owners: bool,
     /// Such an object was created anew, and so owns none of the earlier claims.
@@ -81,6 +85,9 @@ impl Preview {
         let is_container = object.is_namespace() || object.is_definition();
         self.was_too_late |= is_container && fate == Fate::Terminating;
         self.is_doomed |= object.is_protected() && fate == Fate::Doomed;
+        if object.is_claim() && fate == Fate::Storage {
+            self.keeps_owned_claims |= Content::of(&then.value).is_some_and(Content::has_owner);
+        }
         self.has_owners |= object.may_own_claims();
         self.has_new_owners |= object.may_own_claims() && fate == Fate::Anew;
         // A finalizer may have held such an object for any time after its mark.
@@ -98,7 +105,8 @@ impl Preview {
     fn add_object(&mut self, then: &Stored, fate: Fate, object: Object<'_>) {
         self.has_objects |= fate != Fate::Overwritten || object.may_hide_mark(&then.value);
         self.has_services |= object.is("services") && fate == Fate::Absent;
-        self.replaces_storage |= (object.is_storage() || object.may_own_claims()) && fate == Fate::Replaced;
+        self.replaces_storage |= object.is_storage() && fate == Fate::Replaced;
+        self.replaces_owners |= object.may_own_claims() && fate == Fate::Replaced;
         if object.is_volume() && self.volumes.len() < CLAIMS_MAX {
             self.volumes.insert(then.key.clone());
         }
@@ -142,7 +150,11 @@ impl Preview {
 
     /// Whether the command that does it may be offered for pasting.
     pub fn is_sound(&self) -> bool {
-        self.count(Fate::is_put) > 0 && !self.was_too_late && !self.replaces_storage
+        self.count(Fate::is_put) > 0 && !self.was_too_late && !self.endangers_storage()
+    }
+
+    fn endangers_storage(&self) -> bool {
+        self.replaces_storage || (self.replaces_owners && self.keeps_owned_claims)
     }
 
     pub fn describe(&self, target: &Target, taken: &Taken, is_confirmed: bool) -> String {
@@ -199,8 +211,12 @@ impl Preview {
                 "WARNING: the deletion had already begun at that revision. Find an earlier one with list-changes.",
             ),
             (
-                self.replaces_storage,
+                self.endangers_storage(),
                 "WARNING: Kubernetes may delete the present volume and its data. If that is meant, add confirm=true.",
+            ),
+            (
+                self.replaces_owners,
+                "WARNING: if a StatefulSet or custom resource that is replaced owns claims, Kubernetes deletes them and their data.",
             ),
             (is_under_way && !is_confirmed, STOP_NOW),
             (
