@@ -415,7 +415,7 @@ mod tests {
         let mut failed = w.clone();
         failed.attempts.failed.insert(StepKind::ClearMachine, "snapd is busy".into());
         let told = "blocked The etcd of an earlier unit cannot be removed from this machine: snapd is busy; ";
-        assert!(matches!(next(&failed), Next::Done(why) if why.to_string().starts_with(told)));
+        assert!(done(next(&failed)).to_string().starts_with(told));
         w.host.server.service = Service::Running;
         assert_eq!(clear(&w), None, "its server may be about to join a cluster");
         w.host.server.service = Service::Stopped;
