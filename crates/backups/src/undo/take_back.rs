@@ -109,7 +109,9 @@ impl<S: Site> Run<'_, S> {
 
     /// Whether the value that a run has replaced was encrypted, and may have had a mark.
     fn may_have_spared(&self, then: &Stored, now: &Stored, roots: &Roots) -> bool {
-        let is_suspect = self.request.target.through.is_some() || is_protected(&then.key, roots);
+        // Finalizers often hold custom resources.
+        let may_be_held = roots.object(&then.key).is_some_and(|it| it.is_protected() || it.group.is_some());
+        let is_suspect = self.request.target.through.is_some() || may_be_held;
         is_suspect && then.created == now.created && kubernetes::is_encrypted(&then.value)
     }
 
@@ -180,7 +182,7 @@ fn describe(revision: i64, traces: &Traces, overwritten: &Names) -> String {
         (&traces.created, "were absent, and are deleted"),
         (overwritten, "were overwritten, and get their earlier values"),
         (&traces.adopted, "were written since they came back, and stay"),
-        (&traces.spared, "were being deleted, and stay without their marks"),
+        (&traces.spared, "had a mark for deletion or may have had one, and stay"),
         (&traces.kept, "stay, since deleting one takes its contents too; only kubectl does that safely"),
     ] {
         lines.extend(names.under(&format!("  {} {what}:", names.total)));
