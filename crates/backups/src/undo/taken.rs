@@ -70,6 +70,8 @@ pub(super) struct Taken {
     pub rewritten: BTreeSet<Vec<u8>>,
     /// The keys that these revisions have deleted as a matter of routine, or that are excepted.
     pub routine: Names,
+    /// The claims among them, each of which is named once.
+    claims_left_out: HashSet<u64>,
     /// The objects that are not among `keys`, but had an encrypted put at about the same time, which may be a mark.
     pub suspected: Names,
     /// The other keys of the same deletion, and of those just before and after it.
@@ -126,8 +128,17 @@ impl Taken {
         let is_by_controller = cause.is_derived && !cause.parent.is_some_and(|parent| target.spans(parent));
         let is_named = matches!(target.selection, Selection::Key(_));
         if (is_by_controller && !is_named) || !target.has(name, event.object) {
-            if event.act == Act::Deleted {
+            let is_deleted = event.act == Act::Deleted;
+            // A claim may be marked in these revisions, and deleted only after them.
+            let is_claim = event.object.is_some_and(|it| it.is_claim());
+            if is_claim && self.claims_left_out.len() < KEYS_MAX {
+                if self.claims_left_out.insert(key) {
+                    self.routine.add(name);
+                }
+            } else if is_deleted {
                 self.routine.add(name);
+            }
+            if is_deleted {
                 self.forget_put(key);
             }
             return;
