@@ -62,8 +62,15 @@ charm: needs-charm ## build and pack the charm: etcd_<platform>.charm (PLATFORM=
 # Built with the features of the whole workspace, so that the tests do not have to rebuild its libraries.
 BUILD := cargo build --locked --workspace
 
+# Optimizing juju-sim and the related charms takes minutes, and halves the time of a model. The targets that run many models get a
+# copy of their own, since cargo puts the unoptimized program back when it builds the tests.
+MANY_MODELS := test-rest integration test-versions test-full faults bench
+$(MANY_MODELS): OPTIMIZED := $(foreach crate,juju-sim test-charms,--config profile.dev.package.$(crate).opt-level=2)
+$(MANY_MODELS): export JUJU_SIM := $(TARGET_DIR)/optimized/juju-sim
+
 sim: needs-sim ## build juju-sim, the small local Juju, and the charms that etcd is related to there
-	@$(BUILD) --bin juju-sim --bin easyrsa --bin consumer --bin writer
+	@$(BUILD) $(OPTIMIZED) --bin juju-sim --bin easyrsa --bin consumer --bin writer
+	@$(if $(OPTIMIZED),install -D $(TARGET_DIR)/debug/juju-sim $(JUJU_SIM))
 	@scripts/pack tests
 
 image: machines needs-image sim ## build the image for booted machines (about 4 minutes, once)
