@@ -38,8 +38,8 @@ pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
 pub use upgrade::{reinstall, save_snapshot};
 
 use anyhow::Result;
+use etcd_charm_backups::snapshot::restoring::swap;
 
-use crate::data::restoring::swap;
 use crate::juju::Tools;
 use crate::paths::LOGS;
 use crate::relations::refusal::Subject;

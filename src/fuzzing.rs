@@ -4,10 +4,11 @@
 
 use std::fs;
 
-use crate::backups::names::{Drill, Full, Origin, Point, Segment, TimelineId};
-use crate::backups::pack::Keys;
-use crate::backups::segment;
-use crate::data::restoring::archive;
+use etcd_charm_backups::format::codec::Keys;
+use etcd_charm_backups::format::names::{Drill, Full, Origin, Point, Segment, TimelineId};
+use etcd_charm_backups::format::segment;
+use etcd_charm_backups::snapshot::restoring::archive;
+
 use crate::etcd::{self, Change, Revision, Survey};
 use crate::options::{Calendar, Options, moment, typed};
 

@@ -23,8 +23,8 @@
 //! cannot be observed: [`state`].
 //!
 //! Three crates are below this one: [`etcd_charm_ports`] reaches the outside world, [`etcd_charm_rules`] decides, and
-//! [`backups`] takes and restores backups. With a backup store, the same program also runs as [`backups::service`]; for
-//! monitoring, as the [`monitor`].
+//! [`etcd_charm_backups`] takes and restores backups. With a backup store, the same program also runs as
+//! [`etcd_charm_backups::service`]; for monitoring, as the [`monitor`].
 //!
 //! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
@@ -48,8 +48,6 @@ pub mod reconcile;
 mod sealing;
 mod servers;
 
-pub use etcd_charm_backups as backups;
-use etcd_charm_backups::data;
 pub use etcd_charm_ports::juju;
 #[cfg(test)]
 use etcd_charm_ports::yaml;

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 
-use etcd_charm::backups::service;
 use etcd_charm::event::Event;
 use etcd_charm::juju::{self, Context, LogBuffer, StandardOutput, Tools};
 use etcd_charm::{actions, monitor, reconcile};
+use etcd_charm_backups::service;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;

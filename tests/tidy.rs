@@ -179,7 +179,8 @@ fn dependencies_point_one_way() {
 /// The backups' decisions share a crate with the code that carries them out, so its `clippy.toml` cannot guard them.
 #[test]
 fn files_that_call_themselves_pure_do_no_io() {
-    let forbidden = ["crate::clock", "crate::process", "files::", "std::env", "std::fs", "tokio::", "::now("];
+    let forbidden =
+        ["::clock;", "clock::", "::process", "files::", "std::env", "std::fs", "tokio::", "::now("];
     let is_pure = |source: &Source| {
         source.text.lines().take_while(|line| line.starts_with("//!")).any(|line| line.contains(" Pure."))
     };

@@ -9,12 +9,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::snapshot::restoring::swap::{self, start, stop};
+use etcd_charm_backups::snapshot::{self, recovering};
 
 use super::files::write_settings;
 use super::first_answer::first_answer;
-use crate::data::restoring::swap;
-use crate::data::restoring::swap::{start, stop};
-use crate::data::{recovering, snapshot};
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
 use crate::host::record::exists;
 use crate::host::{self, directory, disk};

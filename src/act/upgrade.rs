@@ -7,10 +7,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::snapshot;
 
 use super::{StepError, membership, replace_etcd, restart, rollback, snap};
-use crate::backups::progress::Progress;
-use crate::data::snapshot;
 use crate::etcd::{Channel, Minor, OldRecords, Version};
 use crate::host::{Installed, Snap, directory, disk, files};
 use crate::juju::{Status, Tools};

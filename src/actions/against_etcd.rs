@@ -5,13 +5,13 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::snapshot;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, once_recorded};
 use super::{defrag, maintain};
-use crate::backups::progress::Progress;
-use crate::data::snapshot;
 use crate::etcd::test_server::{
     Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
 };

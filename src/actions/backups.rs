@@ -7,18 +7,22 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, Result, ensure};
+use etcd_charm_backups::backup::drill;
+use etcd_charm_backups::backup::full::Taker;
+use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::catalog::{flaws, history};
+use etcd_charm_backups::coordinator::lineage;
+use etcd_charm_backups::format::codec::Keys;
+use etcd_charm_backups::format::names::{ACCEPTED, LOST};
+use etcd_charm_backups::member;
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::restore::rebuild::Rebuild;
+use etcd_charm_backups::service::state_file;
+use etcd_charm_backups::store::Store;
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
-use crate::backups::full::Taker;
-use crate::backups::listing::{self, Depth};
-use crate::backups::names::{ACCEPTED, LOST};
-use crate::backups::pack::Keys;
-use crate::backups::progress::Progress;
-use crate::backups::rebuild::Rebuild;
-use crate::backups::store::Store;
-use crate::backups::{drill, flaws, history, kinship, member, remembered};
 use crate::etcd::Client;
 use crate::host::directory::ScratchDir;
 use crate::host::{self, record};
@@ -72,7 +76,7 @@ impl Opened<'_> {
     async fn accept_loss(&self) -> Result<Vec<String>> {
         let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
         let (histories, first) =
-            (history::all(&source), remembered::read(Path::new(backups::WORK)).first_landmark());
+            (history::all(&source), state_file::read(Path::new(backups::WORK)).first_landmark());
         for after in flaws::accepted(&histories).into_iter().filter(|after| !source.accepted.contains(after))
         {
             self.store.put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new()).await?;
@@ -128,7 +132,7 @@ pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<Stri
     record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
     let (since, mut has_said) = (Instant::now(), false);
     loop {
-        let position = remembered::read(Path::new(backups::WORK)).position;
+        let position = state_file::read(Path::new(backups::WORK)).position;
         if position.is_some_and(|(_, tip)| tip.revision >= revision) {
             return None;
         }
@@ -154,8 +158,8 @@ pub(crate) struct Create {
 pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
     let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
     let source = listing::source(&opened.store, &opened.settings.source, Depth::SinceLastFull).await?;
-    let is_missing = remembered::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
-    ensure!(parameters.accept_loss || !is_missing, "{}", kinship::MISSING);
+    let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
+    ensure!(parameters.accept_loss || !is_missing, "{}", lineage::MISSING);
     let client = opened.client().await?;
     let taker =
         Taker { accepts_loss: parameters.accept_loss, ..opened.taker(&client, &scratch_dir, &progress) };

@@ -6,12 +6,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_backups::snapshot::archive;
 use time::OffsetDateTime;
 
 use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
-use crate::data::archive;
 use crate::digest::{hex, sha256};
 use crate::host::{self, disk, files};
 use crate::juju::Context;

@@ -1,19 +1,19 @@
 //! `list-changes`: reads a period of the backups' log, for [`Changes`] to find the mistake in it.
 
 use anyhow::{Context as _, Error, Result, ensure};
+use etcd_charm_backups::catalog::history;
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::restore::log_reader::Reader;
+use etcd_charm_backups::undo::changes::Changes;
+use etcd_charm_backups::undo::command::Commands;
+use etcd_charm_backups::undo::period;
+use etcd_charm_backups::undo::selection::Selection;
 use serde::{Deserialize, Serialize};
 
 use super::backups::{Opened, scratch_dir};
 use super::report::Report;
 use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
-use crate::backups::history;
-use crate::backups::progress::Progress;
-use crate::backups::reader::Reader;
-use crate::backups::undo::changes::Changes;
-use crate::backups::undo::command::Commands;
-use crate::backups::undo::period;
-use crate::backups::undo::selection::Selection;
 use crate::clock;
 use crate::etcd::Revision;
 use crate::juju::Tools;

@@ -2,12 +2,12 @@
 //! private archive.
 
 use anyhow::{Context as _, Error, Result, bail};
+use etcd_charm_backups::snapshot::archive;
 use serde::{Deserialize, Serialize};
 
 use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
-use crate::data::archive;
 use crate::decide::access::people;
 use crate::digest::{hex, sha256};
 use crate::issuing;

@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::snapshot;
+use etcd_charm_backups::snapshot::restoring::{swap, v2, v3};
 use serde::{Deserialize, Serialize};
 
 use self::attached::{Attached, KUBERNETES, Origin};
@@ -19,9 +22,6 @@ use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, grouped, target};
-use crate::backups::progress::Progress;
-use crate::data::restoring::{swap, v2, v3};
-use crate::data::snapshot;
 use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
 use crate::etcd::{ClusterId, Permission};

@@ -6,14 +6,14 @@ pub(super) mod target;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::snapshot::{self, Saved, V2Source};
 use serde::{Deserialize, Serialize};
 
 use self::target::{Target, archive_results, telling};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
-use crate::backups::progress::Progress;
 use crate::clock;
-use crate::data::snapshot::{self, Saved, V2Source};
 use crate::etcd::{Client, OnDisk};
 use crate::host::{self, Releases};
 use crate::juju::{Tools, UnitName};

@@ -6,7 +6,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::data::restoring::swap::SCRATCH_DIR;
+use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
+
 use crate::host::{directory, files};
 use crate::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 use crate::{paths, state};

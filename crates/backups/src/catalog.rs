@@ -1,9 +1,15 @@
-//! What a store holds of one application, as told by the [`names`](super::names) of its objects. Pure.
+//! What a store holds of one application, as told by the [`names`](crate::format::names) of its objects. Pure.
 
+pub mod flaws;
+pub mod history;
+pub mod listing;
+pub mod overview;
+pub(crate) mod retention;
+
+use etcd_charm_ports::etcd::{MemberId, Minor, Version};
 use serde::{Deserialize, Serialize};
 
-use super::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
-use crate::etcd::{MemberId, Minor, Version};
+use crate::format::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
 
 /// The version of the store's layout that this charm writes, as recorded in each manifest.
 pub(crate) const FORMAT: u32 = 2;
@@ -167,8 +173,9 @@ impl Timeline {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use etcd_charm_ports::etcd::ClusterId;
+
     use super::*;
-    use crate::etcd::ClusterId;
 
     /// Revision N happens N seconds after 1970.
     pub fn point(revision: i64) -> Point {
@@ -205,7 +212,7 @@ pub(crate) mod tests {
             tip: tip(revision),
             at_ms,
             parent,
-            link: crate::names::Link::Continues,
+            link: crate::format::names::Link::Continues,
         };
         Timeline { origin: Some(origin), ..timeline }
     }

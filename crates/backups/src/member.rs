@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{self, Client, ClusterId, Credentials, Error, History};
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::tls::Certificate;
+use etcd_charm_rules::world::backups::Settings;
 
-use super::catalog::Source;
-use super::kinship::{self, Answer, Kinship};
-use super::names::Tip;
-use crate::etcd::{self, Client, ClusterId, Credentials, Error, History};
-use crate::host::record;
-use crate::tls::Certificate;
-use crate::world::backups::Settings;
+use crate::catalog::Source;
+use crate::coordinator::lineage::{self, Answer, Lineage};
+use crate::format::names::Tip;
 
 /// The most revisions that a watch starts back from the present. etcd reads all later revisions again for each thousand
 /// that it sends, so beyond this a full backup costs it less.
@@ -68,7 +68,7 @@ pub(super) async fn answer(client: &Client, tip: Option<Tip>, settings: &Setting
 }
 
 /// How the newest timeline is related to this member. `era` is the latest that its unit knows to be its own.
-pub async fn kinship(client: &Client, source: &Source, settings: &Settings, era: u32) -> Result<Kinship> {
-    let Some(newest) = source.timelines.last() else { return Ok(Kinship::Foreign) };
-    Ok(kinship::of(newest, settings, era, answer(client, newest.tip(), settings).await?))
+pub async fn lineage(client: &Client, source: &Source, settings: &Settings, era: u32) -> Result<Lineage> {
+    let Some(newest) = source.timelines.last() else { return Ok(Lineage::Foreign) };
+    Ok(lineage::of(newest, settings, era, answer(client, newest.tip(), settings).await?))
 }

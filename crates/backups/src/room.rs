@@ -4,10 +4,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-
-use crate::host::disk;
-use crate::paths::{DATA, STORAGE_DATA};
-use crate::world::room::for_member;
+use etcd_charm_ports::host::disk;
+use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
+use etcd_charm_rules::world::room::for_member;
 
 /// Fails unless this many bytes can be written to the directory, and a member's WAL could still grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {

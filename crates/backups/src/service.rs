@@ -1,6 +1,6 @@
 //! The service `etcd-backup`: this same program, started by systemd with the argument [`ARGUMENT`].
 //!
-//! It runs a few loops side by side on one thread. They ask the same [`Duty`](super::duty::Duty) what to do, and none
+//! It runs a few loops side by side on one thread. They ask the same [`Coordinator`](crate::coordinator::Coordinator) what to do, and none
 //! waits for another, so a store that hangs stops neither the recording nor the reports. A hook restarts the service
 //! to change its settings.
 
@@ -9,27 +9,28 @@
 #[cfg(test)]
 mod against_etcd;
 mod jobs;
-mod looking;
+mod lister;
 mod recorder;
 mod shared;
+mod spool;
+pub mod state_file;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{self, Client};
+use etcd_charm_ports::host::{self, record};
+use etcd_charm_ports::paths::{self, backups};
+use etcd_charm_rules::world::backups::Location;
 use futures_util::future::join_all;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-use self::looking::Looks;
+use self::lister::Lister;
 use self::shared::{Places, Shared, Task};
-use super::clocks::Moment;
-use super::duty::Member;
-use super::remembered;
-use crate::etcd::{self, Client};
-use crate::host::{self, record};
-use crate::paths::{self, backups};
-use crate::world::backups::Location;
+use crate::coordinator::Member;
+use crate::coordinator::clocks::Moment;
 
 /// The argument with which the program `dispatch` runs as the backup service.
 pub const ARGUMENT: &str = "backups";
@@ -77,9 +78,9 @@ async fn directory_appears(location: &Location) {
     }
 }
 
-/// Runs all loops until `stop` completes, then uploads what is left and saves the memory.
+/// Runs all loops until `stop` completes, then uploads what is left and saves the state.
 async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
-    let looks = &Looks::new(shared);
+    let looks = &Lister::new(shared);
     let others = async {
         tokio::join!(
             poll_member(shared),
@@ -102,7 +103,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
         _ = async { tokio::join!(jobs, Box::pin(recorder::run(shared))) } => {}
     }
     let _ = timeout(LAST_UPLOAD, shared.upload()).await;
-    shared.note(Task::Memory, shared.save());
+    shared.note(Task::SavedState, shared.save());
 }
 
 /// Asks this unit's member for the cluster's revision every second, and now and then the other voters for their time.
@@ -119,10 +120,10 @@ async fn poll_member(shared: &Shared) {
             {
                 let others = voters.iter().filter(|voter| voter.id != status.member);
                 let times = join_all(others.map(|voter| time_of(&client, voter))).await;
-                shared.duty().memory.clocks.compare(times.into_iter().flatten());
+                shared.coordinator().saved.clocks.compare(times.into_iter().flatten());
                 compared = Some((Instant::now(), voters.clone()));
             }
-            let asked = shared.duty().time_of_asking();
+            let asked = shared.coordinator().time_of_asking();
             let revision = client.confirm_quorum().await?;
             let mut voters: Vec<_> = voters.iter().map(|voter| voter.id).collect();
             voters.sort_by_key(|voter| (Some(*voter) != status.raft_leader, *voter));
@@ -132,13 +133,13 @@ async fn poll_member(shared: &Shared) {
                 db_bytes: status.db_size_bytes.unsigned_abs(),
                 voters,
             };
-            shared.duty().member_answers(asked, member, revision);
+            shared.coordinator().member_answers(asked, member, revision);
             Ok(())
         };
         if shared.note(Task::Member, poll.await).is_none() {
             compared = None;
             shared.disconnect();
-            shared.duty().member_fails();
+            shared.coordinator().member_fails();
         }
         sleep(SECOND).await;
     }
@@ -148,28 +149,28 @@ async fn poll_member(shared: &Shared) {
 async fn time_of(client: &Client, voter: &etcd::Member) -> Option<Moment> {
     let other = client.of_endpoint(voter.client_urls.first()?).with_timeout(COMPARING);
     let wall_ms = other.clock_ms().await.ok()?;
-    Some(Moment { wall_ms, ..remembered::now() })
+    Some(Moment { wall_ms, ..state_file::now() })
 }
 
 /// Lists what is new in the store whenever that is due, or an action has asked for it.
-async fn list_new_objects(shared: &Shared, looks: &Looks<'_>) {
+async fn list_new_objects(shared: &Shared, looks: &Lister<'_>) {
     loop {
         if std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_ok() {
-            shared.duty().look_again();
+            shared.coordinator().look_again();
         }
-        if shared.duty().wants_look() {
+        if shared.coordinator().wants_look() {
             shared.note(Task::Look, looks.quickly().await);
-            shared.note(Task::Memory, shared.save());
+            shared.note(Task::SavedState, shared.save());
         }
         sleep(SECOND / 4).await;
     }
 }
 
 /// Lists all of the store whenever that is due.
-async fn list_all_objects(shared: &Shared, looks: &Looks<'_>) {
+async fn list_all_objects(shared: &Shared, looks: &Lister<'_>) {
     loop {
         sleep(15 * SECOND).await;
-        let is_wanted = shared.duty().wants_thorough_look();
+        let is_wanted = shared.coordinator().wants_thorough_look();
         shared.note(Task::List, if is_wanted { looks.thoroughly().await } else { Ok(()) });
     }
 }
@@ -181,12 +182,12 @@ async fn upload(shared: &Shared) {
     }
 }
 
-/// Writes the reports every two seconds, and saves the memory every third time.
+/// Writes the reports every two seconds, and saves the state every third time.
 async fn report(shared: &Shared) {
     for round in (0..3).cycle() {
         // The first save comes soon, so that a service that keeps dying still remembers what it has seen.
         if round == 1 {
-            shared.note(Task::Memory, shared.save());
+            shared.note(Task::SavedState, shared.save());
         }
         if let Err(error) = write_reports(shared, &shared.places.reports) {
             tracing::warn!("cannot write the report: {error:#}");

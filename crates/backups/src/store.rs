@@ -11,15 +11,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use etcd_charm_ports::host::files;
+use etcd_charm_rules::world::backups::{Location, Settings};
 use futures_util::TryStreamExt as _;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
 
-use super::room;
-use crate::host::files;
-use crate::world::backups::{Location, Settings};
+use crate::room;
 
 /// The time limit for one call, one part of an object, or one page of a listing.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,14 +1,13 @@
 //! `list-backups`: what the store holds, of every application. It reads only names and manifests, so it needs no key.
 
 use anyhow::Result;
+use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::catalog::overview::{backup, spans};
+use etcd_charm_backups::catalog::{Source, history};
+use etcd_charm_backups::store::Store;
 
 use super::Opened;
 use crate::actions::report::{Report, Results};
-use crate::backups::catalog::Source;
-use crate::backups::history;
-use crate::backups::listing::{self, Depth};
-use crate::backups::overview::{backup, spans};
-use crate::backups::store::Store;
 use crate::etcd::Version;
 use crate::times;
 use crate::world::Host;

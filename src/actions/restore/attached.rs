@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use etcd_charm_backups::snapshot::restoring::archive::{self, Content, Database};
+use etcd_charm_backups::snapshot::restoring::{swap, versions};
 
 use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
-use crate::data::restoring::archive::{self, Content, Database};
-use crate::data::restoring::{swap, versions};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
 use crate::etcd::{self, ByteOrder, Contents};
 use crate::host::directory::ScratchDir;

@@ -4,27 +4,27 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use etcd_charm_backups::catalog::Source;
+use etcd_charm_backups::catalog::history::{self, History};
+use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::coordinator::lineage::Lineage;
+use etcd_charm_backups::format::codec::Keys;
+use etcd_charm_backups::format::names::{self, Point};
+use etcd_charm_backups::member;
+use etcd_charm_backups::progress::Progress;
+use etcd_charm_backups::restore::by_time::{self, Read};
+use etcd_charm_backups::restore::plan::Plan;
+use etcd_charm_backups::restore::rebuild::Rebuild;
+use etcd_charm_backups::restore::target::{self, Living, Until};
+use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
+use etcd_charm_backups::undo::selection::Selection;
+use etcd_charm_backups::undo::tally::Tally;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
-use crate::backups::by_time::{self, Read};
-use crate::backups::catalog::Source;
-use crate::backups::choice::{self, Living, Until};
-use crate::backups::history::{self, History};
-use crate::backups::kinship::Kinship;
-use crate::backups::listing::{self, Depth};
-use crate::backups::member;
-use crate::backups::names::{self, Point};
-use crate::backups::pack::Keys;
-use crate::backups::plan::Plan;
-use crate::backups::progress::Progress;
-use crate::backups::rebuild::Rebuild;
-use crate::backups::undo::selection::Selection;
-use crate::backups::undo::tally::Tally;
-use crate::data::restoring::archive::DATABASE;
 use crate::juju::Tools;
 use crate::options::moment;
 use crate::world::World;
@@ -173,7 +173,7 @@ impl StoredState {
         let (until, backup, mut histories) = (self.until()?, self.backup()?, history::all(source));
         histories.retain(|history| backup.is_none_or(|id| history.fulls.iter().any(|full| full.id == id)));
         let read = read_times(rebuild, &histories, until).await?;
-        choice::choose(&histories, until, backup, living, &read).map_err(Error::msg)
+        target::choose(&histories, until, backup, living, &read).map_err(Error::msg)
     }
 
     /// Rebuilds a database with only the selected keys in the scratch directory.
@@ -353,7 +353,7 @@ async fn living(
     }
     let is_proved = match confirmed.filter(|_| matches!(until, Until::Time(_) | Until::End)) {
         Some((_, client)) => {
-            matches!(member::kinship(&client, source, settings, 0).await, Ok(Kinship::Proved))
+            matches!(member::lineage(&client, source, settings, 0).await, Ok(Lineage::Proved))
         }
         None => false,
     };

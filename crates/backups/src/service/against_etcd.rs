@@ -7,6 +7,10 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use age::secrecy::ExposeSecret as _;
+use etcd_charm_ports::etcd::test_server::{self, Binaries, Pki, Server, eventually};
+use etcd_charm_ports::etcd::{self, Client, Hash};
+use etcd_charm_rules::relations::s3::{Bucket, Secret};
+use etcd_charm_rules::world::backups::{Location, PrivateKeys, Settings};
 use etcd_client::{DeleteOptions, PutOptions, Txn, TxnOp};
 use futures_util::future::join_all;
 use proptest::sample::select;
@@ -15,22 +19,18 @@ use proptest::test_runner::TestRunner;
 use tokio::process::{Child, Command};
 use tokio::sync::Notify;
 
+use super::spool::Spool;
 use super::*;
 use crate::catalog::Source;
-use crate::etcd::test_server::{self, Binaries, Pki, Server, eventually};
-use crate::etcd::{self, Client, Hash};
-use crate::history::{self, History};
-use crate::listing::{self, Depth};
-use crate::pack::Keys;
-use crate::plan::{Plan, to_revision};
+use crate::catalog::history::{self, History};
+use crate::catalog::listing::{self, Depth};
+use crate::format::codec::Keys;
 use crate::progress::Progress;
-use crate::reader::Unsound;
-use crate::rebuild::Rebuild;
-use crate::relations::s3::{Bucket, Secret};
-use crate::spool::Spool;
+use crate::restore::log_reader::Unsound;
+use crate::restore::plan::{Plan, to_revision};
+use crate::restore::rebuild::Rebuild;
 use crate::store::Store;
 use crate::undo::selection::Selection;
-use crate::world::backups::{Location, PrivateKeys, Settings};
 
 struct Stage {
     home: tempfile::TempDir,

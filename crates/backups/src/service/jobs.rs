@@ -3,19 +3,19 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::directory::ScratchDir;
 
-use super::looking::Looks;
+use super::lister::Lister;
 use super::shared::{Shared, Task};
-use crate::drill;
-use crate::duty::Job;
-use crate::full::Taker;
-use crate::host::directory::ScratchDir;
-use crate::listing::{self, Depth};
-use crate::names::MEMBER;
+use crate::backup::drill;
+use crate::backup::full::Taker;
+use crate::backup::read_back::{self, Object};
+use crate::catalog::listing::{self, Depth};
+use crate::catalog::retention;
+use crate::coordinator::Job;
+use crate::format::names::MEMBER;
 use crate::progress::Progress;
-use crate::read_back::{self, Object};
-use crate::rebuild::Rebuild;
-use crate::retention;
+use crate::restore::rebuild::Rebuild;
 
 /// The pause after a job's first failure. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ impl Pause {
     }
 }
 
-pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
+pub(super) async fn run(shared: &Shared, looks: &Lister<'_>) {
     let mut pauses = [Task::Full, Task::Drill, Task::ReadBack].map(|task| (task, Pause::default()));
     let mut unread = Vec::new();
     loop {
@@ -62,7 +62,7 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
             };
             pause.after(shared.note(*task, outcome));
         }
-        if !shared.duty().is_in_charge() {
+        if !shared.coordinator().is_in_charge() {
             shared.note(Task::Prune, Ok(()));
         }
     }
@@ -71,16 +71,16 @@ pub(super) async fn run(shared: &Shared, looks: &Looks<'_>) {
 /// The job of this task, if it is due.
 fn due(shared: &Shared, task: Task) -> Option<Job> {
     let can_drill = task == Task::Drill && shared.keys().is_ok();
-    let mut duty = shared.duty();
+    let mut coordinator = shared.coordinator();
     match task {
-        Task::Full => duty.due_full_backup(),
-        Task::Drill => duty.drill(can_drill),
-        _ => duty.reading_back(),
+        Task::Full => coordinator.due_full_backup(),
+        Task::Drill => coordinator.drill(can_drill),
+        _ => coordinator.reading_back(),
     }
 }
 
 /// Takes a full backup or does a drill, if that is still due after all of the store has been listed.
-async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
+async fn work(shared: &Shared, looks: &Lister<'_>, task: Task) -> Result<()> {
     // Another unit or an action may have done the job since the last listing.
     looks.thoroughly().await?;
     let Some(job) = due(shared, task) else { return Ok(()) };
@@ -93,7 +93,7 @@ async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
     shared.save()?;
     if let Job::Full(why) = job {
         tracing::info!("took the full backup {}: {why}", taker.take().await?.id);
-        shared.duty().took_full();
+        shared.coordinator().took_full();
     } else {
         let (programs, version) = (&*(shared.places.programs)(), &client.status().await?.version);
         let rebuild = Rebuild { store, keys: &shared.keys()?, programs, version, scratch_dir, progress };
@@ -107,10 +107,10 @@ async fn work(shared: &Shared, looks: &Looks<'_>, task: Task) -> Result<()> {
 }
 
 /// Deletes expired objects and the marks of former members, and only ever in this application's folder.
-async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
+async fn prune(shared: &Shared, looks: &Lister<'_>) -> Result<()> {
     let store = shared.store()?;
     let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
-    let Some(policy) = shared.duty().policy(&source) else { return Ok(()) };
+    let Some(policy) = shared.coordinator().policy(&source) else { return Ok(()) };
     let mut has_deleted = false;
     for object in retention::expired(&source, policy).flat_map(|expired| expired.objects()) {
         store.delete(&source.path(&object)).await?;
@@ -127,22 +127,22 @@ async fn prune(shared: &Shared, looks: &Looks<'_>) -> Result<()> {
 
 /// Reads objects back for a few seconds. `unread` is what is left of the round; if it is empty, the store is listed to
 /// fill it.
-async fn read(shared: &Shared, looks: &Looks<'_>, unread: &mut Vec<Object>) -> Result<()> {
+async fn read(shared: &Shared, looks: &Lister<'_>, unread: &mut Vec<Object>) -> Result<()> {
     let (store, name, since) = (shared.store()?, &shared.settings.source, Instant::now());
     if unread.is_empty() {
         let source = listing::source(&store, name, Depth::All).await?;
-        *unread = read_back::left(&source, shared.duty().memory.store.read_until);
+        *unread = read_back::left(&source, shared.coordinator().saved.store.read_until);
     }
     while let Some(object) = unread.pop_if(|_| since.elapsed() < READING) {
         // An object that cannot be read is reported, but must not hold up the round.
-        shared.duty().read_back(Some(object.place()));
+        shared.coordinator().read_back(Some(object.place()));
         if read_back::check(&store, name, object).await? {
             looks.thoroughly().await?;
         }
     }
     if unread.is_empty() {
         unread.shrink_to_fit();
-        shared.duty().read_back(None);
+        shared.coordinator().read_back(None);
     }
     Ok(())
 }

@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Arrival, History};
 use tokio::time::sleep;
 
 use super::shared::{Shared, Task, random_writer};
-use crate::duty::Start;
-use crate::etcd::{Arrival, History};
+use crate::coordinator::Start;
+use crate::format::segment::Open;
 use crate::member;
-use crate::segment::Open;
 
 /// A segment is closed this long after its first revision, which leaves as much for the upload within the
 /// promised 10 s.
@@ -25,7 +25,7 @@ const SETTLED: Duration = Duration::from_secs(10);
 pub(super) async fn run(shared: &Shared) {
     let mut pause = TICK;
     while !shared.is_stopping.get() {
-        let (start, since) = (shared.duty().where_to_start(), Instant::now());
+        let (start, since) = (shared.coordinator().where_to_start(), Instant::now());
         let outcome = match start {
             Some(start) => record(shared, start).await,
             None => Ok(()),
@@ -41,7 +41,7 @@ pub(super) async fn run(shared: &Shared) {
 
 /// Opens one watch at `start`, and records until that watch ends.
 async fn record(shared: &Shared, start: Start) -> Result<()> {
-    // A kill may have left a segment that the memory does not know. Its revisions are recorded again.
+    // A kill may have left a segment that the saved state does not know. Its revisions are recorded again.
     shared.tidy_spool()?;
     shared.spool.check_room(0)?;
     let from = match start {
@@ -50,13 +50,13 @@ async fn record(shared: &Shared, start: Start) -> Result<()> {
     };
     let (opened, _) = member::watch(&shared.client().await?, from, &shared.settings).await?;
     let (history, seen) = opened.unzip();
-    let goes_on = shared.duty().begin(start, seen, random_writer());
+    let goes_on = shared.coordinator().begin(start, seen, random_writer());
     let Some(history) = history.filter(|_| goes_on) else { return Ok(()) };
     let outcome = follow(shared, history).await;
     if matches!(outcome, Ok(true)) {
         tracing::warn!("the log cannot go on here, so a full backup starts another timeline");
     }
-    shared.duty().stop(matches!(outcome, Ok(true)));
+    shared.coordinator().stop(matches!(outcome, Ok(true)));
     outcome.map(drop)
 }
 
@@ -65,11 +65,11 @@ async fn record(shared: &Shared, start: Start) -> Result<()> {
 async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
     let (mut open, since) = (None::<(Open, Instant)>, Instant::now());
     let close = |open: Option<(Open, Instant)>| open.map_or(Ok(()), |(open, _)| keep(shared, open));
-    while !shared.is_stopping.get() && shared.duty().recorded_timeline().is_some() {
+    while !shared.is_stopping.get() && shared.coordinator().recorded_timeline().is_some() {
         match history.next(TICK).await {
             Ok(Arrival::Nothing) => {}
             Ok(Arrival::Revision(revision)) => {
-                let (after_ms, at_ms) = shared.duty().times_of(revision.number);
+                let (after_ms, at_ms) = shared.coordinator().times_of(revision.number);
                 let next = Open::new(revision, after_ms, at_ms);
                 let left = match &mut open {
                     Some((open, _)) => open.append(next),
@@ -89,13 +89,13 @@ async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
 }
 
 /// Closes a segment and puts it into the spool, unless recording has ended. This function never yields, so no upload
-/// sees the segment before the memory is saved.
+/// sees the segment before the state is saved.
 fn keep(shared: &Shared, open: Open) -> Result<()> {
-    let Some(timeline) = shared.duty().recorded_timeline() else { return Ok(()) };
+    let Some(timeline) = shared.coordinator().recorded_timeline() else { return Ok(()) };
     let (segment, object) = open.close(timeline, &shared.settings.recipients)?;
     shared.spool.add(&segment, &object)?;
-    shared.duty().note_recorded(&segment);
-    // A memory that stays behind the store only costs a timeline, at the next start.
-    shared.note(Task::Memory, shared.save());
+    shared.coordinator().note_recorded(&segment);
+    // A saved state that stays behind the store only costs a timeline, at the next start.
+    shared.note(Task::SavedState, shared.save());
     Ok(())
 }

@@ -7,21 +7,22 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::etcd::Client;
+use etcd_charm_ports::paths::backups::SPOOL;
+use etcd_charm_rules::world::backups::{BackupReport, Settings};
 
-use crate::duty::{Duty, Failure, Fate};
-use crate::etcd::Client;
-use crate::pack::Keys;
-use crate::paths::backups::SPOOL;
-use crate::spool::Spool;
+use super::spool::Spool;
+use super::state_file;
+use crate::coordinator::{Coordinator, Failure, Fate};
+use crate::format::codec::Keys;
+use crate::member;
 use crate::store::Store;
-use crate::world::backups::{BackupReport, Settings};
-use crate::{member, remembered};
 
 /// Where the service finds and keeps its files.
 pub(super) struct Places {
     /// The directory with etcd's configuration and certificates.
     pub common: PathBuf,
-    /// The service's directory on disk, for its memory, its spool and its scratch directory.
+    /// The service's directory on disk, for its saved state, its spool and its scratch directory.
     pub work: PathBuf,
     /// The directory for the reports, which lasts until the next boot. Everybody may read it.
     pub reports: PathBuf,
@@ -37,7 +38,7 @@ pub(super) enum Task {
     Upload,
     Record,
     Full,
-    Memory,
+    SavedState,
     List,
     Drill,
     ReadBack,
@@ -50,7 +51,7 @@ pub(super) struct Shared {
     pub places: Places,
     pub spool: Spool,
     pub is_stopping: Cell<bool>,
-    duty: RefCell<Duty>,
+    coordinator: RefCell<Coordinator>,
     store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
     /// Since when each task has been failing, and why.
@@ -59,12 +60,17 @@ pub(super) struct Shared {
 
 impl Shared {
     pub fn new(settings: Settings, places: Places) -> Result<Shared> {
-        crate::host::files::make_dir(&places.work, 0o700)?;
-        let memory = remembered::read(&places.work);
+        etcd_charm_ports::host::files::make_dir(&places.work, 0o700)?;
+        let saved = state_file::read(&places.work);
         Ok(Shared {
             spool: Spool::open(places.work.join(SPOOL))?,
             is_stopping: Cell::new(false),
-            duty: RefCell::new(Duty::new(settings.clone(), memory, &remembered::boot(), remembered::now())),
+            coordinator: RefCell::new(Coordinator::new(
+                settings.clone(),
+                saved,
+                &state_file::boot(),
+                state_file::now(),
+            )),
             store: RefCell::default(),
             client: RefCell::default(),
             failures: RefCell::default(),
@@ -73,16 +79,16 @@ impl Shared {
         })
     }
 
-    /// Borrows the `Duty`, with its clocks advanced to now. The borrow must end before the next `await`.
-    pub fn duty(&self) -> RefMut<'_, Duty> {
-        let mut duty = self.duty.borrow_mut();
-        duty.tick(remembered::now());
-        duty
+    /// Borrows the `Coordinator`, with its clocks advanced to now. The borrow must end before the next `await`.
+    pub fn coordinator(&self) -> RefMut<'_, Coordinator> {
+        let mut coordinator = self.coordinator.borrow_mut();
+        coordinator.tick(state_file::now());
+        coordinator
     }
 
-    /// Writes the service's memory to its file.
+    /// Writes the service's saved state to its file.
     pub fn save(&self) -> Result<()> {
-        remembered::write(&self.places.work, &self.duty().memory)
+        state_file::write(&self.places.work, &self.coordinator().saved)
     }
 
     pub fn store(&self) -> Result<Rc<Store>> {
@@ -151,14 +157,14 @@ impl Shared {
             .values()
             .map(|(since, why)| Failure { seconds: since.elapsed().as_secs(), why })
             .collect();
-        self.duty().report(&all, no_key.as_deref())
+        self.coordinator().report(&all, no_key.as_deref())
     }
 
     /// Deletes the waiting segments that nobody needs.
     pub fn tidy_spool(&self) -> Result<()> {
-        let duty = self.duty();
+        let coordinator = self.coordinator();
         let mut needless =
-            self.spool.waiting().into_iter().filter(|segment| duty.fate(segment) == Fate::Delete);
+            self.spool.waiting().into_iter().filter(|segment| coordinator.fate(segment) == Fate::Delete);
         needless.try_for_each(|segment| self.spool.remove(&segment))
     }
 
@@ -166,14 +172,14 @@ impl Shared {
     pub async fn upload(&self) -> Result<()> {
         let source = &self.settings.source;
         self.tidy_spool()?;
-        while let Some(origin) = { self.duty().unsent_origin() } {
+        while let Some(origin) = { self.coordinator().unsent_origin() } {
             // The timeline must outlast a kill once the store knows it.
             self.save()?;
             self.store()?.put(&format!("{source}/{origin}"), Vec::new()).await?;
-            self.duty().note_sent(origin);
+            self.coordinator().note_sent(origin);
         }
         for segment in self.spool.waiting() {
-            if self.duty().fate(&segment) == Fate::Upload {
+            if self.coordinator().fate(&segment) == Fate::Upload {
                 self.spool.upload(&segment, &*self.store()?, source).await?;
             }
         }

@@ -1,6 +1,6 @@
 //! The model of etcd, which remembers every state that any cluster ever had, and when.
 
-use crate::etcd::ClusterId;
+use etcd_charm_ports::etcd::ClusterId;
 
 /// An index into [`Etcd::states`]. Two states with the same revision are still different data.
 pub type State = usize;

@@ -1,10 +1,11 @@
 //! One seed: draws faults, lets the services take their turns, and asks the oracle.
 
+use etcd_charm_ports::etcd::ClusterId;
+
 use super::faults::{self, Fault};
 use super::oracle::{Lie, Oracle};
 use super::service::{Disk, Service};
 use super::stage::{HOUR_MS, Link, MINUTE_MS, Stage, Supervision, TICK_MS};
-use crate::etcd::ClusterId;
 
 const FAULTS: usize = 20;
 /// Even after several faults at once, the log is steady again within about this time.

@@ -1,22 +1,23 @@
-//! One unit's service: the real decisions, and in place of its loops one turn for each tick. Looks and full backups
+//! One unit's service: the real decisions, and in place of its loops one turn for each tick. Lister and full backups
 //! take time, so that other things happen between their beginning and their end.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_rules::world::backups::{BackupReport, BackupService, Settings};
+
 use super::cluster::{Cluster, State};
 use super::shelf::{self, Entry, Shelf};
 use super::stage::{Link, MINUTE_MS, Stage};
-use crate::catalog::{Source, Timeline};
-use crate::clocks::Moment;
-use crate::duty::tests::{manifest, settings};
-use crate::duty::{Duty, Fate, Found, Member, Start, Ticket};
-use crate::etcd::MemberId;
-use crate::kinship::{self, Kinship};
-use crate::memory::Memory;
-use crate::names::{Drill, Point, Segment, Tip};
-use crate::world::backups::{BackupReport, BackupService, Settings};
-use crate::{flaws, history, plan, retention};
+use crate::catalog::{Source, Timeline, flaws, history, retention};
+use crate::coordinator::clocks::Moment;
+use crate::coordinator::lineage::{self, Lineage};
+use crate::coordinator::saved_state::SavedState;
+use crate::coordinator::tests::{manifest, settings};
+use crate::coordinator::{Coordinator, Fate, Found, Member, Start, Ticket};
+use crate::format::names::{Drill, Point, Segment, Tip};
+use crate::restore::plan;
 
 /// So many segments fill a unit's spool.
 const SPOOL_MAX: usize = 60;
@@ -24,7 +25,7 @@ const SPOOL_MAX: usize = 60;
 /// What outlasts a kill.
 #[derive(Clone, Default)]
 pub struct Disk {
-    memory: Memory,
+    saved: SavedState,
     spool: BTreeMap<Segment, Vec<Entry>>,
 }
 
@@ -42,7 +43,7 @@ pub struct Report {
 type Servers = (usize, u32);
 
 struct Process {
-    duty: Duty,
+    coordinator: Coordinator,
     known: Source,
     /// A look under way: when it ends, and what the store has answered, if it has.
     look: Option<(Ticket, u64, Option<Source>)>,
@@ -70,7 +71,7 @@ pub struct Service {
     pub report: Option<BackupReport>,
     pub reported_ms: u64,
     pub reported_skew_ms: i64,
-    /// Since when its memory has followed this machine's clock without a break.
+    /// Since when its saved state has followed this machine's clock without a break.
     pub remembers_ms: u64,
     process: Option<Process>,
     /// That of `create-backup`.
@@ -79,7 +80,7 @@ pub struct Service {
 
 impl fmt::Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let position = self.disk.memory.position.map(|(id, tip)| format!("{id} {}", tip.revision));
+        let position = self.disk.saved.position.map(|(id, tip)| format!("{id} {}", tip.revision));
         let words = self.report.as_ref().map(ToString::to_string);
         write!(f, "{} {position:?} spool {} {words:?}", self.process.is_some(), self.disk.spool.len())
     }
@@ -128,7 +129,7 @@ impl Service {
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
         let now = Moment { up_ms: stage.up_ms(self.unit), wall_ms: stage.wall_ms(self.unit) };
-        let at_ms = self.disk.memory.time(&stage.boot(self.unit), now).latest_ms;
+        let at_ms = self.disk.saved.time(&stage.boot(self.unit), now).latest_ms;
         self.action = snapshot(stage, self.unit, at_ms, accepts_loss);
     }
 
@@ -141,7 +142,7 @@ impl Service {
         let mut before = None;
         if runs {
             let process = self.process.get_or_insert_with(|| turn.start());
-            process.duty.tick(turn.now());
+            process.coordinator.tick(turn.now());
             turn.follow(process);
             turn.look(process);
             turn.record(process);
@@ -152,7 +153,7 @@ impl Service {
                 turn.save(process);
                 self.remembers_ms = self.remembers_ms.min(stage.now_ms);
             }
-            self.report = Some(process.duty.report(&[], None));
+            self.report = Some(process.coordinator.report(&[], None));
             (self.reported_ms, self.reported_skew_ms) = (stage.now_ms, stage.machines[unit].skew_ms);
         }
         stage.shelves[at] = shelf;
@@ -197,14 +198,18 @@ impl<'a> Turn<'a> {
     }
 
     fn save(&mut self, process: &Process) {
-        self.disk.memory.clone_from(&process.duty.memory);
+        self.disk.saved.clone_from(&process.coordinator.saved);
     }
 
     fn start(&self) -> Process {
-        let duty =
-            Duty::new(self.settings(), self.disk.memory.clone(), &self.stage.boot(self.unit), self.now());
+        let coordinator = Coordinator::new(
+            self.settings(),
+            self.disk.saved.clone(),
+            &self.stage.boot(self.unit),
+            self.now(),
+        );
         Process {
-            duty,
+            coordinator,
             known: Source::default(),
             look: None,
             watch: None,
@@ -215,15 +220,16 @@ impl<'a> Turn<'a> {
     }
 
     fn follow(&self, process: &mut Process) {
-        let (stage, duty) = (self.stage, &mut process.duty);
+        let (stage, coordinator) = (self.stage, &mut process.coordinator);
         let Some(member) = self.member() else {
             process.compared_ms = 0;
-            return duty.member_fails();
+            return coordinator.member_fails();
         };
         let quorum = stage.quorum(stage.machines[self.unit].cluster);
         if stage.now_ms >= process.compared_ms + 30_000 {
             let others = quorum.iter().filter(|other| **other != self.unit);
-            duty.memory
+            coordinator
+                .saved
                 .clocks
                 .compare(others.map(|other| Moment { wall_ms: stage.wall_ms(*other), ..self.now() }));
             process.compared_ms = stage.now_ms;
@@ -237,21 +243,21 @@ impl<'a> Turn<'a> {
             db_bytes: 0,
             voters,
         };
-        duty.member_answers(duty.time_of_asking(), own, member.revision());
+        coordinator.member_answers(coordinator.time_of_asking(), own, member.revision());
     }
 
     fn look(&mut self, process: &mut Process) {
-        let (duty, now_ms) = (&mut process.duty, self.stage.now_ms);
-        if process.look.is_none() && duty.wants_look() {
+        let (coordinator, now_ms) = (&mut process.coordinator, self.stage.now_ms);
+        if process.look.is_none() && coordinator.wants_look() {
             let mut source =
-                if duty.wants_thorough_look() { Source::default() } else { process.known.clone() };
+                if coordinator.wants_thorough_look() { Source::default() } else { process.known.clone() };
             let (end_ms, is_thorough) =
                 (now_ms + u64::from(self.random.u8(..4) == 0), source.timelines.is_empty());
-            let ticket = duty.begin_look(&self.spool());
+            let ticket = coordinator.begin_look(&self.spool());
             process.look = Some(match self.stage.machines[self.unit].link {
                 Link::Works => {
                     self.shelf.update(&mut source);
-                    is_thorough.then(|| duty.listed_thoroughly(&source));
+                    is_thorough.then(|| coordinator.listed_thoroughly(&source));
                     (ticket, end_ms, Some(source))
                 }
                 Link::Refuses => (ticket, now_ms, None),
@@ -260,25 +266,25 @@ impl<'a> Turn<'a> {
         }
         match process.look.take_if(|(_, end_ms, _)| now_ms >= *end_ms) {
             Some((ticket, _, Some(source))) => self.end_look(process, ticket, source),
-            Some(_) => duty.look_fails(),
+            Some(_) => coordinator.look_fails(),
             None => {}
         }
     }
 
     fn end_look(&mut self, process: &mut Process, ticket: Ticket, mut source: Source) {
-        let (duty, own) = (&mut process.duty, MemberId(self.unit as u64));
+        let (coordinator, own) = (&mut process.coordinator, MemberId(self.unit as u64));
         source.timelines.iter_mut().for_each(Timeline::fold);
         // A watch that has broken says so at once.
         if process.watch.as_ref().is_some_and(|(to, ..)| !self.is_still(*to)) {
             self.record(process);
             return self.end_look(process, ticket, source);
         }
-        let answer = self.member().map(|member| shelf::answer(member, duty.tip_to_prove(&source)));
+        let answer = self.member().map(|member| shelf::answer(member, coordinator.tip_to_prove(&source)));
         let found = Found { source: &source, manifest: Some(manifest()), answer };
-        duty.end_look(ticket, found, &self.spool(), self.random.u32(..));
-        if self.reaches_store() && duty.misses_backups() {
+        coordinator.end_look(ticket, found, &self.spool(), self.random.u32(..));
+        if self.reaches_store() && coordinator.misses_backups() {
             self.shelf.names.is_lost = true;
-            duty.look_again();
+            coordinator.look_again();
         } else if self.reaches_store() && !self.shelf.names.members.contains(&own) {
             self.shelf.names.members.push(own);
         }
@@ -293,20 +299,21 @@ impl<'a> Turn<'a> {
     }
 
     fn record(&mut self, process: &mut Process) {
-        let duty = &mut process.duty;
+        let coordinator = &mut process.coordinator;
         let Some((to, mut last, mut open)) = process.watch.take() else {
-            self.disk.spool.retain(|segment, _| duty.fate(segment) != Fate::Delete);
-            let start = duty.where_to_start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
+            self.disk.spool.retain(|segment, _| coordinator.fate(segment) != Fate::Delete);
+            let start = coordinator.where_to_start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
             let (Some(start), Some(member)) = (start, self.member()) else { return };
             let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
             let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
-            if duty.begin(start, seen, self.random.u32(..)) {
+            if coordinator.begin(start, seen, self.random.u32(..)) {
                 process.watch = servers(self.stage, self.unit).map(|to| (to, revision, Vec::new()));
             }
             return;
         };
-        let Some(timeline) = duty.recorded_timeline().filter(|_| self.disk.spool.len() < SPOOL_MAX) else {
-            return duty.stop(false);
+        let Some(timeline) = coordinator.recorded_timeline().filter(|_| self.disk.spool.len() < SPOOL_MAX)
+        else {
+            return coordinator.stop(false);
         };
         if let Some(end) = open.last() {
             let first = Point {
@@ -317,11 +324,11 @@ impl<'a> Turn<'a> {
             let (sums, is_encrypted, is_damaged) = (Some((end.state as u64, 0)), false, false);
             let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
             self.disk.spool.insert(segment, std::mem::take(&mut open));
-            duty.note_recorded(&segment);
-            self.disk.memory.clone_from(&duty.memory);
+            coordinator.note_recorded(&segment);
+            self.disk.saved.clone_from(&coordinator.saved);
         }
         if !self.is_still(to) {
-            return duty.stop(false);
+            return coordinator.stop(false);
         }
         for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
             let Some(state) =
@@ -329,11 +336,11 @@ impl<'a> Turn<'a> {
             else {
                 // What has arrived before it is kept first.
                 if open.is_empty() {
-                    return duty.stop(true);
+                    return coordinator.stop(true);
                 }
                 break;
             };
-            let (after_ms, at_ms) = duty.times_of(revision);
+            let (after_ms, at_ms) = coordinator.times_of(revision);
             open.push(Entry { state, after_ms, at_ms });
             last = revision;
         }
@@ -341,14 +348,16 @@ impl<'a> Turn<'a> {
     }
 
     fn upload(&mut self, process: &mut Process) {
-        self.disk.spool.retain(|segment, _| process.duty.fate(segment) != Fate::Delete);
-        while let Some(origin) = process.duty.unsent_origin().filter(|_| self.reaches_store()) {
+        self.disk.spool.retain(|segment, _| process.coordinator.fate(segment) != Fate::Delete);
+        while let Some(origin) = process.coordinator.unsent_origin().filter(|_| self.reaches_store()) {
             self.save(process);
             self.shelf.folder(origin.timeline).origin = Some(origin);
-            process.duty.note_sent(origin);
+            process.coordinator.note_sent(origin);
         }
         // A backlog takes a while.
-        for segment in self.spool().into_iter().filter(|it| process.duty.fate(it) == Fate::Upload).take(10) {
+        for segment in
+            self.spool().into_iter().filter(|it| process.coordinator.fate(it) == Fate::Upload).take(10)
+        {
             if self.reaches_store() {
                 self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
             }
@@ -357,27 +366,29 @@ impl<'a> Turn<'a> {
 
     /// Looks at everything now, as each chore does first.
     fn look_thoroughly(&mut self, process: &mut Process) {
-        let (ticket, source) = (process.duty.begin_look(&self.spool()), self.shelf.list());
-        process.duty.listed_thoroughly(&source);
+        let (ticket, source) = (process.coordinator.begin_look(&self.spool()), self.shelf.list());
+        process.coordinator.listed_thoroughly(&source);
         process.look = None;
         self.end_look(process, ticket, source);
     }
 
     fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
-        let is_due = process.duty.due_full_backup().is_some() || process.duty.drill(true).is_some();
+        let is_due =
+            process.coordinator.due_full_backup().is_some() || process.coordinator.drill(true).is_some();
         if process.snapshot.is_none() && is_due && self.reaches_store() {
             self.look_thoroughly(process);
-            if process.duty.due_full_backup().is_some() {
-                process.snapshot = snapshot(self.stage, self.unit, process.duty.time().latest_ms, false);
-            } else if process.duty.drill(true).is_some() {
+            if process.coordinator.due_full_backup().is_some() {
+                process.snapshot =
+                    snapshot(self.stage, self.unit, process.coordinator.time().latest_ms, false);
+            } else if process.coordinator.drill(true).is_some() {
                 self.drill(process);
             }
         }
         self.place(&mut process.snapshot).then_some(())?;
-        process.duty.took_full();
+        process.coordinator.took_full();
         self.look_thoroughly(process);
         let source = self.shelf.list();
-        let expired: Vec<_> = retention::expired(&source, process.duty.policy(&source)?).collect();
+        let expired: Vec<_> = retention::expired(&source, process.coordinator.policy(&source)?).collect();
         let before = (!expired.is_empty()).then(|| self.shelf.clone())?;
         expired.into_iter().for_each(|object| self.shelf.delete(object));
         self.look_thoroughly(process);
@@ -394,7 +405,7 @@ impl<'a> Turn<'a> {
         }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
         let has_passed = is_same || self.stage.window_ms == 0;
-        let (at_ms, scope) = (process.duty.time().latest_ms, manifest().scope());
+        let (at_ms, scope) = (process.coordinator.time().latest_ms, manifest().scope());
         self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
         self.look_thoroughly(process);
     }
@@ -404,11 +415,11 @@ impl<'a> Turn<'a> {
         let is_on =
             |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
         let Some(snapshot) = waiting.take().filter(is_on) else { return false };
-        let (source, member, settings, memory) =
-            (self.shelf.list(), self.member().unwrap(), self.settings(), &self.disk.memory);
-        let (is_missing, has_log) = (memory.misses_backups(&settings, &source), settings.log_window_s > 0);
-        let home = kinship::timeline_for_backup(&source, memory, &settings, snapshot.id.revision)
-            .filter(|_| has_log);
+        let (source, member, settings, saved) =
+            (self.shelf.list(), self.member().unwrap(), self.settings(), &self.disk.saved);
+        let (is_missing, has_log) = (saved.misses_backups(&settings, &source), settings.log_window_s > 0);
+        let home =
+            lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision).filter(|_| has_log);
         let timeline = match home
             .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
         {
@@ -420,12 +431,12 @@ impl<'a> Turn<'a> {
             }
             None => {
                 let of = |newest: &Timeline| {
-                    kinship::of(newest, &settings, memory.era(&settings), shelf::answer(member, newest.tip()))
+                    lineage::of(newest, &settings, saved.era(&settings), shelf::answer(member, newest.tip()))
                 };
-                if source.timelines.last().map(of) == Some(Kinship::Superseded) && !snapshot.accepts_loss {
+                if source.timelines.last().map(of) == Some(Lineage::Superseded) && !snapshot.accepts_loss {
                     return false;
                 }
-                let origin = kinship::home_without_log(&source, memory, &settings, snapshot.id);
+                let origin = lineage::home_without_log(&source, saved, &settings, snapshot.id);
                 self.shelf.folder(origin.timeline).origin = Some(origin);
                 origin.timeline
             }

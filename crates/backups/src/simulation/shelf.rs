@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::cluster::{Cluster, State};
-use crate::by_time::{self, Stretch};
-use crate::catalog::{Source, Timeline};
-use crate::choice::{self, Living, Until};
-use crate::kinship::{self, Answer, Kinship};
-use crate::names::{Full, Point, Segment, TimelineId, Tip};
-use crate::plan::{self, Plan};
-use crate::retention::Expired;
-use crate::{duty, history};
+use crate::catalog::retention::Expired;
+use crate::catalog::{Source, Timeline, history};
+use crate::coordinator;
+use crate::coordinator::lineage::{self, Answer, Lineage};
+use crate::format::names::{Full, Point, Segment, TimelineId, Tip};
+use crate::restore::by_time::{self, Stretch};
+use crate::restore::plan::{self, Plan};
+use crate::restore::target::{self, Living, Until};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Wish {
@@ -187,9 +187,9 @@ impl Shelf {
         let (source, mut read) = (self.list(), by_time::Read::new());
         let histories = history::all(&source);
         let living = member.map(|member| {
-            let settings = duty::tests::settings(member.id, member.era);
-            let kinship = |newest: &Timeline| kinship::of(newest, &settings, 0, answer(member, newest.tip()));
-            let is_proved = source.timelines.last().map(kinship) == Some(Kinship::Proved);
+            let settings = coordinator::tests::settings(member.id, member.era);
+            let lineage = |newest: &Timeline| lineage::of(newest, &settings, 0, answer(member, newest.tip()));
+            let is_proved = source.timelines.last().map(lineage) == Some(Lineage::Proved);
             Living { cluster: member.id, revision: member.revision(), is_proved }
         });
         let until = match wish {
@@ -209,7 +209,7 @@ impl Shelf {
                 Until::Time(at_ms)
             }
         };
-        let (plan, warning) = choice::choose(&histories, until, None, living, &read)?;
+        let (plan, warning) = target::choose(&histories, until, None, living, &read)?;
         Ok(Restored { path: self.rebuild(&plan), has_warning: warning.is_some() })
     }
 }

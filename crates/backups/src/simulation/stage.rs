@@ -1,8 +1,9 @@
 //! What surrounds the services: etcd, the machines with their clocks and links, and the stores.
 
+use etcd_charm_ports::etcd::ClusterId;
+
 use super::cluster::{Cluster, Etcd};
 use super::shelf::Shelf;
-use crate::etcd::ClusterId;
 
 /// The time between two turns of each service.
 pub const TICK_MS: u64 = 2000;

@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, Mutex};
 
+use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::juju::Proxies;
+use etcd_charm_rules::relations::s3::Bucket;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::duty::tests::settings;
-use crate::etcd::ClusterId;
-use crate::juju::Proxies;
-use crate::relations::s3::Bucket;
+use crate::coordinator::tests::settings;
 
 /// The heads of the requests so far, in lower case.
 type Asked = Arc<Mutex<Vec<String>>>;

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::Proxies;
+use etcd_charm_ports::network;
+use etcd_charm_rules::relations::s3::Bucket;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, RetryConfig};
@@ -18,9 +21,6 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use rustls_platform_verifier::Verifier;
 
 use super::lists::Sifting;
-use crate::juju::Proxies;
-use crate::network;
-use crate::relations::s3::Bucket;
 
 const CONNECTING: Duration = Duration::from_secs(5);
 

@@ -5,14 +5,15 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use etcd_charm_ports::etcd::Revision;
+
 use super::cascade::{Act, Cascades, Event};
 use super::command::{TYPABLE_MAX, Target, Through, selecting, typable};
 use super::kubernetes::Object;
 use super::removals::{LEAP, Removal, Removals};
 use super::selection::{Selection, common, directory};
 use super::tally::Names;
-use crate::etcd::Revision;
-use crate::names::Point;
+use crate::format::names::Point;
 
 /// The pause in milliseconds that ends a burst, and the one that ends it between keys of one directory.
 const PAUSE_MS: u64 = 5_000;

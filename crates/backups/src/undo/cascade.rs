@@ -6,9 +6,10 @@
 
 use std::collections::HashMap;
 
+use etcd_charm_ports::etcd::{Change, Revision};
+use etcd_charm_rules::options::OWN_KEYS;
+
 use super::kubernetes::{self, Content, Controller, Object, Roots};
-use crate::etcd::{Change, Revision};
-use crate::options::OWN_KEYS;
 
 /// For how many milliseconds an encrypted put can turn out to have been a mark.
 const SUSPICION_MS: u64 = 120_000;

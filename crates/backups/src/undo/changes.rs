@@ -4,6 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::{HashSet, VecDeque};
 
+use etcd_charm_ports::etcd::Revision;
+use etcd_charm_ports::times;
+
 use super::bursts::{self, Burst, Finder};
 use super::cascade::Act;
 use super::command::{Commands, Target, Through};
@@ -13,9 +16,7 @@ use super::removals::Removal;
 use super::selection::{Selection, shown};
 use super::tally::Names;
 use super::{Results, receipts};
-use crate::etcd::Revision;
-use crate::names::Point;
-use crate::times;
+use crate::format::names::Point;
 
 /// The most bursts of deletions that are shown, and the most runs of other writes.
 const SHOWN_MAX: usize = 20;

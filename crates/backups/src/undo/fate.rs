@@ -1,8 +1,9 @@
 //! What `restore-keys` does with each key of an earlier revision. Pure.
 
+use etcd_charm_ports::etcd::Stored;
+use etcd_charm_rules::options::OWN_KEYS;
+
 use super::kubernetes::{self, Content, Object};
-use crate::etcd::Stored;
-use crate::options::OWN_KEYS;
 
 /// What becomes of a key. Its text follows "12 are".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]

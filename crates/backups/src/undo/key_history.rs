@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 
+use etcd_charm_ports::times;
+
 use super::cascade::{Act, Event};
 use super::changes::{Listing, STOP_NOW};
 use super::command::{Commands, Target, Through};
 use super::selection::Selection;
-use crate::names::Point;
-use crate::times;
+use crate::format::names::Point;
 
 /// The most writes that are shown.
 const SHOWN_MAX: usize = 40;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use crate::history::History;
-use crate::names::{Link, Point, Segment};
-use crate::times;
+use etcd_charm_ports::times;
+
+use crate::catalog::history::History;
+use crate::format::names::{Link, Point, Segment};
 
 /// The most holes that are named.
 const HOLES_MAX: usize = 10;
@@ -126,8 +127,8 @@ pub fn around(history: &History<'_>, after: i64, last: i64) -> Vec<Segment> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::history;
     use crate::catalog::tests::{continuing, id, source, timeline};
-    use crate::history;
 
     #[test]
     fn a_time_without_a_log_is_never_one_without_changes() {

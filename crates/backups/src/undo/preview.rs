@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use etcd_charm_ports::etcd::Stored;
+
 use super::changes::STOP_NOW;
 use super::command::Target;
 use super::fate::Fate;
@@ -10,7 +12,6 @@ use super::selection::Selection;
 use super::site::growth;
 use super::taken::Taken;
 use super::tally::Names;
-use crate::etcd::Stored;
 
 /// The most claims whose volumes are looked up.
 const CLAIMS_MAX: usize = 10_000;

@@ -6,6 +6,7 @@
 use std::cell::OnceCell;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use etcd_charm_ports::etcd::{Receipt, Stored, Swap};
 
 use super::Results;
 use super::command::{Commands, Target, Through};
@@ -15,7 +16,6 @@ use super::receipts::{self, Receipts};
 use super::selection::{Selection, shown};
 use super::site::Site;
 use super::taken::{Inspection, Taken};
-use crate::etcd::{Receipt, Stored, Swap};
 
 const UNCHANGED: &str = "nothing was changed";
 

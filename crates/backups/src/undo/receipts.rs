@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::etcd::Stored;
+use etcd_charm_rules::options::OWN_KEYS;
+
 use super::command::Target;
 use super::kubernetes::REGISTRY;
 use super::selection::Selection;
-use crate::digest::{hex, sha256};
-use crate::etcd::Stored;
-use crate::options::OWN_KEYS;
 
 /// For how many days a run can be taken back.
 pub(super) const DAYS: i64 = 7;

@@ -10,7 +10,7 @@ use super::hashed;
 use super::kubernetes::Object;
 use super::selection::{common, directory, shown, stem};
 use super::tally::Tally;
-use crate::names::Point;
+use crate::format::names::Point;
 
 /// The most removals that are kept.
 const REMOVALS_MAX: usize = 50_000;

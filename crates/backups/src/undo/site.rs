@@ -1,8 +1,7 @@
 //! What `restore-keys` needs from the backup store and the running cluster. Pure.
 
 use anyhow::Result;
-
-use crate::etcd::{Receipt, Revision, Stored, Swap};
+use etcd_charm_ports::etcd::{Receipt, Revision, Stored, Swap};
 
 /// An upper bound for the bytes of one request to etcd.
 const REQUEST_MAX: u64 = 4 << 20;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_ports::etcd::{Stored, Swap};
 
 use super::Results;
 use super::command::Target;
@@ -14,7 +15,6 @@ use super::put_back::{Pair, Run, changed};
 use super::receipts::{self, Deed, Receipts};
 use super::site::{Site, growth};
 use super::tally::Names;
-use crate::etcd::{Stored, Swap};
 
 /// The revision of the last change of some keys.
 type Revisions = HashMap<Vec<u8>, i64>;

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
+use etcd_charm_ports::etcd::{Revision, Stored};
+
 use super::bursts::{self, Finder};
 use super::cascade::{Act, Event};
 use super::command::{Target, Through};
@@ -14,7 +16,6 @@ use super::kubernetes::Roots;
 use super::removals::Removal;
 use super::selection::Selection;
 use super::tally::Names;
-use crate::etcd::{Revision, Stored};
 
 /// Deletions within so many milliseconds of the selected ones are named, since they may be part of the mistake.
 const NEAR_MS: u64 = 60_000;

@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use etcd_charm_ports::etcd::{Change, Receipt, Revision, Stored, Swap};
 use futures_util::FutureExt as _;
 
 use super::etcd::{self, Etcd, text};
-use crate::etcd::{Change, Receipt, Revision, Stored, Swap};
 use crate::undo::Results;
 use crate::undo::changes::Changes;
 use crate::undo::command::{Commands, Target, Through};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::etcd::{Change, Revision, Stored};
+use etcd_charm_ports::etcd::{Change, Revision, Stored};
 
 pub type Keys = BTreeMap<String, Stored>;
 

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_rules::options::OWN_KEYS;
+
 use super::cluster::Cluster;
 use super::etcd::Keys;
 use super::printed::Section;
 use super::values::{CLAIMS, NAMESPACES, PLAIN};
-use crate::options::OWN_KEYS;
 use crate::undo::Results;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

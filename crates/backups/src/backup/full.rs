@@ -1,0 +1,138 @@
+//! Takes a full backup. The snapshot goes to a local file first: a slow store must not keep the server's stream
+//! open.
+//!
+//! Invariants: a backup has a manifest only if etcd's digest matched and its object was read back unchanged; it joins a
+//! change log only if its member has proved to have that log's history.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek as _, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::etcd::{self, Client};
+use etcd_charm_ports::host::files;
+use etcd_charm_rules::world::backups::Settings;
+
+use crate::catalog::listing::{self, Depth};
+use crate::catalog::{FORMAT, Manifest};
+use crate::coordinator::lineage::{self, Lineage};
+use crate::format::codec;
+use crate::format::names::{Full, Point, TimelineId};
+use crate::progress::Progress;
+use crate::service::state_file;
+use crate::snapshot::{receive, while_locked};
+use crate::store::Store;
+use crate::{member, room};
+
+/// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
+/// over.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// What this unit needs to take a full backup.
+#[derive(Clone, Copy)]
+pub struct Taker<'a> {
+    pub settings: &'a Settings,
+    pub store: &'a Store,
+    pub client: &'a Client,
+    /// The directory with the service's saved state.
+    pub work: &'a Path,
+    /// An empty private directory.
+    pub scratch_dir: &'a Path,
+    pub progress: &'a Progress,
+    /// The operator wants the backup in the store, whatever has happened to the earlier ones.
+    pub accepts_loss: bool,
+}
+
+impl Taker<'_> {
+    /// Takes a full backup: saves a snapshot, packs and uploads it, reads it back, and writes its manifest.
+    pub async fn take(&self) -> Result<Full> {
+        let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
+        client.confirm_quorum().await?;
+        let (path, mut at_ms) = (scratch_dir.join("full.db"), 0);
+        let open = |bytes| {
+            at_ms = state_file::time(self.work).latest_ms;
+            // The packed copy needs room too.
+            room::check(scratch_dir, 2 * bytes)?;
+            Ok(BufWriter::with_capacity(1 << 18, File::create(&path)?))
+        };
+        let limit = |bytes: u64| 2 * etcd::patience(bytes);
+        let (snapshot, _) = while_locked(client, receive(client, progress, limit, open)).await?;
+        let id =
+            Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
+
+        progress.say("compressing the snapshot");
+        let (packed, timeline) = tokio::join!(self.pack(&path), self.timeline(id));
+        let (packed, timeline) = (packed.context("cannot compress the snapshot")?, timeline?);
+        let (bytes, is_encrypted) = (packed.metadata()?.len(), !settings.recipients.is_empty());
+        let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
+        let name = format!("{}/{}", settings.source, full.object());
+        let sent = store.upload(&name, packed, |done| progress.bytes("uploading", done, bytes)).await?;
+        let reading = |done| progress.bytes("reading the backup back", done, bytes);
+        let read = store.download(&name, &mut io::sink(), bytes, reading).await?;
+        ensure!(read == sent, "the store returns {name} different from how it was written");
+        let manifest = Manifest {
+            format: FORMAT,
+            bytes: snapshot.bytes,
+            sha256: snapshot.sha256,
+            crc32c: Some(sent),
+            etcd_version: snapshot.version.to_string(),
+            recipients: settings.recipients.clone(),
+        };
+        store
+            .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)
+            .await?;
+        let listed = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        ensure!(listed.fulls().any(|other| *other == full), "the store does not list {name}");
+        Ok(full)
+    }
+
+    /// Packs the snapshot at `path` into a temporary file without a name, and deletes the snapshot.
+    async fn pack(&self, path: &Path) -> Result<File> {
+        let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.scratch_dir)?);
+        files::remove_if_exists(path)?;
+        let recipients = self.settings.recipients.clone();
+        let packed = tokio::task::spawn_blocking(move || {
+            let mut buffered = BufWriter::with_capacity(1 << 18, &to);
+            codec::pack(from, &mut buffered, &recipients)?;
+            buffered.flush()?;
+            drop(buffered);
+            to.rewind()?;
+            anyhow::Ok(to)
+        });
+        packed.await?
+    }
+
+    /// Finds the timeline for this backup: waits for the change log to reach its revision, or else uses a timeline
+    /// without a log. The member is asked all the while, so a restart on other data ends the wait.
+    async fn timeline(&self, id: Point) -> Result<TimelineId> {
+        let (Taker { settings, store, client, .. }, since) = (*self, Instant::now());
+        let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        loop {
+            let saved = state_file::read(self.work);
+            // A new backup would hide that the earlier ones are gone.
+            let is_missing = saved.misses_backups(settings, &source);
+            ensure!(self.accepts_loss || !is_missing, "{}", lineage::MISSING);
+            let home = lineage::timeline_for_backup(&source, &saved, settings, id.revision)
+                .filter(|_| settings.log_window_s > 0);
+            let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
+            ensure!(answer.revision >= id.revision, "the cluster was set back during the backup");
+            if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {
+                return Ok(timeline);
+            }
+            if settings.log_window_s == 0 || is_missing || since.elapsed() >= PATIENCE {
+                let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
+                ensure!(self.accepts_loss || lineage != Lineage::Superseded, "{}", lineage::SUPERSEDED);
+                let origin = lineage::home_without_log(&source, &saved, settings, id);
+                store.create_folder().await?;
+                store.put(&source.path(&origin.to_string()), Vec::new()).await?;
+                return Ok(origin.timeline);
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            if since.elapsed() > Duration::from_secs(10) {
+                self.progress.say(format!("waiting until the log has revision {}", id.revision));
+            }
+            listing::update(store, &mut source, Depth::SinceLastFull).await?;
+        }
+    }
+}

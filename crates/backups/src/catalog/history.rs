@@ -1,0 +1,188 @@
+//! A history: one timeline, with what it inherits from those that it continues. Pure.
+//!
+//! Invariant: within a history a revision always means the same data. Each timeline has one writer, which has seen
+//! every revision follow the one before, and a timeline continues another only from a tip that both have.
+
+use super::{Source, Timeline};
+use crate::format::names::{Drill, Full, Link, Point, Segment, TimelineId};
+
+/// A timeline together with the parts of earlier timelines that it continues.
+#[derive(Debug, Clone)]
+pub struct History<'a> {
+    pub source: &'a Source,
+    /// The last of the history's timelines, after which it is named.
+    pub timeline: &'a Timeline,
+    /// The history's timelines, oldest first, each with the last of its revisions that belongs here.
+    pub parts: Vec<(&'a Timeline, i64)>,
+    /// The full backups of those parts, sorted by id.
+    pub fulls: Vec<Full>,
+}
+
+/// A range of revisions of which each can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Span {
+    pub from: Point,
+    pub to: Point,
+}
+
+/// The history of the newest timeline.
+pub fn newest(source: &Source) -> Option<History<'_>> {
+    source.timelines.last().map(|timeline| History::of(source, timeline))
+}
+
+/// All histories, newest first, except those that another one contains.
+pub fn all(source: &Source) -> Vec<History<'_>> {
+    let mut all: Vec<History<'_>> = Vec::new();
+    for timeline in source.timelines.iter().rev() {
+        let mut parts = all.iter().flat_map(|history| &history.parts);
+        if !parts.any(|(part, last)| part.id == timeline.id && timeline.highest() <= *last) {
+            all.push(History::of(source, timeline));
+        }
+    }
+    all
+}
+
+/// Updates `known` from `outline`, a new listing of the application's folder that has the timelines without their
+/// content. Returns the timelines whose content has to be listed: new ones, and those of the newest history that may
+/// have grown.
+pub(crate) fn update_outline(known: &mut Source, mut outline: Source) -> Vec<TimelineId> {
+    let mut stale = Vec::new();
+    for timeline in &mut outline.timelines {
+        match known.timelines.iter().position(|it| it.id == timeline.id) {
+            Some(at) => *timeline = Timeline { origin: timeline.origin, ..known.timelines.swap_remove(at) },
+            None => stale.push(timeline.id),
+        }
+    }
+    outline.timelines.sort_by_key(|timeline| timeline.id);
+    *known = outline;
+    let parts = newest(known).map(|history| history.parts).unwrap_or_default();
+    let has_new_ones = !stale.is_empty();
+    let may_grow =
+        |(part, last): &&(&Timeline, i64)| has_new_ones || part.tip().is_none_or(|tip| tip.revision < *last);
+    stale.extend(parts.iter().filter(may_grow).map(|(part, _)| part.id));
+    stale.sort();
+    stale.dedup();
+    stale
+}
+
+impl<'a> History<'a> {
+    /// The history that ends with `timeline`, found by following its parents for as long as each is continued.
+    pub fn of(source: &'a Source, timeline: &'a Timeline) -> History<'a> {
+        let parent = |&(child, last): &(&'a Timeline, i64)| {
+            let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
+            let parent = source.timeline(origin.parent.filter(|parent| *parent < child.id)?)?;
+            // After a set-back the parent may have recorded the origin's revision again, with other data.
+            let differs = |it: &Segment| {
+                (it.first.revision..=it.last.revision).contains(&origin.tip.revision)
+                    && it.tip().is_some_and(|tip| tip != origin.tip)
+            };
+            let is_sound = parent.is_forked || !parent.segments.iter().any(differs);
+            is_sound.then_some((parent, last.min(origin.tip.revision)))
+        };
+        let mut parts: Vec<_> = std::iter::successors(Some((timeline, i64::MAX)), parent).collect();
+        parts.reverse();
+        let inherited = |&(part, last): &(&'a Timeline, i64)| {
+            part.fulls.iter().copied().filter(move |full| full.id.revision <= last)
+        };
+        let mut fulls: Vec<Full> = parts.iter().flat_map(inherited).collect();
+        fulls.sort_by_key(|full| full.id);
+        History { source, timeline, parts, fulls }
+    }
+
+    pub fn id(&self) -> TimelineId {
+        self.timeline.id
+    }
+
+    /// Whether this revision of that timeline is part of the history.
+    pub fn has(&self, timeline: TimelineId, revision: i64) -> bool {
+        self.parts.iter().any(|(part, last)| part.id == timeline && revision <= *last)
+    }
+
+    /// The full backups whose objects are neither missing nor damaged.
+    pub fn whole_fulls(&self) -> impl DoubleEndedIterator<Item = &Full> {
+        self.fulls.iter().filter(|full| full.is_whole())
+    }
+
+    /// The history's change log in order, without damaged segments. A segment that was merged from several can reach
+    /// beyond its timeline's part, and is cut there.
+    pub fn segments(&self) -> impl Iterator<Item = Segment> {
+        self.parts.iter().flat_map(|&(part, last)| {
+            let counts = move |segment: &&Segment| segment.first.revision <= last && !segment.is_damaged;
+            part.segments.iter().filter(counts).map(move |segment| Segment {
+                last: Point { revision: segment.last.revision.min(last), ..segment.last },
+                ..*segment
+            })
+        })
+    }
+
+    /// The segments that continue after this revision, up to the first hole.
+    pub fn chain(&self, mut revision: i64) -> impl Iterator<Item = Segment> {
+        self.segments().filter(move |segment| {
+            let continues = segment.first.revision <= revision + 1 && segment.last.revision > revision;
+            if continues {
+                revision = segment.last.revision;
+            }
+            continues
+        })
+    }
+
+    /// The ranges of revisions that can be restored, in order. Between two spans is a hole. Two may also touch: the
+    /// second then begins with a full backup of a revision that the change log lacks.
+    pub fn spans(&self) -> Vec<Span> {
+        let mut spans: Vec<Span> = Vec::new();
+        for Full { id, .. } in self.whole_fulls() {
+            if spans.last().is_none_or(|span| id.revision > span.to.revision) {
+                let to = self.chain(id.revision).last().map_or(*id, |segment| segment.last);
+                spans.push(Span { from: *id, to });
+            }
+        }
+        spans
+    }
+
+    /// The highest revision that can be restored; 0 if there is none.
+    pub fn last_restorable(&self) -> i64 {
+        let last = self.whole_fulls().next_back().map(|full| full.id.revision);
+        last.map_or(0, |last| self.chain(last).last().map_or(last, |segment| segment.last.revision))
+    }
+
+    /// The drills of this history's full backups, oldest first.
+    pub fn drills(&self) -> Vec<Drill> {
+        let is_own = |drill: &Drill| self.fulls.binary_search_by_key(&drill.backup, |full| full.id).is_ok();
+        let mut drills: Vec<Drill> = self.source.drills.iter().copied().filter(is_own).collect();
+        drills.sort();
+        drills
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::tests::{continuing, id, source, timeline};
+
+    fn spans(history: &History<'_>) -> Vec<(i64, i64)> {
+        history.spans().iter().map(|span| (span.from.revision, span.to.revision)).collect()
+    }
+
+    #[test]
+    fn a_span_ends_at_a_hole_and_only_a_full_backup_starts_another() {
+        let log = [(3, 10), (8, 12), (9, 9), (13, 15), (20, 30)];
+        let of = |fulls| spans(&all(&source([timeline(TimelineId::parse("c-1").unwrap(), fulls, &log)]))[0]);
+        assert_eq!(of(&[]), []);
+        assert_eq!(of(&[5, 11]), [(5, 15)]);
+        assert_eq!(of(&[1, 5, 16, 19]), [(1, 1), (5, 15), (16, 16), (19, 30)]);
+    }
+
+    #[test]
+    fn a_timeline_inherits_only_what_its_parent_had_where_it_continues() {
+        let parent = timeline(id(1), &[1, 8], &[(2, 5), (6, 9)]);
+        let of = |revision| {
+            let child = continuing(revision, timeline(id(2), &[], &[(revision + 1, 12)]));
+            all(&source([parent.clone(), child]))
+                .iter()
+                .map(|it| (spans(it), it.fulls.len()))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(of(9), [(vec![(1, 12)], 2)]);
+        assert_eq!(of(5), [(vec![(1, 12)], 1), (vec![(1, 9)], 2)]);
+    }
+}

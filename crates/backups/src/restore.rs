@@ -1,0 +1,8 @@
+//! Restores from a store. The operator's [`target`] becomes a revision, if need be [`by_time`], and then a [`plan`] of
+//! objects. [`rebuild`] makes a database of those, with the [`log_reader`].
+
+pub mod by_time;
+pub mod log_reader;
+pub mod plan;
+pub mod rebuild;
+pub mod target;

@@ -1,0 +1,150 @@
+//! Reads the change log from a store. Its segments stay packed on the disk, and are unpacked a few at a time.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::etcd::Revision;
+use etcd_charm_ports::host::files;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use tokio::task::spawn_blocking;
+
+use super::by_time::Stretch;
+use super::plan::Plan;
+use crate::format::codec::Keys;
+use crate::format::names::{Point, Segment};
+use crate::format::segment;
+use crate::progress::Progress;
+use crate::room;
+use crate::store::Store;
+
+/// How many segments are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
+const AT_ONCE: usize = 16;
+/// How many segments are unpacked at a time.
+const AHEAD: usize = 2;
+/// The room that must be left before more is downloaded or written, in bytes.
+pub(crate) const STEP: u64 = (AT_ONCE * segment::FULL) as u64;
+
+/// The context of an error that is the fault of the backups, not of this machine or of the way to the store.
+#[derive(Debug, derive_more::Display)]
+pub(crate) struct Unsound(pub String);
+
+/// Downloads segments into a scratch directory, and reads their revisions.
+#[derive(Clone, Copy)]
+pub struct Reader<'a> {
+    pub store: &'a Store,
+    pub keys: &'a Keys,
+    /// An empty private directory.
+    pub scratch_dir: &'a Path,
+    pub progress: &'a Progress,
+}
+
+impl Reader<'_> {
+    /// Downloads a segment, and returns for each of its revisions between which two times it happened.
+    pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
+        self.download(source, &[*segment]).await?;
+        let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
+            // Format 1 knows only when a revision has arrived.
+            first: Point { revision, at_ms: if segment.timeline.is_proved() { after_ms } else { at_ms } },
+            last: Point { revision, at_ms },
+        };
+        let (mut all, whole) = (Vec::new(), [(*segment, 0, i64::MAX)]);
+        let take = |revisions: Vec<Revision>| {
+            all.extend(revisions.into_iter().map(stretch));
+            Ok(())
+        };
+        self.read(source, &whole, "reading the log", take).await?;
+        Ok(all)
+    }
+
+    /// Gives `take` each revision of these segments once, in order. Only a few segments are on the disk at a time.
+    pub async fn each_revision(
+        &self,
+        source: &str,
+        segments: &[Segment],
+        mut take: impl FnMut(Revision),
+    ) -> Result<()> {
+        let (mut reached, progress) = (0, Progress::default());
+        let quiet = Reader { progress: &progress, ..*self };
+        for (done, some) in (0..).step_by(4 * AT_ONCE).zip(segments.chunks(4 * AT_ONCE)) {
+            self.progress.count("reading the log", done, segments.len() as u64, "objects");
+            quiet.download(source, some).await?;
+            let parts: Vec<Part> = some.iter().map(|segment| (*segment, 0, segment.last.revision)).collect();
+            let pass = |revisions: Vec<Revision>| {
+                for revision in revisions {
+                    if revision.number > reached {
+                        reached = revision.number;
+                        take(revision);
+                    }
+                }
+                Ok(())
+            };
+            quiet.read(source, &parts, "", pass).await?;
+            some.iter().try_for_each(|segment| files::remove_if_exists(self.path(segment)))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn path(&self, segment: &Segment) -> PathBuf {
+        self.scratch_dir.join(segment.name())
+    }
+
+    pub(crate) async fn download(&self, source: &str, segments: &[Segment]) -> Result<()> {
+        ensure!(
+            !self.keys.public(&[]).is_empty() || !segments.iter().any(|segment| segment.is_encrypted),
+            "the log is encrypted: name the Juju secret or the file with its private key in identity="
+        );
+        let download = async |segment: &Segment| {
+            room::check(self.scratch_dir, STEP)?;
+            let (mut file, name) =
+                (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
+            self.store.download(&name, &mut file, segment::BYTES_MAX, drop).await
+        };
+        let (mut downloads, mut done) = (stream::iter(segments).map(download).buffer_unordered(AT_ONCE), 0);
+        while downloads.try_next().await?.is_some() {
+            done += 1;
+            self.progress.count("downloading the log", done, segments.len() as u64, "objects");
+        }
+        Ok(())
+    }
+
+    /// Gives `take` the revisions of each part in turn, from its downloaded segment.
+    pub(crate) async fn read(
+        &self,
+        source: &str,
+        parts: &[Part],
+        phase: &'static str,
+        mut take: impl FnMut(Vec<Revision>) -> Result<()>,
+    ) -> Result<()> {
+        let unpack = |&(segment, first, last): &Part| {
+            let (path, keys, name) =
+                (self.path(&segment), self.keys.clone(), format!("{source}/{}", segment.object()));
+            spawn_blocking(move || {
+                let read =
+                    segment::read(BufReader::with_capacity(1 << 17, File::open(path)?), &segment, &keys);
+                let mut revisions = read.context(Unsound(format!("cannot use {name}")))?;
+                revisions.retain(|it| (first..=last).contains(&it.number));
+                anyhow::Ok(revisions)
+            })
+        };
+        let (mut unpacked, mut done) = (stream::iter(parts).map(unpack).buffered(AHEAD), 0);
+        while let Some(revisions) = unpacked.try_next().await? {
+            take(revisions?)?;
+            done += 1;
+            self.progress.count(phase, done, parts.len() as u64, "objects");
+        }
+        Ok(())
+    }
+}
+
+/// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.
+pub(crate) type Part = (Segment, i64, i64);
+
+/// The parts of a plan's segments that `needed` accepts, given their first and last revisions.
+pub(crate) fn parts(plan: &Plan, needed: impl Fn(i64, i64) -> bool) -> Vec<Part> {
+    let firsts = [plan.full.id].into_iter().chain(plan.segments.iter().map(|it| it.last));
+    let part =
+        |(before, it): (Point, &Segment)| (*it, before.revision + 1, it.last.revision.min(plan.revision));
+    firsts.zip(&plan.segments).map(part).filter(|(_, first, last)| needed(*first, *last)).collect()
+}

@@ -1,0 +1,172 @@
+//! Which objects a restore or a drill reads. Pure. Invariant: a plan leads from a full backup to its revision without
+//! a gap, within one history.
+
+use crate::catalog::history::History;
+use crate::format::names::{Full, Point, Segment, TimelineId};
+
+pub(crate) const SEE_LIST: &str = "list-backups shows what can be restored";
+
+/// How to rebuild one revision.
+#[derive(Debug)]
+pub struct Plan {
+    pub source: String,
+    pub timeline: TimelineId,
+    pub full: Full,
+    /// The segments to replay, in order; empty if the full backup has the wanted revision.
+    pub segments: Vec<Segment>,
+    pub revision: i64,
+}
+
+impl Plan {
+    /// The full name in the store of one of the plan's objects.
+    pub fn path(&self, object: &str) -> String {
+        format!("{}/{object}", self.source)
+    }
+}
+
+/// The plan for this revision of one history. It starts from the full backup `base`, or else from the last whole one
+/// that is not after the revision.
+pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Plan, String> {
+    let fits = |full: &&Full| base.map_or(full.is_whole(), |base| full.id == base);
+    let earlier = || history.fulls.iter().filter(|full| full.id.revision <= revision);
+    // If no full backup is whole, the error names the last one.
+    let full = earlier().rfind(fits).or_else(|| earlier().next_back().filter(|_| base.is_none()));
+    let full = *full.ok_or_else(|| match base.filter(|base| base.revision > revision) {
+        Some(base) => format!("the backup {base} is later than revision {revision}; {SEE_LIST}"),
+        None => too_early(revision),
+    })?;
+    let (source, timeline) = (history.source.name.clone(), history.id());
+    if !full.is_whole() {
+        let what = if full.is_damaged { "damaged" } else { "missing" };
+        return Err(format!("{source}/{} is {what}; {SEE_LIST}", full.object()));
+    }
+    let (mut segments, mut reached) = (Vec::new(), full.id.revision);
+    for segment in history.chain(reached) {
+        if reached >= revision {
+            break;
+        }
+        reached = segment.last.revision;
+        segments.push(segment);
+    }
+    if reached >= revision {
+        return Ok(Plan { source, timeline, full, segments, revision });
+    }
+    let (folder, highest) = (format!("{source}/{timeline}/log"), history.timeline.highest());
+    if highest <= reached {
+        return Err(format!(
+            "the log in {folder} ends at revision {reached}, before revision {revision}; {SEE_LIST}"
+        ));
+    }
+    let resumed = history.segments().map(|segment| segment.first.revision - 1);
+    let end =
+        resumed.chain(history.fulls.iter().map(|full| full.id.revision)).filter(|it| *it > reached).min();
+    Err(format!(
+        "the log has a hole: the history that ends in {folder} has no whole object that has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
+        reached + 1,
+        end.unwrap_or(highest)
+    ))
+}
+
+fn too_early(revision: i64) -> String {
+    format!("no full backup is as early as revision {revision}; {SEE_LIST}")
+}
+
+/// The plan for this revision in the newest history that has it. The error is that of the history that comes closest.
+pub(crate) fn of_revision(
+    histories: &[History<'_>],
+    revision: i64,
+    base: Option<Point>,
+) -> Result<Plan, String> {
+    if let Some(plan) = histories.iter().find_map(|history| to_revision(history, revision, base).ok()) {
+        return Ok(plan);
+    }
+    let before = |it: &&History<'_>| it.fulls.iter().map(|full| full.id.revision).rfind(|it| *it <= revision);
+    let closest = histories.iter().rev().max_by_key(before).ok_or_else(|| too_early(revision))?;
+    to_revision(closest, revision, base)
+}
+
+/// The newest history with a full backup.
+pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h History<'a>, String> {
+    histories
+        .iter()
+        .find(|history| !history.fulls.is_empty())
+        .ok_or(format!("there is no backup; {SEE_LIST}"))
+}
+
+/// The plan for the full backup `base`, or else the last one, without the change log.
+pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
+    let history = last_history(histories)?;
+    let base = base.or(history.fulls.last().map(|full| full.id));
+    to_revision(history, base.map_or(0, |id| id.revision), base)
+}
+
+/// The plan for the highest revision that any object of the last history names. A hole before that revision is thus an
+/// error, and is not passed over.
+pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
+    let history = last_history(histories)?;
+    to_revision(history, history.timeline.highest(), base)
+}
+
+/// Why a plan for the latest revision may not lead to the cluster's last state. This is asked only when the cluster
+/// cannot tell its revision: this unit's member does not answer, or the backups are another application's.
+pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
+    let goes_further = |other: &&History<'_>| {
+        let (id, own) = (other.id(), plan.timeline);
+        let is_sibling = other.fulls.contains(&plan.full) && other.last_restorable() > plan.revision;
+        id != own && (is_sibling || id.era.is_some() && id > own)
+    };
+    histories.iter().find(goes_further).map(|other| {
+        let (id, highest) = (other.id(), other.timeline.highest());
+        format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE_LIST}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::history;
+    use crate::catalog::tests::{continuing, id, point, source, timeline};
+
+    #[test]
+    fn a_plan_starts_at_the_last_full_backup_and_never_crosses_a_hole() {
+        let old = TimelineId::parse("c-1").unwrap();
+        let source = source([timeline(old, &[5, 11, 25], &[(3, 10), (8, 12), (13, 15), (20, 30)])]);
+        let plan = |revision, base| {
+            let plan = of_revision(&history::all(&source), revision, base)?;
+            Ok::<_, String>((
+                plan.full.id.revision,
+                plan.segments.iter().map(|it| it.last.revision).collect(),
+            ))
+        };
+        assert_eq!(plan(11, None), Ok((11, vec![])));
+        assert_eq!(plan(14, None), Ok((11, vec![12, 15])));
+        assert_eq!(plan(11, Some(point(5))), Ok((5, vec![10, 12])));
+        let hole = plan(22, None).unwrap_err();
+        assert!(hole.contains("etcd-1/c-1/log") && hole.contains("has revisions 16 to 19; revision=15"));
+        assert!(plan(31, None).unwrap_err().contains("ends at revision 30"));
+        assert!(plan(4, None).unwrap_err().contains("as early as revision 4"));
+        assert!(plan(9, Some(point(11))).unwrap_err().contains("is later than revision 9"));
+    }
+
+    #[test]
+    fn the_latest_is_in_the_last_era_whatever_an_old_majority_writes() {
+        let recovered = timeline(TimelineId { era: Some(1), ..id(2) }, &[1000], &[(1001, 1002)]);
+        let mut source = source([recovered, timeline(id(9), &[5000], &[]), timeline(id(1), &[1], &[(2, 9)])]);
+        source.sort();
+        let all = history::all(&source);
+        let plan = of_latest(&all, None).unwrap();
+        assert_eq!((plan.revision, why_not_last(&all, &plan)), (1002, None));
+        assert_eq!(of_backup(&all, None).unwrap().revision, 1000);
+        assert_eq!(of_revision(&all, 7, None).unwrap().timeline, id(1));
+    }
+
+    #[test]
+    fn a_timeline_that_goes_further_than_the_latest_is_named() {
+        let first = timeline(id(1), &[1], &[(2, 5), (6, 9)]);
+        for other in [continuing(5, timeline(id(2), &[], &[(6, 7)])), timeline(id(2), &[], &[(21, 22)])] {
+            let source = source([first.clone(), other]);
+            let all = history::all(&source);
+            assert!(why_not_last(&all, &of_latest(&all, None).unwrap()).unwrap().contains("is not restored"));
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Rebuilds a revision from a store, beside the running cluster: unpacks a full backup and, if the revision is a later
+//! one, writes a new database from it and the change log. Invariant: the result has exactly the planned revision.
+
+#[cfg(feature = "against-etcd")]
+#[cfg(test)]
+mod against_etcd;
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Error, Result, ensure};
+use etcd_charm_ports::etcd::{self, Client, Revision, Survey, Version};
+use etcd_charm_ports::host::files;
+use tokio::task::spawn_blocking;
+
+use super::log_reader::{Reader, STEP, Unsound, parts};
+use super::plan::Plan;
+use crate::catalog::listing;
+use crate::format::codec::Keys;
+use crate::format::names::Point;
+use crate::progress::Progress;
+use crate::room;
+use crate::snapshot::restoring::archive::DATABASE;
+use crate::snapshot::restoring::{v3, versions};
+use crate::store::Store;
+use crate::undo::selection::Selection;
+
+/// What is needed to rebuild a revision from the store.
+pub struct Rebuild<'a> {
+    pub store: &'a Store,
+    pub keys: &'a Keys,
+    /// The directory with the programs of the etcd that runs here.
+    pub programs: &'a Path,
+    pub version: &'a Version,
+    /// An empty private directory.
+    pub scratch_dir: &'a Path,
+    pub progress: &'a Progress,
+}
+
+impl Rebuild<'_> {
+    pub fn reader(&self) -> Reader<'_> {
+        Reader { store: self.store, keys: self.keys, scratch_dir: self.scratch_dir, progress: self.progress }
+    }
+
+    fn database(&self) -> PathBuf {
+        self.scratch_dir.join(DATABASE)
+    }
+
+    /// Leaves a database of the planned revision in the scratch directory, and returns that revision with the time at
+    /// which it was seen. If the change log is replayed, the database gets no earlier values, which might not fit the
+    /// quota, and counts only once a real etcd has served it.
+    pub async fn snapshot(&self, plan: &Plan) -> Result<Point> {
+        if plan.segments.is_empty() {
+            return self.unpack(plan).await.map(|()| plan.full.id);
+        }
+        let reached = self.write(plan, plan.revision, &Selection::All).await?;
+        let served = self.on_scratch(async |client| Ok(client.confirm_quorum().await?)).await?;
+        // A lease may run out on a busy machine.
+        ensure!(served >= plan.revision, "etcd serves the rebuilt data at revision {served}");
+        Ok(reached)
+    }
+
+    /// Leaves a database of the planned revision in the scratch directory, with the selected keys and their values from
+    /// the revision `compacted` on. Returns the planned revision with the time at which it was seen.
+    pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
+        self.unpack(plan).await?;
+        self.reader().download(&plan.source, &plan.segments).await?;
+        let (base, path) = (self.scratch_dir.join("base"), self.database());
+        std::fs::rename(&path, &base)?;
+        let (bytes, from, only) = (base.metadata()?.len(), base.clone(), selection.clone());
+        let damaged = |error: io::Error| match error.kind() {
+            io::ErrorKind::InvalidData => {
+                Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
+            }
+            _ => Error::new(error).context("cannot write the rebuilt database"),
+        };
+
+        self.progress.say("reading the full backup");
+        let mut survey = spawn_blocking(move || Survey::of(&from, compacted, move |key| only.has(key)))
+            .await?
+            .map_err(damaged)?;
+        let mut reached = plan.full.id;
+        let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
+        let first = parts(plan, |first, _| survey.needs(first));
+        let take = |revisions: Vec<Revision>| {
+            for revision in &revisions {
+                note(revision);
+                survey.add(revision);
+            }
+            Ok(())
+        };
+        self.reader().read(&plan.source, &first, "reading the log", take).await?;
+
+        self.progress.say("writing the keys of the full backup");
+        room::check(self.scratch_dir, bytes)?;
+        let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
+        let second = parts(plan, |first, last| rebuilt.needs(first, last));
+        let take = |revisions: Vec<Revision>| {
+            room::check(self.scratch_dir, STEP)?;
+            revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+        };
+        self.reader().read(&plan.source, &second, "writing the keys of the log", take).await?;
+        spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
+
+        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.reader().path(segment)))?;
+        files::remove_if_exists(base)?;
+        let revision = etcd::describe(&self.database())?.revision;
+        ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
+        Ok(reached)
+    }
+
+    /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
+    pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
+        self.progress.say("checking the result in a scratch etcd");
+        let bytes = self.database().metadata()?.len();
+        room::check(self.scratch_dir, bytes)?;
+        let (patience, data) = (2 * etcd::patience(bytes), self.scratch_dir.join("scratch"));
+        v3::on_scratch(self.programs, patience, &self.database(), &data, work).await
+    }
+
+    /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.
+    async fn unpack(&self, plan: &Plan) -> Result<()> {
+        let (full, name) = (plan.full, plan.path(&plan.full.object()));
+        let manifest = listing::manifest(self.store, &plan.source, &full).await?;
+        let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
+        let bytes = full.bytes.with_context(|| format!("{name} is missing"))?;
+        ensure!(
+            self.keys.fit(&manifest.recipients),
+            "{name} is encrypted, and none of the given private keys opens it: name the Juju secret or the file with the key for {} in identity=",
+            manifest.recipients.join(" or ").escape_debug()
+        );
+        room::check(self.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
+        let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.scratch_dir)?);
+        let downloading = |done| self.progress.bytes("downloading the full backup", done, bytes);
+        self.store.download(&name, &mut object, bytes, downloading).await?;
+
+        self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
+        let (mut object, keys, path) = (object.into_inner()?, self.keys.clone(), self.database());
+        let unpacked = spawn_blocking(move || {
+            io::Seek::rewind(&mut object)?;
+            let from = BufReader::with_capacity(1 << 18, object);
+            let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
+            let found = etcd::check_snapshot(Copying { from, to: File::create(&path)? })?;
+            ensure!(
+                found == (manifest.bytes, manifest.sha256),
+                "it is not the snapshot that its manifest names"
+            );
+            ensure!(
+                etcd::describe(&path)?.revision == full.id.revision,
+                "it has another revision than its name"
+            );
+            Ok(())
+        });
+        unpacked.await?.map_err(|error| match is_disk_full(&error) {
+            true => error.context(format!("cannot unpack {name}")),
+            false => error.context(Unsound(format!("{name} is damaged"))),
+        })?;
+        versions::check(&self.database(), Some(self.version))
+    }
+}
+
+fn is_disk_full(error: &Error) -> bool {
+    let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
+    error.chain().any(|cause| cause.downcast_ref().is_some_and(is_full))
+}
+
+/// A reader that also writes what it reads into a file.
+struct Copying<R> {
+    from: R,
+    to: File,
+}
+
+impl<R: Read> Read for Copying<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.from.read(buffer)?;
+        self.to.write_all(&buffer[..count]).map(|()| count)
+    }
+}

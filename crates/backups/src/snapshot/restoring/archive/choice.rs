@@ -1,0 +1,144 @@
+//! Which of the things in an attached file is the backup. Only a choice that an operator has to make is refused.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd;
+
+use super::found::{CANNOT_UNPACK, Candidate, Directory, Found, Place};
+
+/// How many names a refusal lists.
+const NAMES_MAX: usize = 10;
+/// A raft snapshot without clients' v2 keys has a few kilobytes. A larger one is not loaded to look for them.
+const RAFT_SNAPSHOT_BYTES_MAX: u64 = 1 << 20;
+
+/// Something that can be restored.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Backup<'a> {
+    /// With the log of its member, if that is there too.
+    Database(&'a Candidate, Option<&'a Directory>),
+    /// With its `snap/db`, if it has one.
+    V2Store(&'a Directory, Option<&'a Candidate>),
+}
+
+impl Backup<'_> {
+    fn place(&self) -> &Place {
+        match self {
+            Backup::Database(candidate, _) => &candidate.place,
+            Backup::V2Store(directory, _) => &directory.place,
+        }
+    }
+}
+
+/// The only backup, if there is any.
+pub(super) fn choose(found: &Found) -> Result<Option<Backup<'_>>> {
+    let backups = backups(found);
+    let Some((first, others)) = backups.split_first() else { return Ok(None) };
+    for other in others {
+        let is_copy = match (first, other) {
+            (Backup::Database(one, _), Backup::Database(other, _)) => {
+                one.bytes == other.bytes && are_equal(&one.path, &other.path).context(CANNOT_UNPACK)?
+            }
+            _ => false,
+        };
+        if !is_copy {
+            let names: Vec<String> = backups.iter().take(NAMES_MAX).map(|one| one.place().shown()).collect();
+            let more = if backups.len() > NAMES_MAX { ", …" } else { "" };
+            bail!(
+                "the archive contains more than one backup ({}{more}); attach only the one that you want",
+                names.join(", ")
+            );
+        }
+    }
+    // Of equal databases, one with a log says more about what it lacks.
+    Ok(Some(*backups.iter().find(|one| matches!(one, Backup::Database(_, Some(_)))).unwrap_or(first)))
+}
+
+/// Why there is no backup, and what to do.
+pub(super) fn why_none(found: &Found) -> String {
+    const ACCEPTED: &str =
+        "accepted: a snapshot or a data directory of etcd, plain or packed with gzip, tar or zip";
+    if let Some(unread) = &found.unread {
+        unread.clone()
+    } else if found.directories.iter().any(|directory| directory.has_log) {
+        "the archive contains a member's log, but neither v2 keys nor a database with v3 keys; attach a snapshot, or the member's file snap/db".to_owned()
+    } else if !found.databases.is_empty() {
+        format!(
+            "the snapshot resource contains a database of bbolt, but none with etcd's v3 keys; {ACCEPTED}"
+        )
+    } else if found.others.is_empty() {
+        format!("the snapshot resource contains no etcd database; {ACCEPTED}")
+    } else {
+        format!(
+            "the archive contains no etcd database, only files such as {}; {ACCEPTED}",
+            found.others.join(", ")
+        )
+    }
+}
+
+fn backups(found: &Found) -> Vec<Backup<'_>> {
+    let named = |name: String| found.databases.iter().find(|database| database.place.name == name);
+    let logs = || found.directories.iter().filter(|directory| directory.has_log);
+    let database_of = |directory: &Directory| named(format!("{}snap/db", directory.place.name));
+    let v2: Vec<_> = logs()
+        .map(|directory| (directory, database_of(directory)))
+        .filter(|(directory, database)| is_v2(directory, *database))
+        .collect();
+    // A member's unfinished defragmentation, or a database that it was receiving.
+    let is_leftover = |database: &Candidate| {
+        let name = &database.place.name;
+        let (folder, file) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
+        let is_unfinished =
+            file.ends_with(".snap.db") || file.starts_with("db.tmp") || file.starts_with("tmp");
+        is_unfinished && folder.ends_with("snap/") && named(format!("{folder}db")).is_some()
+    };
+    let databases = found.databases.iter().filter_map(|database| {
+        let is_it = |other: Option<&Candidate>| other.is_some_and(|other| other.path == database.path);
+        let counts =
+            !is_foreign(&database.path) && !is_leftover(database) && !v2.iter().any(|(_, own)| is_it(*own));
+        counts.then(|| Backup::Database(database, logs().find(|directory| is_it(database_of(directory)))))
+    });
+    databases.chain(v2.iter().map(|(directory, database)| Backup::V2Store(directory, *database))).collect()
+}
+
+/// A damaged database may be etcd's, whatever it seems to contain.
+fn is_foreign(database: &Path) -> bool {
+    etcd::has_v3_store(database).is_ok_and(|has| !has) && etcd::verify(database).is_ok()
+}
+
+/// `etcdctl backup` writes what looks like any data directory. One with v2 keys is restored as a whole, since its
+/// database alone would lack them.
+fn is_v2(directory: &Directory, database: Option<&Candidate>) -> bool {
+    let lacks_v3_keys =
+        |database: &Candidate| etcd::describe(&database.path).is_ok_and(|found| found.last_key_revision == 0);
+    directory.place.name.rsplit('/').nth(1) == Some("member")
+        && has_v2_keys(&directory.path.join("member")).unwrap_or_else(|_| database.is_none_or(lacks_v3_keys))
+}
+
+fn has_v2_keys(member: &Path) -> io::Result<bool> {
+    for file in fs::read_dir(member.join("snap"))? {
+        if file?.metadata()?.len() > RAFT_SNAPSHOT_BYTES_MAX {
+            return Ok(true);
+        }
+    }
+    etcd::has_v2_keys(&member.join("wal"), &member.join("snap"))
+}
+
+fn are_equal(one: &Path, other: &Path) -> io::Result<bool> {
+    let (one, other) = (File::open(one)?, File::open(other)?);
+    let next = |file: &File| {
+        let mut part = Vec::with_capacity(128 << 10);
+        file.take(128 << 10).read_to_end(&mut part).map(|_| part)
+    };
+    loop {
+        let part = next(&one)?;
+        if part != next(&other)? {
+            return Ok(false);
+        }
+        if part.is_empty() {
+            return Ok(true);
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Restored data on every available minor version, with a real member that joins.
+
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use etcd_charm_ports::etcd::test_server::{Binaries, PATIENCE, Pki, Server, on_every_version, settings};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId, Settings};
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::retry::insist;
+use etcd_charm_ports::tls::Certificate;
+use tokio::net::TcpSocket;
+
+use super::*;
+use crate::snapshot::restoring::v2;
+
+const RAISED: i64 = 1_800_000_000_000_000;
+
+fn restored(pki: &Pki) -> Settings {
+    Settings { election_timeout_ms: 1000, enable_v2: true, ..settings("restored", pki) }
+}
+
+fn member<'a>(programs: &'a Path, settings: &'a Settings, user: Option<&'a str>) -> Member<'a> {
+    let (name, peer_url) = (&settings.name, &settings.initial_advertise_peer_urls[0]);
+    let patience = Duration::from_secs(60);
+    Member { programs, name, peer_url, token: "restored", user, users: None, revision: RAISED, patience }
+}
+
+/// A directory with etcd's tools, but no server.
+fn only_tools(binaries: &Binaries, home: &Path) -> PathBuf {
+    let tools = home.join("tools");
+    std::fs::create_dir(&tools).unwrap();
+    for name in ["etcdctl", "etcdutl"] {
+        symlink(binaries.etcd.with_file_name(name), tools.join(name)).unwrap();
+    }
+    tools
+}
+
+fn user_of(pki: &Pki) -> String {
+    let certificate = Certificate::leaf(std::str::from_utf8(&pki.credentials.cert_pem).unwrap());
+    certificate.unwrap().common_name.unwrap()
+}
+
+/// Leaves a stopped server with a key, alarms of former members, and users that lock the charm out.
+async fn unfit(server: &mut Server) -> PathBuf {
+    server.client.put(b"kept", b"here").await.unwrap();
+    for (member, kind) in [(Some(MemberId(7)), AlarmKind::NoSpace), (None, AlarmKind::Corrupt)] {
+        server.client.raise(&Alarm { member, kind }).await.unwrap();
+    }
+    // This also writes everything to the database.
+    server.lock_out().await;
+    server.kill().await;
+    PathBuf::from(&server.settings.data_dir)
+}
+
+async fn assert_fit(data: &Path, server: &Server, user: &str) {
+    let contents = etcd::describe(&private::database(data)).unwrap();
+    assert!(contents.has_users && contents.alarms.is_empty(), "{contents:?}");
+    assert_eq!(server.client.get(b"kept").await.unwrap().as_deref(), Some(&b"here"[..]));
+    let mut raw = server.client.raw().await;
+    assert_eq!(raw.user_list().await.unwrap().users(), [user, "root"]);
+    assert_eq!(raw.user_get(user).await.unwrap().roles(), ["root"]);
+}
+
+#[test]
+fn an_ordinary_snapshot_gets_its_revision_without_a_server() {
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, tools) = (Server::alone(&binaries, &pki).await, only_tools(&binaries, home.path()));
+        for key in [&b"kept"[..], b"gone", b"gone"] {
+            old.client.put(key, b"here").await.unwrap();
+        }
+        old.client.compact(4, true).await.unwrap();
+        old.kill().await;
+        // As after an earlier restore, the last key is far behind the revision.
+        let database = private::database(Path::new(&old.settings.data_dir));
+        assert!(etcd::raise_revision(&database, 5000).unwrap());
+        let (wanted, data, low) = (restored(&pki), home.path().join("data"), home.path().join("low"));
+        let member = member(&tools, &wanted, None);
+        assert_eq!(build(&member, &database, &data).await.unwrap(), Built { admitted: None });
+        build(&Member { revision: 10, ..member }, &database, &low).await.unwrap();
+        assert_eq!(etcd::describe(&private::database(&low)).unwrap().revision, 5001, "never backwards");
+        let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
+        let [_first, joined] = server.assert_raised(RAISED, &binaries, &pki).await;
+        assert!(joined.client.get(b"kept").await.unwrap().is_some());
+    });
+}
+
+#[test]
+fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, user) = (Server::alone(&binaries, &pki).await, user_of(&pki));
+        let database = private::database(&unfit(&mut old).await);
+        assert_eq!(etcd::describe(&database).unwrap().alarms.len(), 2);
+        let (programs, wanted) = (binaries.etcd.parent().unwrap(), restored(&pki));
+        let (data, again) = (home.path().join("data"), home.path().join("again"));
+        let refused = build(&member(programs, &wanted, None), &database, &data).await.unwrap_err();
+        assert!(refused.to_string().contains("has no common name"), "{refused}");
+        let built = build(&member(programs, &wanted, Some(&user)), &database, &data).await.unwrap();
+        assert_eq!(built.admitted.as_ref(), Some(&user));
+        assert!(!data.with_extension("private").exists(), "its key is gone");
+
+        let tools = only_tools(&binaries, home.path());
+        let built = build(&member(&tools, &wanted, Some(&user)), &private::database(&data), &again).await;
+        assert_eq!(built.unwrap().admitted, None, "users that let the charm in need no server");
+
+        let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
+        let [_first, joined] = server.assert_raised(RAISED, &binaries, &pki).await;
+        assert_fit(&data, &joined, &user).await;
+    });
+}
+
+#[test]
+fn the_clients_users_are_in_place_before_it_serves_whichever_change_is_refused() {
+    use UserChange::{AddUser, Enable, Grant};
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, user) = (Server::alone(&binaries, &pki).await, user_of(&pki));
+        let root = |name: &str| vec![AddUser(name.into()), Grant(name.into(), "root".into())];
+        let refused = vec![Grant("nobody".into(), "root".into()), AddUser("skipped".into())];
+        old.client.change_users(&[refused, root(&user)]).await.unwrap_err();
+        assert!(old.client.users(&[]).await.unwrap().users.keys().eq([&user]));
+        old.client.compact(1, true).await.unwrap();
+        old.kill().await;
+        let mend = |found: &Users| {
+            assert!(!found.is_on && found.users.len() == 1, "{found:?}");
+            vec![root("root"), vec![Enable]]
+        };
+        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let member =
+            Member { users: Some(&mend), ..member(binaries.etcd.parent().unwrap(), &wanted, Some(&user)) };
+        build(&member, &private::database(Path::new(&old.settings.data_dir)), &data).await.unwrap();
+        let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
+        assert!(server.client.users(&[]).await.unwrap().is_on);
+    });
+}
+
+#[test]
+fn no_other_program_gets_the_ports_of_a_private_server_that_is_slow_to_start() {
+    let scripts = tempfile::tempdir().unwrap();
+    let slow = scripts.path().join("slow");
+    let text = "#!/bin/sh\nuntil [ -e \"$0.go\" ]; do sleep 0.1; done\nexec \"$0.real\" \"$@\"\n";
+    record::write_file(&slow, text, 0o755).unwrap();
+    on_every_version(async |binaries| {
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, tools) = (Server::alone(&binaries, &pki).await, only_tools(&binaries, home.path()));
+        old.kill().await;
+        symlink(&slow, tools.join("etcd")).unwrap();
+        symlink(&binaries.etcd, tools.join("etcd.real")).unwrap();
+        let data = home.path().join("scratch");
+        let take_ports = async {
+            let config = async || std::fs::read_to_string(data.join("private/etcd.conf.yml"));
+            let config = etcd::read_config(&insist(PATIENCE, config).await.unwrap()).unwrap();
+            let taken = [&config.listen_client_urls[0], &config.listen_peer_urls[0]].map(|url| {
+                let socket = TcpSocket::new_v4().unwrap();
+                socket.bind(etcd::tls_listener(url).unwrap()).map(|()| socket)
+            });
+            std::fs::write(tools.join("etcd.go"), "").unwrap();
+            taken
+        };
+        let database = private::database(Path::new(&old.settings.data_dir));
+        let serve =
+            on_scratch(&tools, PATIENCE, &database, &data, async |it| Ok(it.confirm_quorum().await?));
+        let (served, taken) = tokio::join!(serve, take_ports);
+        assert_eq!(served.unwrap(), 1, "{}", binaries.version);
+        assert!(taken.iter().all(Result::is_err), "{taken:?}");
+    });
+}
+
+/// Unlike a restored snapshot, it has a log that begins with the first entry.
+#[test]
+fn a_backup_of_v2_keys_is_made_fit_in_the_same_way() {
+    on_every_version(async |binaries| {
+        if !binaries.has_v2() {
+            return;
+        }
+        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let (mut old, user) = (Server::start(&binaries, restored(&pki), &pki).serving().await, user_of(&pki));
+        old.v2(&binaries, &["set", "/old", "key"]).await;
+        let backup = unfit(&mut old).await;
+        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let member = member(binaries.etcd.parent().unwrap(), &wanted, Some(&user));
+        let (cluster, built) = v2::rebuild(&member, &backup, &data).await.unwrap();
+        assert_eq!(built.admitted.as_ref(), Some(&user));
+        let server = Server::start_on(&data, &binaries, wanted, &pki).serving().await;
+        assert_eq!(server.client.status().await.unwrap().cluster, cluster);
+        assert_eq!(server.v2(&binaries, &["get", "/old"]).await, "key\n");
+        let [_first, joined] = server.assert_raised(RAISED, &binaries, &pki).await;
+        assert_fit(&data, &joined, &user).await;
+    });
+}
