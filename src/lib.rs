@@ -26,7 +26,7 @@
 //! [`etcd_charm_backups`] takes and restores backups. With a backup store, the same program also runs as
 //! [`etcd_charm_backups::service`]; for monitoring, as the [`monitor`].
 //!
-//! ARCHITECTURE.md has the code map and the invariants, `docs/reference/stored-state.md` what is stored where;
+//! ARCHITECTURE.md has the code map and the invariants, `docs/internals/stored-state.md` what is stored where;
 //! CONTRIBUTING.md says how to change something.
 #![cfg_attr(
     test,

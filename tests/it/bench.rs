@@ -1,5 +1,5 @@
 //! How fast and how large the charm is, next to the least that any charm must do. `scripts/bench` runs these
-//! tests one at a time and writes their results to docs/reference/performance.md.
+//! tests one at a time and writes their results to docs/figures.md.
 //!
 //! A test fails if something cannot be measured, but never because of a high figure: other programs may be
 //! loading the machine. This is also why both sides of a comparison take turns, and why medians are reported.

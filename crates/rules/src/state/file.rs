@@ -48,7 +48,7 @@ pub fn scratch(name: &str) -> Result<PathBuf> {
     Ok(Path::new(HOME).join(name))
 }
 
-/// A remembered file. `docs/reference/stored-state.md` says why each is needed.
+/// A remembered file. `docs/internals/stored-state.md` says why each is needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum StateFile {
