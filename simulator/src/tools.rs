@@ -11,7 +11,7 @@ pub mod client;
 mod configuration;
 mod error;
 mod flags;
-mod format;
+pub(crate) mod format;
 mod keyvalue;
 mod machine;
 mod network;

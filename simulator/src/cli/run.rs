@@ -9,12 +9,12 @@ use serde_json::{Map, Value, json};
 
 use super::configuration::read_file;
 use super::model::Model;
-use super::output::{self, Format, remark, say};
-use super::tasks::{document, failures, log_line, plain};
+use super::output::{Format, remark, say};
+use super::tasks::{document, failures, log_line, plain, show};
 use crate::api::{Request, Task};
 use crate::charm::names;
 use crate::duration::in_ms;
-use crate::yaml;
+use crate::{tools, yaml};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -158,19 +158,19 @@ fn report(tasks: &[Task], format: Format) -> Result<()> {
             if task.status != "completed" {
                 say(&format!("Action id {} failed: {}\n", task.id, task.message))?;
             }
-            say(&results(task)?)
+            say(&results(task))
         }
         _ => {
             let all: Map<String, Value> =
                 tasks.iter().map(|task| (task.unit.clone(), document(task))).collect();
-            output::show(&all, format)
+            show(&Value::Object(all), format)
         }
     }
 }
 
 /// The results in a form for people: the map, then the program's output.
-fn results(task: &Task) -> Result<String> {
-    let Value::Object(mut results) = task.results.clone() else { return Ok(String::new()) };
+fn results(task: &Task) -> String {
+    let Value::Object(mut results) = task.results.clone() else { return String::new() };
     for process in
         ["return-code", "Code", "stdout-encoding", "StdoutEncoding", "stderr-encoding", "StderrEncoding"]
     {
@@ -181,14 +181,14 @@ fn results(task: &Task) -> Result<String> {
         .filter_map(|name| results.remove(name))
         .map(|text| plain(&text))
         .collect();
-    let mut text = if results.is_empty() { String::new() } else { yaml::write(&results)? };
+    let mut text = if results.is_empty() { String::new() } else { tools::format::yaml(&json!(results)) };
     for output in printed.iter().filter(|output| !output.is_empty()) {
         text.push_str(output);
         if !output.ends_with('\n') {
             text.push('\n');
         }
     }
-    Ok(text)
+    text
 }
 
 #[cfg(test)]
@@ -237,9 +237,9 @@ mod tests {
     #[test]
     fn results_come_before_what_the_program_printed() {
         let results_map = json!({"return-code": 0, "stdout": "hello\n", "snapshot": {"path": "/x"}});
-        assert_eq!(results(&task("completed", "", results_map)).unwrap(), "snapshot:\n  path: /x\nhello\n");
+        assert_eq!(results(&task("completed", "", results_map)), "snapshot:\n  path: /x\nhello\n");
         let old = json!({"Code": "0", "Stdout": "hello"});
-        assert_eq!(results(&task("completed", "", old)).unwrap(), "hello\n");
+        assert_eq!(results(&task("completed", "", old)), "hello\n");
     }
 
     #[test]

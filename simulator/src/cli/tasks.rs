@@ -9,6 +9,7 @@ use super::output::{self, Format, Table, remark, say};
 use crate::api::{LogLine, Request, Task};
 use crate::duration::in_ms;
 use crate::status::format_clock;
+use crate::tools;
 
 /// An id, which may be a number or text.
 pub(super) fn plain(value: &Value) -> String {
@@ -43,6 +44,14 @@ pub(super) fn document(task: &Task) -> Value {
         }
     }
     document
+}
+
+/// Writes a document with results. Its YAML is Juju's, whose folded lines decide whether a result can be pasted.
+pub(super) fn show(document: &Value, format: Format) -> Result<()> {
+    match format {
+        Format::Json => output::show(document, format),
+        Format::Yaml | Format::Tabular => say(&tools::format::yaml(document)),
+    }
 }
 
 /// The exit status of the action's program; `0` if it did not run.
@@ -154,7 +163,7 @@ impl ShowOperation {
         let Some(operation) = operations(model, Some(self.id.clone())).await?.pop() else {
             bail!("operation {:?} not found", self.id);
         };
-        output::show(&operation.document(), self.format)
+        show(&operation.document(), self.format)
     }
 }
 
@@ -213,6 +222,6 @@ impl ShowTask {
         };
         let task: Task =
             serde_json::from_value(model.ask(request).await?).context("cannot parse the task")?;
-        output::show(&document(&task), self.format)
+        show(&document(&task), self.format)
     }
 }

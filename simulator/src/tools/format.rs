@@ -1,9 +1,12 @@
-//! Output formats of hook tools: Juju's `smart`, `yaml` and `json`, byte for byte where its formatter is
+//! Output formats of hook tools and action results: Juju's `smart`, `yaml` and `json`, byte for byte where its formatter is
 //! known. Invariant: non-empty output ends in exactly one newline.
 
 use std::cmp::Ordering;
 
 use serde_json::{Number, Value};
+
+/// Text that is not written as a block continues on a new line at the first blank after this column.
+const WIDTH: usize = 80;
 
 /// A value with information that JSON lacks: whether a list contains only strings, and which type a null has.
 #[derive(Debug, Clone, PartialEq)]
@@ -93,7 +96,7 @@ fn json(value: &Value) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-/// YAML as written by yaml.v2: keys in natural order, lists not indented below their key.
+/// YAML as written by yaml.v2: keys in natural order, lists not indented below their key, long text folded.
 pub fn yaml(value: &Value) -> String {
     let mut out = String::new();
     emit(&mut out, value, 0);
@@ -149,15 +152,15 @@ fn emit_entry(out: &mut String, entry: &Value, indent: usize) {
 }
 
 fn emit_text(out: &mut String, text: &str, indent: usize) {
-    let can_be_block = text.contains('\n') && text.chars().all(|c| c == '\n' || c == '\t' || !c.is_control());
-    if !can_be_block {
-        out.push_str(&scalar(text));
-        return;
-    }
     let indent = indent.max(2);
+    let has_trailing_blank = text.ends_with(' ') || text.contains(" \n");
+    let can_be_block = text.contains('\n') && text.chars().all(is_printable) && !has_trailing_blank;
+    if !can_be_block {
+        return emit_folded(out, &scalar(text), indent);
+    }
     let body = text.strip_suffix('\n').unwrap_or(text);
     out.push('|');
-    if text.starts_with(' ') {
+    if text.starts_with([' ', '\n']) {
         out.push('2');
     }
     match (text.ends_with('\n'), body.ends_with('\n')) {
@@ -172,6 +175,33 @@ fn emit_text(out: &mut String, text: &str, indent: usize) {
             out.push_str(line);
         }
     }
+}
+
+/// Writes a scalar, which already has its quotes. A line break reads back as one blank, so several blanks in a row are
+/// broken only between double quotes, where the next one can be escaped.
+fn emit_folded(out: &mut String, scalar: &str, indent: usize) {
+    let characters: Vec<char> = scalar.chars().collect();
+    let margin = if scalar.starts_with(['"', '\'']) { 2 } else { 1 };
+    let inside = margin..characters.len().saturating_sub(margin);
+    let mut column = out.chars().rev().take_while(|character| *character != '\n').count();
+    for (at, &character) in characters.iter().enumerate() {
+        let is_first_blank = character == ' ' && inside.contains(&at) && characters[at - 1] != ' ';
+        let is_repeated = characters.get(at + 1) == Some(&' ');
+        if column > WIDTH && is_first_blank && (!is_repeated || scalar.starts_with('"')) {
+            let beginning = " ".repeat(indent) + if is_repeated { "\\" } else { "" };
+            out.push('\n');
+            out.push_str(&beginning);
+            column = beginning.len();
+        } else {
+            out.push(character);
+            column += 1;
+        }
+    }
+}
+
+/// Whether yaml.v2 writes this character without an escape. It does not do so for a tab or an emoji.
+fn is_printable(character: char) -> bool {
+    matches!(character, '\n' | ' '..='~' | '\u{a0}'..='\u{fefe}' | '\u{ff00}'..='\u{fffd}')
 }
 
 fn plain(value: &Value) -> String {
@@ -202,7 +232,8 @@ fn go_number(number: &Number) -> String {
 
 /// A string as a YAML scalar: unquoted if it reads back as the same string, otherwise quoted.
 fn scalar(text: &str) -> String {
-    if text.is_empty() || reads_as_other_type(text) || text.chars().any(char::is_control) {
+    if text.is_empty() || reads_as_other_type(text) || text.contains('\n') || !text.chars().all(is_printable)
+    {
         return double_quoted(text);
     }
     if needs_quotes(text) { format!("'{}'", text.replace('\'', "''")) } else { text.to_owned() }
@@ -218,7 +249,8 @@ fn double_quoted(text: &str) -> String {
             '\t' => out.push_str("\\t"),
             '\r' => out.push_str("\\r"),
             control if control.is_control() => out.push_str(&format!("\\x{:02X}", u32::from(control))),
-            other => out.push(other),
+            other if is_printable(other) => out.push(other),
+            other => out.push_str(&format!("\\U{:08X}", u32::from(other))),
         }
     }
     out + "\""
@@ -232,7 +264,8 @@ fn reads_as_other_type(text: &str) -> bool {
             .split(['-', 'T', ' '])
             .next()
             .is_some_and(|y| y.len() == 4 && y.bytes().all(|b| b.is_ascii_digit()))
-        && text.as_bytes().get(4) == Some(&b'-');
+        && text.as_bytes().get(4) == Some(&b'-')
+        && text.bytes().all(|byte| byte.is_ascii_digit() || b"-:.+TZ ".contains(&byte));
     WORDS.contains(&lower.as_str())
         || is_date
         || matches!(lower.trim_start_matches(['+', '-']), ".inf" | ".nan")
@@ -339,6 +372,26 @@ mod tests {
             assert_eq!(Format::Smart.print(&printed), smart, "smart {printed:?}");
             assert_eq!(Format::Yaml.print(&printed), yaml, "yaml {printed:?}");
             assert_eq!(Format::Json.print(&printed), json, "json {printed:?}");
+        }
+    }
+
+    /// The expected texts are what yaml.v2 2.4.0 writes.
+    #[test]
+    fn long_text_is_folded_unless_it_can_be_a_block() {
+        let filled = |text: &str| text.replace('X', &"x".repeat(73));
+        for (text, written) in [
+            ("X a b c", "X a\n    b c"),
+            ("Xx a", "Xx\n    a"),
+            ("Xx  a b", "Xx  a\n    b"),
+            ("X: 'a' b", "'X:\n    ''a'' b'"),
+            ("X a b\n", "|\n    X a b"),
+            ("X  a \nb", "\"X\n    \\ a \\nb\""),
+            ("X a\tb\n", "\"X\n    a\\tb\\n\""),
+            ("X 🙂\n", "\"X\n    \\U0001F642\\n\""),
+        ] {
+            let value = json!({"copy": {"cmd": filled(text)}});
+            assert_eq!(yaml(&value), format!("copy:\n  cmd: {}\n", filled(written)));
+            assert_eq!(crate::yaml::read::<Value>(&yaml(&value)).unwrap(), value);
         }
     }
 
