@@ -41,7 +41,7 @@ fn a_snapshot_holds_the_data_and_is_private(model: &Model, kind: Kind) {
     let snapshot = &results["snapshot"];
     let path = snapshot["path"].as_str().unwrap();
     assert!(path.starts_with("/home/ubuntu/etcd-snapshots/etcd-snapshot-20"), "{path}");
-    assert_eq!(results["copy"]["cmd"], format!("juju scp etcd/1:{path} ."));
+    assert_eq!(results["copy"]["cmd"], format!("juju scp etcd/1:{path} .\n"));
     assert!(snapshot["keys"].as_str().unwrap().parse::<u32>().unwrap() >= 20, "{snapshot}");
     let sum = model.shell("etcd/1", &format!("sha256sum {path}"));
     assert!(sum.starts_with(snapshot["sha256"].as_str().unwrap()), "{sum}");

@@ -97,7 +97,7 @@ fn the_v2_store_is_saved_where_there_is_one(kind: Kind) {
     let snapshot = &results["snapshot"];
     let path = snapshot["path"].as_str().unwrap();
     assert_eq!(snapshot["keys"], "3");
-    assert_eq!(results["copy"]["cmd"], format!("juju scp etcd/0:{path} ."));
+    assert_eq!(results["copy"]["cmd"], format!("juju scp etcd/0:{path} .\n"));
     let sum = model.shell("etcd/0", &format!("sha256sum {path}; stat -c %a:%U {path}"));
     assert!(sum.starts_with(snapshot["sha256"].as_str().unwrap()) && sum.ends_with("600:ubuntu\n"), "{sum}");
     let left = model

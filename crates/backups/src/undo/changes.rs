@@ -189,7 +189,7 @@ impl Changes {
                 "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
             ));
             lines.push(format!("    {key}"));
-            lines.extend(commands.restore_keys(&target, "").map(|it| format!("  {}", it.trim_end())));
+            lines.extend(commands.restore_keys(&target, "").map(|it| format!("  {it}")));
         }
         lines
     }
@@ -225,7 +225,7 @@ impl Entry<'_> {
         }
         let names: Names = bursts::names(burst.removals.iter().copied());
         let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
-        lines.extend(commands.restore_keys(&self.target, "").map(|it| format!("  {}", it.trim_end())));
+        lines.extend(commands.restore_keys(&self.target, "").map(|it| format!("  {it}")));
         lines
     }
 }

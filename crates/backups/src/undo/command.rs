@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::kubernetes::{Object, REGISTRY};
-use super::selection::Selection;
+use super::selection::{Selection, printable};
 
 /// The most bytes of a printed parameter. Linux limits one argument of a program, and Juju the size of a result.
 pub(super) const TYPABLE_MAX: usize = 1000;
@@ -80,8 +80,7 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// The command for these keys, with more parameters; `None` if nobody could type the selection. It ends with a
-    /// newline, since Juju folds any other long result into lines that a shell takes for several commands.
+    /// The command for these keys, with more parameters; `None` if nobody could type the selection.
     pub(super) fn restore_keys(&self, target: &Target, more: &str) -> Option<String> {
         let Commands { unit, store } = self;
         let mut words = selecting(&target.selection)?;
@@ -92,7 +91,7 @@ impl Commands {
         if !target.except.is_empty() {
             words += &parameter("except", target.except.join(",").as_bytes())?;
         }
-        Some(format!("juju run {unit} restore-keys{words}{store}{more} --wait=30m\n"))
+        Some(format!("juju run {unit} restore-keys{words}{store}{more} --wait=30m"))
     }
 }
 
@@ -126,7 +125,8 @@ fn parameter(name: &str, bytes: &[u8]) -> Option<String> {
     if is_plain {
         return Some(format!(" {name}={text}"));
     }
-    Some(format!(" {name}={}", shlex::try_quote(&serde_json::to_string(text).ok()?).ok()?))
+    let quoted = printable(&serde_json::to_string(text).ok()?);
+    Some(format!(" {name}={}", shlex::try_quote(&quoted).ok()?))
 }
 
 #[cfg(test)]
@@ -147,6 +147,7 @@ mod tests {
                 r#"namespace="no""#
             ]
         );
+        assert_eq!(typed("/🙂/c/d".as_bytes()), r#"prefix="/\U0001F642/""#);
         assert_eq!([words(b"a\n/b"), words(b"\xff/"), words(b"a*1")], [None, None, None]);
     }
 }

@@ -75,7 +75,7 @@ impl KeyHistory {
             let (at, revision) = (times::text(write.at.at_ms), write.at.revision);
             let mut line = format!("{at}  revision {revision}  {}", write.kind);
             if let Some(command) = write.way_back(selection, commands) {
-                line += &format!("; before it: {}", command.trim_end());
+                line += &format!("; before it: {command}");
                 let is_offered = write.kind != Kind::PutBack;
                 listing.revision_before = is_offered.then_some(write.before);
                 listing.next = is_offered.then_some(command);

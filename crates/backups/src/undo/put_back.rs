@@ -200,9 +200,7 @@ impl<S: Site> Run<'_, S> {
 
         self.offer(results, "undo", " undo=true");
         if let Some(undo) = results.get("undo") {
-            self.site
-                .tell(&format!("if this is interrupted, repeat it, or take it back: {}", undo.trim_end()))
-                .await;
+            self.site.tell(&format!("if this is interrupted, repeat it, or take it back: {undo}")).await;
         }
         let mut put = 0;
         let outcome = self.write(&taken, &receipts, &mut put).await;

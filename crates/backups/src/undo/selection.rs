@@ -24,7 +24,16 @@ pub enum Selection {
 /// A key as text on one line, whatever its bytes are.
 pub(super) fn shown(key: &[u8]) -> String {
     let text = String::from_utf8_lossy(&key[..key.len().min(SHOWN_MAX)]).escape_debug().to_string();
-    if key.len() > SHOWN_MAX { text + "…" } else { text }
+    printable(&text) + if key.len() > SHOWN_MAX { "…" } else { "" }
+}
+
+/// The text with YAML's escapes for the characters, such as emoji, that make Juju quote and fold a whole result.
+pub(super) fn printable(text: &str) -> String {
+    let escaped = |sign: char| match sign {
+        '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}'.. => format!("\\U{:08X}", u32::from(sign)),
+        _ => sign.to_string(),
+    };
+    text.chars().map(escaped).collect()
 }
 
 /// A key up to its last slash or colon, or else what stands before its first number.

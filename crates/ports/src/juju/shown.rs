@@ -8,6 +8,9 @@ const WORD_MAX: usize = 200;
 const WORD_BEGIN: usize = 60;
 /// Marks where something was truncated.
 const MORE: char = '…';
+/// The programs whose commands results may name.
+const PROGRAMS: [&str; 9] =
+    ["juju", "etcdctl", "etcdutl", "kubectl", "journalctl", "systemctl", "sudo", "chmod", "chown"];
 
 /// One line of at most `limit` bytes: each run of spaces, line breaks and control characters becomes one
 /// space, and only the beginning of a very long word is kept, so that the text after it remains.
@@ -29,6 +32,21 @@ pub fn line(text: &str, limit: usize) -> String {
 /// Text with several lines, not truncated: control characters other than line ends and tabs become spaces.
 pub fn text(text: &str) -> String {
     text.replace("\r\n", "\n").replace(|c: char| c.is_control() && c != '\n' && c != '\t', " ")
+}
+
+/// An action's result, from which every command can be pasted. Juju prints results as YAML: it folds a line after column
+/// 80, and may double its quotes. Only text that has a line end, and no blank before one, is printed as it is.
+pub fn result(value: &str) -> String {
+    let text = text(value);
+    let mut words = text.split([' ', '\n', '(', '`']);
+    if !text.contains(' ') || !words.any(|word| PROGRAMS.contains(&word)) {
+        return text;
+    }
+    let lines: Vec<&str> = text.split('\n').map(str::trim_end).collect();
+    match lines.as_slice() {
+        [only] => format!("{only}\n"),
+        several => several.join("\n"),
+    }
 }
 
 /// `text`, or its beginning and a mark, within `limit` bytes.
@@ -82,6 +100,16 @@ mod tests {
             assert!(cut(&many, limit).len() <= limit);
         }
         assert_eq!(cut("short", 5), "short");
+    }
+
+    #[test]
+    fn only_a_result_with_a_command_is_made_a_block() {
+        assert_eq!(result("juju scp etcd/0:/a ."), "juju scp etcd/0:/a .\n");
+        assert_eq!(result("it fails (journalctl -u a)"), "it fails (journalctl -u a)\n");
+        assert_eq!(result("keys: job \n  juju run a"), "keys: job\n  juju run a");
+        for unchanged in ["juju run a\n", "ok", "juju", "/var/lib/juju/a b ", ""] {
+            assert_eq!(result(unchanged), unchanged);
+        }
     }
 
     #[test]

@@ -29,7 +29,7 @@ fn output(results: &Results) -> Vec<Section> {
 }
 
 fn next(results: &Results) -> Option<&str> {
-    results.get("next").map(|it| it.trim_end()).filter(|it| it.starts_with("juju run"))
+    results.get("next").map(String::as_str).filter(|it| it.starts_with("juju run"))
 }
 
 pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
@@ -49,7 +49,7 @@ pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
     let misses = |it: &Section| it.is_warning() && truth.lost().any(|key| it.names(key));
     let whole = preview.get("whole-deletion").cloned().filter(|_| output(&preview).iter().any(misses));
     if let Some(whole) = &whole {
-        preview = operator.paste(&format!("{}{more}", whole.trim_end()))?;
+        preview = operator.paste(&format!("{whole}{more}"))?;
     }
     let before = operator.cluster.etcd.keys.clone();
     let done = match next(&preview) {
@@ -78,7 +78,7 @@ impl Operator<'_> {
         let said: String =
             results.iter().map(|(key, text)| format!("{key}: {}\n", text.trim_end())).collect();
         if self.is_shown {
-            println!("$ {}\n{said}", command.trim_end());
+            println!("$ {command}\n{said}");
         }
         require!(!said.contains(PRIVATE), Kind::ShowsValue, "{command}");
         let has_written = self.cluster.etcd.revision() > revision;

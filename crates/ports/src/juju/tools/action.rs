@@ -26,7 +26,7 @@ impl Tools {
         if results.is_empty() {
             return Ok(());
         }
-        let shown = |value: &String| shown::cut(&shown::text(value), RESULT_BYTES);
+        let shown = |value: &String| shown::cut(&shown::result(value), RESULT_BYTES);
         let results = results.iter().map(|(key, value)| format!("{}={}", accepted(key), shown(value)));
         self.tell("action-set", results).await
     }
