@@ -23,4 +23,5 @@ pub mod service;
 mod simulation;
 pub mod snapshot;
 pub mod store;
+pub mod time;
 pub mod undo;
