@@ -1,5 +1,7 @@
 //! The backup service on this machine: what hooks tell it, and what it reports.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::ClusterId;
@@ -76,6 +78,18 @@ pub struct Settings {
     pub recipients: Vec<String>,
     /// The private keys for drills, and for restores that name no others.
     pub keys: Option<PrivateKeys>,
+}
+
+impl Settings {
+    /// Whether a change log is kept.
+    pub fn has_log(&self) -> bool {
+        self.log_window_s > 0
+    }
+
+    /// How far back the change log reaches.
+    pub fn log_window(&self) -> Duration {
+        Duration::from_secs(self.log_window_s)
+    }
 }
 
 /// Where backups go.
