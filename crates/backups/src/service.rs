@@ -1,8 +1,8 @@
 //! The service `etcd-backup`: this same program, started by systemd with the argument [`ARGUMENT`].
 //!
-//! It runs a few loops side by side on one thread. They ask the same [`Coordinator`](crate::coordinator::Coordinator) what to do, and none
-//! waits for another, so a store that hangs stops neither the recording nor the reports. A hook restarts the service
-//! to change its settings.
+//! It runs a few loops side by side on one thread. They ask the same [`coordinator`](crate::coordinator) what to do, and
+//! none waits for another, so a store that hangs stops neither the recording nor the reports. A hook restarts the
+//! service to change its settings.
 
 #[cfg(target_arch = "x86_64")]
 #[cfg(feature = "against-etcd")]
@@ -15,6 +15,7 @@ mod shared;
 mod spool;
 pub mod state_file;
 
+use std::future::pending;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,8 @@ use tokio::time::{sleep, timeout};
 use self::lister::Lister;
 use self::shared::{Places, Shared, Task};
 use crate::coordinator::Member;
-use crate::coordinator::clocks::Moment;
+use crate::coordinator::clocks::ClockReading;
+use crate::time::Timestamp;
 
 /// The argument with which the program `dispatch` runs as the backup service.
 pub const ARGUMENT: &str = "backups";
@@ -67,25 +69,27 @@ pub async fn run() -> Result<()> {
 /// Returns once the store's directory, missing at first, has appeared; otherwise never. The service must then start
 /// again, since its sandbox allows writing only to a directory that was there at the start.
 async fn directory_appears(location: &Location) {
-    let is_there = async |path| tokio::fs::try_exists(path).await.unwrap_or(true);
-    match location {
-        Location::Directory(path) if !is_there(path).await => {
-            while !is_there(path).await {
-                sleep(SECOND).await;
-            }
-        }
-        _ => std::future::pending().await,
+    let Location::Directory(path) = location else { return pending().await };
+    if may_exist(path).await {
+        return pending().await;
     }
+    while !may_exist(path).await {
+        sleep(SECOND).await;
+    }
+}
+
+async fn may_exist(path: &str) -> bool {
+    tokio::fs::try_exists(path).await.unwrap_or(true)
 }
 
 /// Runs all loops until `stop` completes, then uploads what is left and saves the state.
 async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
-    let looks = &Lister::new(shared);
+    let lister = &Lister::new(shared);
     let others = async {
         tokio::join!(
             poll_member(shared),
-            list_new_objects(shared, looks),
-            list_all_objects(shared, looks),
+            list_new_objects(shared, lister),
+            list_all_objects(shared, lister),
             upload(shared),
             report(shared)
         )
@@ -94,7 +98,7 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
         tokio::select! {
             biased;
             () = stop => shared.is_stopping.set(true),
-            () = Box::pin(jobs::run(shared, looks)) => {}
+            () = Box::pin(jobs::run(shared, lister)) => {}
         }
     };
     // The recorder ends by itself after the signal, with its last segment.
@@ -103,40 +107,21 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
         _ = async { tokio::join!(jobs, Box::pin(recorder::run(shared))) } => {}
     }
     let _ = timeout(LAST_UPLOAD, shared.upload()).await;
-    shared.note(Task::SavedState, shared.save());
+    shared.note(Task::Save, shared.save());
+}
+
+/// When the other voters were last asked for their time, and who the voters were.
+struct Comparison {
+    at: Instant,
+    voters: Vec<etcd::Member>,
 }
 
 /// Asks this unit's member for the cluster's revision every second, and now and then the other voters for their time.
 async fn poll_member(shared: &Shared) {
-    let mut compared: Option<(Instant, Vec<etcd::Member>)> = None;
+    let mut compared = None;
     loop {
-        let poll = async {
-            let client = shared.client().await?;
-            let (status, members) = (client.status().await?, client.members().await?);
-            let voters: Vec<etcd::Member> = members.into_iter().filter(|member| !member.learner).collect();
-            if compared
-                .as_ref()
-                .is_none_or(|(since, known)| since.elapsed() >= COMPARE_EVERY || *known != voters)
-            {
-                let others = voters.iter().filter(|voter| voter.id != status.member);
-                let times = join_all(others.map(|voter| time_of(&client, voter))).await;
-                shared.coordinator().saved.clocks.compare(times.into_iter().flatten());
-                compared = Some((Instant::now(), voters.clone()));
-            }
-            let asked = shared.coordinator().time_of_asking();
-            let revision = client.confirm_quorum().await?;
-            let mut voters: Vec<_> = voters.iter().map(|voter| voter.id).collect();
-            voters.sort_by_key(|voter| (Some(*voter) != status.raft_leader, *voter));
-            let member = Member {
-                id: status.member,
-                minor: status.version.minor_version(),
-                db_bytes: status.db_size_bytes.unsigned_abs(),
-                voters,
-            };
-            shared.coordinator().member_answers(asked, member, revision);
-            Ok(())
-        };
-        if shared.note(Task::Member, poll.await).is_none() {
+        let outcome = ask_member(shared, &mut compared).await;
+        if shared.note(Task::Member, outcome).is_none() {
             compared = None;
             shared.disconnect();
             shared.coordinator().member_fails();
@@ -145,33 +130,57 @@ async fn poll_member(shared: &Shared) {
     }
 }
 
+async fn ask_member(shared: &Shared, compared: &mut Option<Comparison>) -> Result<()> {
+    let client = shared.client().await?;
+    let status = client.status().await?;
+    let mut voters = client.members().await?;
+    voters.retain(|member| !member.learner);
+    if compared.as_ref().is_none_or(|last| last.at.elapsed() >= COMPARE_EVERY || last.voters != voters) {
+        let others = voters.iter().filter(|voter| voter.id != status.member);
+        let times = join_all(others.map(|voter| time_of(&client, voter))).await;
+        shared.coordinator().saved.clocks.compare(times.into_iter().flatten());
+        *compared = Some(Comparison { at: Instant::now(), voters: voters.clone() });
+    }
+    let read = shared.coordinator().begin_read();
+    let revision = client.confirm_quorum().await?;
+    voters.sort_by_key(|voter| (Some(voter.id) != status.raft_leader, voter.id));
+    let member = Member {
+        id: status.member,
+        minor: status.version.minor_version(),
+        db_bytes: status.db_size_bytes.unsigned_abs(),
+        voters: voters.iter().map(|voter| voter.id).collect(),
+    };
+    shared.coordinator().member_answers(read, member, revision);
+    Ok(())
+}
+
 /// What another voter's clock shows.
-async fn time_of(client: &Client, voter: &etcd::Member) -> Option<Moment> {
+async fn time_of(client: &Client, voter: &etcd::Member) -> Option<ClockReading> {
     let other = client.of_endpoint(voter.client_urls.first()?).with_timeout(COMPARING);
-    let wall_ms = other.clock_ms().await.ok()?;
-    Some(Moment { wall_ms, ..state_file::now() })
+    let wall = Timestamp::from_millis(other.clock_ms().await.ok()?);
+    Some(ClockReading { wall, ..state_file::now() })
 }
 
 /// Lists what is new in the store whenever that is due, or an action has asked for it.
-async fn list_new_objects(shared: &Shared, looks: &Lister<'_>) {
+async fn list_new_objects(shared: &Shared, lister: &Lister<'_>) {
     loop {
         if std::fs::remove_file(shared.places.work.join(backups::LOOK_AGAIN)).is_ok() {
-            shared.coordinator().look_again();
+            shared.coordinator().list_again();
         }
-        if shared.coordinator().wants_look() {
-            shared.note(Task::Look, looks.quickly().await);
-            shared.note(Task::SavedState, shared.save());
+        if shared.coordinator().is_listing_due() {
+            shared.note(Task::ListNew, lister.quickly().await);
+            shared.note(Task::Save, shared.save());
         }
         sleep(SECOND / 4).await;
     }
 }
 
 /// Lists all of the store whenever that is due.
-async fn list_all_objects(shared: &Shared, looks: &Lister<'_>) {
+async fn list_all_objects(shared: &Shared, lister: &Lister<'_>) {
     loop {
         sleep(15 * SECOND).await;
-        let is_wanted = shared.coordinator().wants_thorough_look();
-        shared.note(Task::List, if is_wanted { looks.thoroughly().await } else { Ok(()) });
+        let is_wanted = shared.coordinator().is_complete_listing_due();
+        shared.note(Task::ListAll, if is_wanted { lister.thoroughly().await } else { Ok(()) });
     }
 }
 
@@ -187,7 +196,7 @@ async fn report(shared: &Shared) {
     for round in (0..3).cycle() {
         // The first save comes soon, so that a service that keeps dying still remembers what it has seen.
         if round == 1 {
-            shared.note(Task::SavedState, shared.save());
+            shared.note(Task::Save, shared.save());
         }
         if let Err(error) = write_reports(shared, &shared.places.reports) {
             tracing::warn!("cannot write the report: {error:#}");

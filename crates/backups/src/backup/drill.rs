@@ -56,7 +56,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
         Err(error) if !error.is::<Unsound>() => return Err(error),
         outcome => outcome.err(),
     };
-    let at_ms = state_file::time(work).latest_ms;
+    let at_ms = state_file::time(work).latest.as_millis();
     let drill = Drill { backup: plan.full.id, at_ms, scope, has_passed: failure.is_none() };
     let note = failure
         .as_ref()

@@ -51,7 +51,7 @@ impl Taker<'_> {
         client.confirm_quorum().await?;
         let (path, mut at_ms) = (scratch_dir.join("full.db"), 0);
         let open = |bytes| {
-            at_ms = state_file::time(self.work).latest_ms;
+            at_ms = state_file::time(self.work).latest.as_millis();
             // The packed copy needs room too.
             room::check(scratch_dir, 2 * bytes)?;
             Ok(BufWriter::with_capacity(1 << 18, File::create(&path)?))

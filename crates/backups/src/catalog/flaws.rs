@@ -1,9 +1,10 @@
 //! What cannot be restored although the change log's window promises it. Pure.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::history::{History, Span};
-use crate::format::names::{Full, TimelineId};
+use crate::format::names::{Full, Point, TimelineId};
 
 /// A hole in the change log, or a drill that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,56 +13,112 @@ pub struct Flaw {
     pub after: i64,
     /// The revision of the full backup after the hole, or of the one whose drill has failed.
     pub until: i64,
-    /// The flaw's description for the operator.
-    pub words: String,
+    pub kind: FlawKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FlawKind {
+    Hole,
+    /// The last drill of this full backup has failed.
+    FailedDrill(Point),
+    /// The store begins later than the window.
+    LostBeginning,
+}
+
+impl fmt::Display for Flaw {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            FlawKind::Hole => write!(f, "the log lacks revisions {} to {}", self.after + 1, self.until),
+            FlawKind::FailedDrill(backup) => write!(f, "the drill of the backup {backup} has failed"),
+            FlawKind::LostBeginning => {
+                write!(f, "the store has lost what came before revision {}", self.until)
+            }
+        }
+    }
+}
+
+/// How far a change log has come, and in which history.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LogEnd {
+    revision: i64,
+    history: TimelineId,
 }
 
 /// The flaws that end after `start_ms`. The times decide only what is reported. `first` is the earliest full backup
 /// that this unit has seen the window need; if the store begins later, that is a flaw too.
 pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> Vec<Flaw> {
-    let has_log =
-        |it: &&History<'_>| it.id().is_proved() || it.id().era.is_none() && it.segments().next().is_some();
-    // Histories that began as one, oldest first: one unit may have recorded what another has missed.
-    let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
-    for history in histories.iter().filter(has_log) {
-        let (id, first) = (history.id(), history.parts[0].0.id);
-        let family = families.entry((id.era, id.cluster, first)).or_default();
-        family.extend(history.spans().into_iter().map(|it| (it, id)));
-    }
-    let (mut flaws, mut ends) = (Vec::new(), BTreeMap::new());
-    for ((era, cluster, _), mut spans) in families {
-        spans.sort_by_key(|(span, _)| span.from);
-        let earlier: Option<(i64, TimelineId)> = ends.get(&(era, cluster)).copied();
-        let mut end = None;
-        for (Span { from, to }, id) in spans {
-            // What an earlier timeline has beyond a later one's end is from before the cluster was set back.
-            let is_hole = |(after, of): &_| from.revision > *after && id >= *of && from.at_ms > start_ms;
-            if let Some((after, _)) = end.or(earlier).filter(is_hole) {
-                let words = format!("the log lacks revisions {} to {}", after + 1, from.revision);
-                flaws.push(Flaw { after, until: from.revision, words });
-            }
-            end = end.max(Some((to.revision, id)));
-        }
-        ends.extend(end.map(|end| ((era, cluster), end)));
-    }
-    for drills in histories.iter().map(History::drills) {
-        let last_ones = drills.chunk_by(|one, next| one.backup == next.backup).filter_map(<[_]>::last);
-        for drill in last_ones.filter(|drill| !drill.has_passed && drill.at_ms > start_ms) {
-            let words = format!("the drill of the backup {} has failed", drill.backup);
-            flaws.push(Flaw { after: drill.backup.revision, until: drill.backup.revision, words });
-        }
-    }
-    let (fulls, place) = (histories.iter().flat_map(History::whole_fulls), |it: &Full| (it.timeline, it.id));
-    let earliest = fulls
-        .min()
-        .filter(|it| first.is_some_and(|first| place(&first) < place(it)) && it.id.at_ms > start_ms);
-    if let Some(until) = earliest.map(|full| full.id.revision) {
-        let words = format!("the store has lost what came before revision {until}");
-        flaws.push(Flaw { after: until - 1, until, words });
-    }
+    let mut flaws = holes(histories, start_ms);
+    flaws.extend(failed_drills(histories, start_ms));
+    flaws.extend(first.and_then(|first| lost_beginning(histories, first, start_ms)));
     flaws.sort_by_key(|flaw| flaw.after);
     flaws.dedup();
     flaws
+}
+
+fn holes(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+    // Histories that began as one are judged together, oldest first: one unit may have recorded what another has missed.
+    let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
+    for history in histories.iter().filter(|history| has_log(history)) {
+        let id = history.id();
+        let root = history.parts[0].0.id;
+        let family = families.entry((id.era, id.cluster, root)).or_default();
+        family.extend(history.spans().into_iter().map(|span| (span, id)));
+    }
+    let mut holes = Vec::new();
+    let mut ends = BTreeMap::new();
+    for ((era, cluster, _), mut spans) in families {
+        spans.sort_by_key(|(span, _)| span.from);
+        let earlier_end: Option<LogEnd> = ends.get(&(era, cluster)).copied();
+        let mut end = None;
+        for (Span { from, to }, history) in spans {
+            // What an earlier timeline has beyond a later one's end is from before the cluster was set back.
+            if let Some(before) = end.or(earlier_end)
+                && from.revision > before.revision
+                && history >= before.history
+                && from.at_ms > start_ms
+            {
+                holes.push(Flaw { after: before.revision, until: from.revision, kind: FlawKind::Hole });
+            }
+            end = end.max(Some(LogEnd { revision: to.revision, history }));
+        }
+        if let Some(end) = end {
+            ends.insert((era, cluster), end);
+        }
+    }
+    holes
+}
+
+fn has_log(history: &History<'_>) -> bool {
+    let is_format_1 = history.id().era.is_none();
+    history.id().is_proved() || (is_format_1 && history.segments().next().is_some())
+}
+
+fn failed_drills(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+    let mut flaws = Vec::new();
+    for history in histories {
+        for of_one_backup in history.drills().chunk_by(|one, next| one.backup == next.backup) {
+            if let Some(drill) = of_one_backup.last()
+                && !drill.has_passed
+                && drill.at_ms > start_ms
+            {
+                let revision = drill.backup.revision;
+                flaws.push(Flaw {
+                    after: revision,
+                    until: revision,
+                    kind: FlawKind::FailedDrill(drill.backup),
+                });
+            }
+        }
+    }
+    flaws
+}
+
+fn lost_beginning(histories: &[History<'_>], first: Full, start_ms: u64) -> Option<Flaw> {
+    let earliest = histories.iter().flat_map(History::whole_fulls).min()?;
+    let is_later = (earliest.timeline, earliest.id) > (first.timeline, first.id);
+    let until = earliest.id.revision;
+    let flaw = Flaw { after: until - 1, until, kind: FlawKind::LostBeginning };
+    (is_later && earliest.id.at_ms > start_ms).then_some(flaw)
 }
 
 /// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss
@@ -79,7 +136,7 @@ mod tests {
     use crate::format::names::Drill;
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
-        since(&history::all(source), None, start_s * 1000).into_iter().map(|flaw| flaw.words).collect()
+        since(&history::all(source), None, start_s * 1000).iter().map(Flaw::to_string).collect()
     }
 
     #[test]

@@ -3,85 +3,102 @@
 //! Every clock is kept as its distance from this machine's uptime, which never jumps. The clocks of the other voters
 //! can outvote this machine's. A lone member has only its own clock as it was before a jump.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
-/// Two clocks agree if they differ by at most this many milliseconds. The other voters tell their time in whole
-/// seconds.
-const AGREED_MS: u64 = 3000;
-/// After this many milliseconds a member believes its clock after a jump, if no two clocks agree.
-const DOUBTED_MS: u64 = 3_600_000;
+use crate::time::{Timestamp, Uptime};
 
-/// What this machine's two clocks show.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Moment {
-    /// Milliseconds since the machine has booted.
-    pub up_ms: u64,
-    /// Milliseconds since 1970.
-    pub wall_ms: u64,
+/// Two clocks agree if they differ by at most this. The other voters tell their time in whole seconds.
+const TOLERANCE: Duration = Duration::from_secs(3);
+/// For how long a member doubts its clock after a jump, if no two clocks agree.
+const DOUBTED_FOR: Duration = Duration::from_hours(1);
+
+/// What a wall clock shows at one uptime of this machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClockReading {
+    pub uptime: Uptime,
+    pub wall: Timestamp,
 }
 
-/// The earliest and the latest that the true time can be, in milliseconds since 1970. They are the same unless clocks
-/// disagree and no two of them agree.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Time {
-    pub earliest_ms: u64,
-    pub latest_ms: u64,
+/// The earliest and the latest that a true time can be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimeRange {
+    pub earliest: Timestamp,
+    pub latest: Timestamp,
 }
 
-/// The clocks that this unit knows, each as milliseconds ahead of its uptime. They hold until the next boot.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Clocks {
-    /// The clocks of the other voters that have answered.
-    others: Vec<i64>,
-    /// The clock that was last believed, and the uptime at which it was.
-    believed: Option<(i64, u64)>,
-}
+/// A wall clock, as milliseconds ahead of this machine's uptime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Clock(i64);
 
-impl Moment {
-    fn clock(self) -> i64 {
-        self.wall_ms.cast_signed() - self.up_ms.cast_signed()
+impl Clock {
+    fn of(reading: ClockReading) -> Clock {
+        Clock(reading.wall.as_millis().cast_signed() - reading.uptime.as_millis().cast_signed())
+    }
+
+    fn at(self, uptime: Uptime) -> Timestamp {
+        Timestamp::from_millis(uptime.as_millis().saturating_add_signed(self.0))
+    }
+
+    fn agrees_with(self, other: Clock) -> bool {
+        Duration::from_millis(self.0.abs_diff(other.0)) <= TOLERANCE
     }
 }
 
-fn agree(one: i64, other: i64) -> bool {
-    one.abs_diff(other) <= AGREED_MS
+/// The clocks that this unit knows. They hold until the next boot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Clocks {
+    /// The clocks of the other voters that have answered.
+    others: Vec<Clock>,
+    /// The clock that was last believed, and when it was.
+    believed: Option<(Clock, Uptime)>,
 }
 
 impl Clocks {
-    /// Takes note of the other voters' times, each with this machine's uptime at which it was told.
-    pub fn compare(&mut self, others: impl IntoIterator<Item = Moment>) {
-        self.others = others.into_iter().map(Moment::clock).collect();
+    /// Takes note of the other voters' times.
+    pub fn compare(&mut self, others: impl IntoIterator<Item = ClockReading>) {
+        self.others = others.into_iter().map(Clock::of).collect();
     }
 
     /// Updates the believed clock: one that two voters agree on, or else this machine's unless it has jumped within the
     /// last hour.
-    pub fn tick(&mut self, now: Moment) {
-        let is_doubted =
-            |(before, since_ms)| !agree(before, now.clock()) && now.up_ms < since_ms + DOUBTED_MS;
-        match self.majority(now) {
-            Some(clock) => self.believed = Some((clock, now.up_ms)),
-            None if self.believed.is_some_and(is_doubted) => {}
-            None => self.believed = Some((now.clock(), now.up_ms)),
+    pub fn tick(&mut self, now: ClockReading) {
+        let own = Clock::of(now);
+        let has_jumped =
+            self.believed.is_some_and(|(clock, at)| !clock.agrees_with(own) && now.uptime < at + DOUBTED_FOR);
+        if let Some(clock) = self.majority(own) {
+            self.believed = Some((clock, now.uptime));
+        } else if !has_jumped {
+            self.believed = Some((own, now.uptime));
         }
     }
 
     /// A clock with which a second one agrees, this machine's first.
-    fn majority(&self, now: Moment) -> Option<i64> {
-        let all = || std::iter::once(now.clock()).chain(self.others.iter().copied());
-        all().find(|clock| all().filter(|other| agree(*clock, *other)).count() > 1)
+    fn majority(&self, own: Clock) -> Option<Clock> {
+        let all = std::iter::once(own).chain(self.others.iter().copied());
+        all.clone().find(|clock| {
+            let agreeing = all.clone().filter(|other| clock.agrees_with(*other));
+            agreeing.count() > 1
+        })
     }
 
     /// The time of a clock that two voters agree on, or else the range of all known clocks.
-    pub fn time(&self, now: Moment) -> Time {
-        let believed = self.believed.map(|(clock, _)| clock).filter(|clock| !agree(*clock, now.clock()));
-        let rivals = self.others.iter().copied().chain(believed);
-        let (mut earliest, mut latest) = (now.clock(), now.clock());
-        match self.majority(now) {
-            Some(clock) => (earliest, latest) = (clock, clock),
-            None => rivals.for_each(|clock| (earliest, latest) = (earliest.min(clock), latest.max(clock))),
+    pub fn time(&self, now: ClockReading) -> TimeRange {
+        let own = Clock::of(now);
+        if let Some(clock) = self.majority(own) {
+            let time = clock.at(now.uptime);
+            return TimeRange { earliest: time, latest: time };
         }
-        let at = |clock| now.up_ms.saturating_add_signed(clock);
-        Time { earliest_ms: at(earliest), latest_ms: at(latest) }
+        let before_jump = self.believed.map(|(clock, _)| clock).filter(|clock| !clock.agrees_with(own));
+        let mut range = TimeRange { earliest: now.wall, latest: now.wall };
+        for clock in self.others.iter().chain(&before_jump) {
+            let time = clock.at(now.uptime);
+            range.earliest = range.earliest.min(time);
+            range.latest = range.latest.max(time);
+        }
+        range
     }
 }
 
@@ -89,14 +106,14 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    fn at(up_s: u64, wall_s: u64) -> Moment {
-        Moment { up_ms: up_s * 1000, wall_ms: wall_s * 1000 }
+    fn at(up_s: u64, wall_s: u64) -> ClockReading {
+        ClockReading { uptime: Uptime::from_millis(up_s * 1000), wall: Timestamp::from_secs(wall_s) }
     }
 
-    fn time(clocks: &mut Clocks, now: Moment) -> (u64, u64) {
+    fn time(clocks: &mut Clocks, now: ClockReading) -> (u64, u64) {
         clocks.tick(now);
-        let Time { earliest_ms, latest_ms } = clocks.time(now);
-        (earliest_ms / 1000, latest_ms / 1000)
+        let time = clocks.time(now);
+        (time.earliest.as_secs(), time.latest.as_secs())
     }
 
     #[test]

@@ -1,154 +1,241 @@
 //! Who takes full backups, deletes old ones, drills and reads back, and when. Pure.
 
-use etcd_charm_ports::etcd::MemberId;
+use std::time::Duration;
 
 use super::lineage::Lineage;
 use super::view::View;
-use super::{Coordinator, Job, Member};
+use super::{Coordinator, Member};
 use crate::catalog::retention::Policy;
 use crate::catalog::{self, Manifest, Source};
 use crate::format::names::{Drill, Point, TimelineId};
+use crate::time::{ServiceTime, Timestamp};
 
-const HOUR_S: u64 = 3600;
-pub(super) const WEEK_S: u64 = 7 * 24 * HOUR_S;
-/// The least seconds between two full backups of one unit, unless the store has no backup of this history.
-const APART_S: u64 = 30;
+/// The time from a drill that has passed to the next one.
+pub(super) const DRILL_INTERVAL: Duration = Duration::from_hours(7 * 24);
+/// The time from a drill that has failed to the next one.
+const DRILL_RETRY: Duration = Duration::from_hours(6);
+/// The time that a unit leaves for a drill to each unit whose turn comes before its own.
+const DRILL_TURN: Duration = Duration::from_mins(10);
+/// The least time between two full backups of one unit, unless the store has no backup of this history.
+const FULLS_APART: Duration = Duration::from_secs(30);
+/// The time that a unit leaves for a full backup to each unit whose turn comes before its own, without the time for the
+/// data.
+const FULL_TURN: Duration = Duration::from_secs(30);
+/// The rate of a slow full backup. A turn grows by the time that the database takes at this rate.
+const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
 /// A full backup is due once the change log since the last one has this many bytes, and twice as many as that backup.
 const LOG_BYTES: u64 = 512 << 20;
-/// Seconds that a unit leaves for a drill to each unit whose turn comes before its own.
-const DRILL_TURN_S: u64 = 600;
-/// Seconds that a unit leaves for a full backup to each unit whose turn comes before its own, without the time for the
-/// data.
-const FULL_TURN_S: u64 = 30;
-/// Bytes per second of a slow full backup. A turn grows by the time that the database takes at this rate.
-const SLOWEST: u64 = 2 << 20;
+
+/// A piece of the service's long work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Job {
+    Full(FullReason),
+    /// A drill, which rebuilds the present revision from the store and compares it with the cluster.
+    Drill,
+    /// Downloading stored objects to compare their checksums.
+    ReadBack,
+}
+
+/// Why a full backup is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub(crate) enum FullReason {
+    #[display("there is none")]
+    First,
+    #[display("the last one's manifest is damaged")]
+    DamagedManifest,
+    #[display("its time has come")]
+    Scheduled,
+    #[display("the last one is of an earlier history")]
+    NewEra,
+    #[display("etcd has another minor version")]
+    NewVersion,
+    #[display("the recipients have changed")]
+    NewRecipients,
+    #[display("the log has a hole")]
+    Hole,
+    #[display("the log has grown")]
+    LongLog,
+    #[display("a drill has failed")]
+    FailedDrill,
+}
+
+/// The times from which this unit counts its turns.
+#[derive(Debug, Default)]
+pub(super) struct JobTimers {
+    full_due_since: Option<ServiceTime>,
+    pub drill_due_since: Option<ServiceTime>,
+    /// When this unit last took a full backup.
+    full_taken_at: Option<ServiceTime>,
+}
+
+/// How many of the units that use this store come before this one, and how many after it.
+#[derive(Default)]
+struct Rank {
+    before: u32,
+    after: u32,
+}
 
 impl Coordinator {
     /// The last listing's result and the member, if this unit can do a job now.
     fn ready(&self) -> Option<(&View, &Member)> {
-        self.usable_view()
-            .filter(|view| view.lineage.is_some() && !self.is_superseded())
-            .zip(self.member.as_ref())
+        let view = self.view()?;
+        let member = self.member.as_ref()?;
+        let is_ready = self.may_write() && view.lineage.is_some() && !self.is_superseded();
+        is_ready.then_some((view, member))
     }
 
-    /// How many of the units that use this store come before this one, and how many after it.
-    fn ranks(&self) -> (u64, u64) {
-        let Some((view, member)) = self.view().zip(self.member.as_ref()) else { return (0, 0) };
-        let shares = |voter: &&MemberId| view.members.contains(voter) || **voter == member.id;
-        let sharers: Vec<&MemberId> = member.voters.iter().filter(shares).collect();
-        let before = sharers.iter().take_while(|voter| ***voter != member.id).count();
-        (before as u64, sharers.len().saturating_sub(before + 1) as u64)
+    fn rank(&self) -> Rank {
+        let Some(view) = self.view() else { return Rank::default() };
+        let Some(member) = &self.member else { return Rank::default() };
+        let mut sharers = member.voters.clone();
+        sharers.retain(|voter| view.members.contains(voter) || *voter == member.id);
+        let before = sharers.iter().take_while(|voter| **voter != member.id).count();
+        let after = sharers.len().saturating_sub(before + 1);
+        Rank { before: before as u32, after: after as u32 }
     }
 
     /// Whether this unit is the first to take full backups: it writes the change log, or is the first in rank if there
     /// is none.
     pub fn is_in_charge(&self) -> bool {
-        if self.settings.log_window_s > 0 {
-            self.writes_newest() && self.is_following
+        if self.settings.has_log() {
+            self.owns_newest() && self.is_recording()
         } else {
-            self.ranks().0 == 0
+            self.rank().before == 0
         }
     }
 
     /// The job of a full backup, if one is due and this unit's turn has come.
     pub fn due_full_backup(&mut self) -> Option<Job> {
-        let why = self.ready().and_then(|(view, member)| self.why_full_backup_is_due(view, member));
-        self.full_due_s = why.map(|_| self.full_due_s.unwrap_or(self.now_s()));
-        let rank = if self.is_in_charge() { 0 } else { self.ranks().0 + 1 };
-        let turn_s = FULL_TURN_S + self.member.as_ref().map_or(0, |member| member.db_bytes / SLOWEST);
-        why.filter(|_| self.has_waited(self.full_due_s, rank * turn_s)).map(Job::Full)
+        let Some(reason) = self.reason_for_full_backup() else {
+            self.jobs.full_due_since = None;
+            return None;
+        };
+        let now = self.now();
+        let due_since = *self.jobs.full_due_since.get_or_insert(now);
+        let db_bytes = self.member.as_ref()?.db_bytes;
+        let turn = FULL_TURN + Duration::from_secs(db_bytes / SLOW_BYTES_PER_SECOND);
+        let turns = if self.is_in_charge() { 0 } else { self.rank().before + 1 };
+        (now >= due_since + turn * turns).then_some(Job::Full(reason))
     }
 
     /// The job of a drill, if one is due and this unit's turn has come. The raft leader has enough to do, so its unit
     /// comes last. `has_key` says that this unit can decrypt new backups, or that they are not encrypted.
-    pub fn drill(&mut self, has_key: bool) -> Option<Job> {
-        let is_due = has_key && self.ready().is_some_and(|(view, member)| self.is_drill_due(view, member));
-        self.drill_due_s = is_due.then(|| self.drill_due_s.unwrap_or(self.now_s()));
-        self.has_waited(self.drill_due_s, self.ranks().1 * DRILL_TURN_S).then_some(Job::Drill)
+    pub fn due_drill(&mut self, has_key: bool) -> Option<Job> {
+        if !(has_key && self.can_drill() && self.needs_drill()) {
+            self.jobs.drill_due_since = None;
+            return None;
+        }
+        let now = self.now();
+        let due_since = *self.jobs.drill_due_since.get_or_insert(now);
+        (now >= due_since + DRILL_TURN * self.rank().after).then_some(Job::Drill)
     }
 
     /// The job of reading back, if a round is due or under way and this unit writes the change log.
-    pub fn reading_back(&self) -> Option<Job> {
+    pub fn due_read_back(&self) -> Option<Job> {
         let store = &self.saved.store;
-        let is_due = store.read_until.is_some() || self.now_s() >= store.read_back_s;
-        let is_its_turn = self.settings.log_window_s > 0 && self.is_in_charge() && self.ready().is_some();
-        (is_due && is_its_turn).then_some(Job::ReadBack)
+        let is_due = store.read_until.is_some() || self.now() >= store.read_back_due;
+        let has_turn = self.settings.has_log() && self.is_in_charge() && self.ready().is_some();
+        (is_due && has_turn).then_some(Job::ReadBack)
     }
 
-    fn has_waited(&self, due_s: Option<u64>, seconds: u64) -> bool {
-        due_s.is_some_and(|due_s| self.now_s() >= due_s + seconds)
-    }
-
-    /// Why a full backup is due; `None` if none is.
-    fn why_full_backup_is_due(&self, view: &View, member: &Member) -> Option<&'static str> {
-        let Some(full) = view.own_full() else { return Some("there is none") };
-        if self.taken_s.is_some_and(|taken_s| self.now_s() < taken_s + APART_S) {
+    fn reason_for_full_backup(&self) -> Option<FullReason> {
+        let (view, member) = self.ready()?;
+        let Some(full) = view.own_full() else { return Some(FullReason::First) };
+        if self.jobs.full_taken_at.is_some_and(|at| self.now() < at + FULLS_APART) {
             return None;
         }
-        let Some(manifest) = &view.manifest else { return Some("the last one's manifest is damaged") };
-        let (has_log, era) = (self.settings.log_window_s > 0, self.saved.era(&self.settings));
-        let has_failed = self.last_drill().is_some_and(|drill| !drill.has_passed && drill.backup == full.id);
+        let Some(manifest) = &view.manifest else { return Some(FullReason::DamagedManifest) };
+        if view.due_s.map(Timestamp::from_secs).is_some_and(|due| due <= self.time().latest) {
+            return Some(FullReason::Scheduled);
+        }
+        if !self.settings.has_log() && full.timeline.era < Some(self.era()) {
+            return Some(FullReason::NewEra);
+        }
         // Only the unit in charge compares the version and the recipients. Units differ in them during an upgrade or a
         // change of options, and would answer each other's backups for ever.
-        let is_in_charge = self.is_in_charge();
-        let all = [
-            (view.due_s.is_some_and(|due_s| due_s <= self.time().latest_ms / 1000), "its time has come"),
-            (!has_log && full.timeline.era < Some(era), "the last one is of an earlier history"),
-            (is_in_charge && manifest.minor() != Some(member.minor), "etcd has another minor version"),
-            (is_in_charge && manifest.recipients != self.settings.recipients, "the recipients have changed"),
-            (has_log && self.has_hole, "the log has a hole"),
-            (view.log_bytes > LOG_BYTES.max(full.bytes.unwrap_or(0).saturating_mul(2)), "the log has grown"),
-            (has_failed, "a drill has failed"),
-        ];
-        all.into_iter().find_map(|(holds, why)| holds.then_some(why))
+        if self.is_in_charge() {
+            if manifest.minor() != Some(member.minor) {
+                return Some(FullReason::NewVersion);
+            }
+            if manifest.recipients != self.settings.recipients {
+                return Some(FullReason::NewRecipients);
+            }
+        }
+        if self.settings.has_log() && self.has_hole() {
+            return Some(FullReason::Hole);
+        }
+        let full_bytes = full.bytes.unwrap_or(0);
+        if view.log_bytes > LOG_BYTES.max(full_bytes.saturating_mul(2)) {
+            return Some(FullReason::LongLog);
+        }
+        if self.failed_drill().is_some_and(|drill| drill.backup == full.id) {
+            return Some(FullReason::FailedDrill);
+        }
+        None
     }
 
     pub fn took_full(&mut self) {
-        self.taken_s = Some(self.now_s());
+        self.jobs.full_taken_at = Some(self.now());
         // The objects that have failed a drill may be damaged. Reading them back at once marks those that are.
-        if self.last_drill().is_some_and(|drill| !drill.has_passed) {
-            self.saved.store.read_back_s = 0;
+        if self.failed_drill().is_some() {
+            self.saved.store.read_back_due = ServiceTime::ZERO;
         }
     }
 
     /// The policy by which old backups are deleted from `source`; `None` unless its newest timeline is this member's.
     pub fn policy(&self, source: &Source) -> Option<Policy> {
-        let ((view, _), settings) = (self.ready()?, &self.settings);
-        let is_own = view.is_akin() && source.timelines.last().map(|newest| newest.id) == view.newest;
-        let (window, encrypts) = (self.saved.window(settings.log_window_s), !settings.recipients.is_empty());
-        let start_ms = self.time().earliest_ms.saturating_sub(settings.log_window_s * 1000);
-        is_own.then_some(Policy { keep: settings.keep, window, start_ms, encrypts })
+        let (view, _) = self.ready()?;
+        let newest = source.timelines.last().map(|timeline| timeline.id);
+        if !view.is_akin() || newest != view.newest {
+            return None;
+        }
+        let window = self.settings.log_window();
+        Some(Policy {
+            keep: self.settings.keep,
+            window: self.saved.window(window),
+            start_ms: (self.time().earliest - window).as_millis(),
+            encrypts: !self.settings.recipients.is_empty(),
+        })
     }
 
     /// The last drill that counts: one of this history, with these recipients and this minor version.
     pub(super) fn last_drill(&self) -> Option<Drill> {
         let view = self.view().filter(|view| view.is_akin())?;
-        let minor = self.member.as_ref().map(|member| member.minor).or(view.manifest.as_ref()?.minor())?;
+        let manifest = view.manifest.as_ref()?;
+        let minor = match &self.member {
+            Some(member) => member.minor,
+            None => manifest.minor()?,
+        };
         let scope = catalog::scope(&self.settings.recipients, minor);
         view.drills.iter().rfind(|drill| drill.scope == Some(scope)).copied()
     }
 
-    /// Whether a drill is due and possible. The first follows the first backup, then one each week, or six hours after
-    /// one that has failed.
-    fn is_drill_due(&self, view: &View, member: &Member) -> bool {
-        let is_due = self.last_drill().is_none_or(|drill| {
-            let age_s = (self.time().latest_ms.abs_diff(drill.at_ms)) / 1000;
-            age_s >= if drill.has_passed { WEEK_S } else { 6 * HOUR_S }
-        });
-        let scope = Some(catalog::scope(&self.settings.recipients, member.minor));
-        let is_logged =
-            self.settings.log_window_s == 0 || view.lineage == Some(Lineage::Proved) && !self.has_hole;
-        is_due
-            && is_logged
-            && view.own_full().is_some()
-            && view.manifest.as_ref().and_then(Manifest::scope) == scope
+    /// The last drill that counts, if it has failed.
+    pub(super) fn failed_drill(&self) -> Option<Drill> {
+        self.last_drill().filter(|drill| !drill.has_passed)
+    }
+
+    fn needs_drill(&self) -> bool {
+        let Some(drill) = self.last_drill() else { return true };
+        let interval = if drill.has_passed { DRILL_INTERVAL } else { DRILL_RETRY };
+        self.time().latest.abs_diff(Timestamp::from_millis(drill.at_ms)) >= interval
+    }
+
+    /// Whether the store leads to the present revision, from a full backup whose drill would count.
+    fn can_drill(&self) -> bool {
+        let Some((view, member)) = self.ready() else { return false };
+        if self.settings.has_log() && (view.lineage != Some(Lineage::Proved) || self.has_hole()) {
+            return false;
+        }
+        let scope = catalog::scope(&self.settings.recipients, member.minor);
+        view.own_full().is_some() && view.manifest.as_ref().and_then(Manifest::scope) == Some(scope)
     }
 
     /// Notes the object that a round of reading back has reached; `None` ends the round. The start of a round schedules
     /// the next one.
     pub fn read_back(&mut self, until: Option<(TimelineId, Point)>) {
         if self.saved.store.read_until.is_none() {
-            self.saved.store.read_back_s = self.saved.next_read_back_s(&self.settings);
+            self.saved.store.read_back_due = self.saved.next_read_back(&self.settings);
         }
         self.saved.store.read_until = until;
     }

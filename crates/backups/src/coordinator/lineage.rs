@@ -37,14 +37,16 @@ pub enum Lineage {
 
 /// Judges the newest timeline by the member's answer. `era` is the latest that this unit knows to be its own.
 pub fn of(newest: &Timeline, settings: &Settings, era: u32, answer: Answer) -> Lineage {
-    let is_same = newest.tip().zip(answer.fingerprint).map(|(tip, found)| tip.fingerprint == found);
-    let is_other = newest.id.cluster != settings.cluster || answer.revision < newest.highest();
-    match is_same {
-        Some(true) if !is_other && !newest.is_forked => Lineage::Proved,
-        None if !is_other && !newest.is_forked => Lineage::Unknown,
-        _ if newest.id.era > Some(era) => Lineage::Superseded,
-        _ => Lineage::Foreign,
+    let may_be_own =
+        newest.id.cluster == settings.cluster && answer.revision >= newest.highest() && !newest.is_forked;
+    if may_be_own {
+        match newest.tip().zip(answer.fingerprint) {
+            Some((tip, fingerprint)) if tip.fingerprint == fingerprint => return Lineage::Proved,
+            Some(_) => {}
+            None => return Lineage::Unknown,
+        }
     }
+    if newest.id.era > Some(era) { Lineage::Superseded } else { Lineage::Foreign }
 }
 
 /// The timeline for a full backup of this revision, and the tip that the member must then prove to have. `None` until
@@ -56,7 +58,7 @@ pub fn timeline_for_backup(
     revision: i64,
 ) -> Option<(TimelineId, Tip)> {
     let newest = source.timelines.last().filter(|it| it.id.cluster == settings.cluster && !it.is_forked)?;
-    let is_checked = saved.own_timelines.iter().all(|mine| mine.unchecked_after.is_none());
+    let is_checked = saved.own_timelines.iter().all(|own| own.unchecked_after.is_none());
     let recorded = saved.position.filter(|(id, _)| *id == newest.id && is_checked);
     let tip = newest.tip().max(recorded.map(|(_, tip)| tip))?;
     (tip.revision >= revision && newest.highest() <= tip.revision).then_some((newest.id, tip))
@@ -72,19 +74,21 @@ pub(crate) fn home_without_log(
 ) -> Origin {
     let newest = source.timelines.last();
     let era = newest.and_then(|newest| newest.id.era).max(Some(saved.era(settings)));
-    let fits = |it: &&Timeline| {
-        (it.id.cluster, it.id.era, it.id.writer) == (settings.cluster, era, 0)
-            && it.highest() <= full.revision
-    };
-    newest.filter(fits).and_then(|newest| newest.origin).unwrap_or_else(|| {
-        let highest = source.timelines.iter().map(|it| it.id.number).fold(saved.number, u32::max);
-        let number = highest.saturating_add(1);
-        Origin {
-            timeline: TimelineId { era, number, cluster: settings.cluster, writer: 0 },
-            tip: Tip { revision: full.revision, fingerprint: 0 },
-            at_ms: full.at_ms,
-            parent: newest.map(|newest| newest.id),
-            link: Link::Follows,
-        }
-    })
+    if let Some(newest) = newest
+        && newest.id.cluster == settings.cluster
+        && newest.id.era == era
+        && !newest.id.is_proved()
+        && newest.highest() <= full.revision
+        && let Some(origin) = newest.origin
+    {
+        return origin;
+    }
+    let number = saved.highest_number(source).saturating_add(1);
+    Origin {
+        timeline: TimelineId { era, number, cluster: settings.cluster, writer: 0 },
+        tip: Tip { revision: full.revision, fingerprint: 0 },
+        at_ms: full.at_ms,
+        parent: newest.map(|newest| newest.id),
+        link: Link::Follows,
+    }
 }

@@ -1,169 +1,212 @@
-//! Who records the change log, in which timeline, and what goes to the store. Pure.
+//! Which unit writes the change log: the roles of a unit, and the transitions between them. Pure.
 //!
-//! Invariants: a revision is added to a timeline only from a watch that began at the timeline's tip and found that
-//! tip's fingerprint in the member; no unit writes segments into another's timeline; a unit that a later restore or
-//! recovery has superseded founds none.
+//! One unit writes the newest timeline, for as long as it can. The others watch the store and their members. Once the
+//! store lacks a write, they record too, and the first in rank continues the history in a timeline of its own. A unit
+//! whose store is its own, such as a second disk, finds nobody else's timeline there and becomes its writer.
+//! ARCHITECTURE.md has the diagram.
+//!
+//! Invariants: no unit writes segments into another's timeline; a unit that a later restore or recovery has superseded
+//! founds none.
 
+use std::cmp::Ordering;
+use std::time::Duration;
+
+use super::Coordinator;
+use super::findings::Findings;
 use super::lineage::Lineage;
+use super::recording::Recorder;
 use super::saved_state::OwnTimeline;
-use super::{Coordinator, Fate, STORED_WITHIN_S, Start};
-use crate::catalog::Source;
-use crate::catalog::flaws::Flaw;
+use super::view::View;
 use crate::format::names::{Link, Origin, Segment, TimelineId, Tip};
+use crate::time::Timestamp;
 
-/// A unit starts to record once a write has gone this many seconds without being seen in the store, as when listings
-/// fail. [`Coordinator::share_the_log`] waits equally long for the recorder to start.
-const BLIND_S: u64 = 30;
-/// Before it takes over, each rank waits this many seconds longer than the one before, which is enough to see that
-/// one's timeline.
-const TURN_S: u64 = 6;
+/// A working change log has every write in the store within this time.
+const STORED_WITHIN: Duration = Duration::from_secs(10);
+/// How long a unit waits for its recorder to start before it gives way. The recorder cannot start while the spool or
+/// the disk is full, and without a limit the segments in the spool would then never be uploaded or deleted.
+const RECORDER_STARTS_WITHIN: Duration = Duration::from_secs(30);
+/// Before it takes over, each rank waits this much longer than the one before, which is enough to see that one's
+/// timeline.
+const TURN: Duration = Duration::from_secs(6);
 
+/// A unit's part in the change log. It follows from the unit's open timeline and the last listing, so it is not saved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The unit has no open timeline. It only notes how far the store has come.
+    Observer,
+    /// The unit records into its spool, so that no compaction can take what the store lacks, but uploads nothing.
+    Standby,
+    /// The unit has published its timeline, which the store does not show yet.
+    Candidate,
+    /// The unit's timeline is the newest in the store.
+    Writer,
+    /// The store has a later timeline. The unit goes on uploading until that one proves to work.
+    Outranked,
+}
+
+/// What a listing shows of the change log in the store, whoever writes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LogState {
+    /// The log has every write of this member that has had the time to arrive.
+    Current,
+    /// The log is behind, but has got further since the last listing.
+    CatchingUp,
+    /// The log is behind and has not moved, or there is none of this member's history.
+    Stalled,
+    /// The log is of a later restore or recovery, which has replaced this member.
+    Superseded,
+}
+
+/// A change of role that a listing can cause. The method of the same name makes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Transition {
+    TakeOver,
+    Renew,
+    StepDown,
+    Discard,
+}
+
+/// Choosing a transition.
 impl Coordinator {
-    /// The timeline that this unit's recorder continues.
-    pub(super) fn open_timeline(&self) -> Option<&OwnTimeline> {
-        self.saved.own_timelines.last().filter(|mine| mine.is_open)
-    }
-
-    /// Whether this unit's recorder is running and writes the timeline `id`.
-    pub(super) fn follows(&self, id: TimelineId) -> bool {
-        self.is_following && self.open_timeline().is_some_and(|mine| mine.origin.timeline == id)
-    }
-
-    /// Whether this unit's open timeline is the newest in the store.
-    pub(super) fn writes_newest(&self) -> bool {
-        self.open_timeline()
-            .is_some_and(|mine| self.view().is_some_and(|view| view.newest == Some(mine.origin.timeline)))
-    }
-
-    /// Ends this unit's open timeline. What was recorded in it goes to the store, since it may be the only copy.
-    pub(super) fn close(&mut self) {
-        if self.open_timeline().is_some_and(|mine| mine.end > mine.origin.tip.revision) {
-            self.publish();
+    pub(super) fn role(&self) -> Role {
+        let Some(own) = self.open_timeline() else { return Role::Observer };
+        if !own.is_published {
+            return Role::Standby;
         }
-        self.saved.own_timelines.iter_mut().for_each(|mine| mine.is_open = false);
-        self.proved = None;
-        (self.saved.position, self.is_following, self.listing_is_due) = (None, false, true);
-    }
-
-    /// Ends this unit's open timeline, and has its segments deleted that have not gone to the store yet.
-    fn abandon(&mut self) {
-        self.close();
-        if let Some(mine) = self.saved.own_timelines.last_mut() {
-            self.unsent.retain(|origin| *origin != mine.origin);
-            (mine.end, mine.is_published) = (0, false);
+        match self.newest_timeline().cmp(&Some(own.id())) {
+            Ordering::Less => Role::Candidate,
+            Ordering::Equal => Role::Writer,
+            Ordering::Greater => Role::Outranked,
         }
     }
 
-    /// Releases the open timeline for upload, beginning with its origin.
-    fn publish(&mut self) {
-        if let Some(origin) = self.open_timeline().filter(|mine| !mine.is_published).map(|mine| mine.origin) {
-            self.unsent.push(origin);
-            self.saved.own_timelines.last_mut().into_iter().for_each(|mine| mine.is_published = true);
-        }
-    }
-
-    /// Compares this unit's timelines with the store, and forgets the closed ones that have nothing left to upload.
-    pub(super) fn check_timelines(&mut self, source: &Source, spool: &[Segment]) {
-        let stored = |mine: &OwnTimeline| source.timeline(mine.origin.timeline);
-        let mut must_close = false;
-        for mine in &mut self.saved.own_timelines {
-            // Nothing goes to the store before the first listing. So if the store has more than had been recorded at
-            // the start, this machine's disk was set back, and what has been recorded since is another history.
-            let recorded = mine.unchecked_after.take().unwrap_or(mine.end);
-            if stored(mine).is_some_and(|stored| stored.highest() > recorded || stored.is_forked) {
-                mine.end = mine.end.min(recorded);
-                must_close |= mine.is_open;
-            }
-        }
-        if must_close {
-            self.close();
-        }
-        let open = self.open_timeline().copied();
-        let has_origin = |mine: &OwnTimeline| stored(mine).is_some_and(|timeline| timeline.origin.is_some());
-        let waits = |mine: &OwnTimeline| spool.iter().any(|segment| segment.timeline == mine.origin.timeline);
-        let lacks_origin = |mine: &OwnTimeline| mine.is_published && !has_origin(mine);
-        self.saved.own_timelines.retain(|mine| Some(*mine) == open || waits(mine) || lacks_origin(mine));
-        let unsent = self.saved.own_timelines.iter().filter(|mine| lacks_origin(mine));
-        self.unsent = unsent.map(|mine| mine.origin).collect();
-    }
-
-    /// Decides after a listing whether this unit stands by, takes the change log over, or gives way. `has_advanced`
-    /// says that the store has got further since the listing before.
-    pub(super) fn share_the_log(&mut self, has_advanced: bool, spool: &[Segment], writer: u32) {
-        let Some((view, at_s)) = self.view.clone().filter(|_| self.settings.log_window_s > 0) else { return };
-        let Some(lineage) = view.lineage else { return };
-        let behind_s = view.tip.and_then(|tip| self.saved.lag.beyond_since_s(tip.revision));
-        let goes_on = lineage == Lineage::Proved && view.tip != self.saved.dead_end;
-        let is_current = goes_on && behind_s.is_none_or(|it| at_s < it + STORED_WITHIN_S);
-        let is_catching_up = has_advanced && view.is_akin() && view.tip.is_some();
-        let is_needed =
-            !(is_current || is_catching_up || self.writes_newest() || lineage == Lineage::Superseded);
-        self.needed_s = is_needed.then(|| self.needed_s.unwrap_or(at_s));
-
-        let Some(mine) = self.open_timeline().copied() else {
-            if goes_on {
-                self.saved.position = view.newest.zip(view.tip);
-            }
+    /// Makes the transition that a listing calls for, if any.
+    pub(super) fn reconsider_role(&mut self, findings: &Findings, spool: &[Segment], writer: u32) {
+        let view = &findings.view;
+        if !self.settings.has_log() || view.lineage.is_none() {
             return;
-        };
-        let (own, era) = (mine.origin.timeline, self.saved.era(&self.settings));
-        let is_outranked = view.newest > Some(own);
-        // The wait for the recorder is limited: it cannot start while the spool or the disk is full, and the segments
-        // in the spool would then never be uploaded or deleted.
-        let has_waited = self.is_following || self.now_s() >= self.absent_s + BLIND_S;
-        if lineage == Lineage::Superseded {
-            self.close();
-        } else if is_current && has_waited && (is_outranked || !mine.is_published) {
-            let first =
-                spool.iter().find(|it| it.timeline == own).map_or(mine.end + 1, |it| it.first.revision);
-            let fills = |(flaw, _): &(Flaw, bool)| flaw.after < mine.end && first <= flaw.until;
-            match (first <= mine.end && (self.has_hole || view.flaws.iter().any(fills)), is_outranked) {
-                // This unit's timeline is about to be the newest, so the unit goes on with it.
-                (true, false) => return self.publish(),
-                (true, true) => self.close(),
-                (false, _) => self.abandon(),
-            }
-            self.saved.position = view.newest.zip(view.tip);
-        } else if (self.is_following || lineage == Lineage::Proved && self.writes_newest())
-            && mine.is_published
-            && (own.era < Some(era) || is_outranked && self.has_turn())
-        {
-            let tip = self.saved.position.map_or(mine.origin.tip, |(_, tip)| tip);
-            self.found_timeline(tip, Some(own), writer);
-            self.publish();
-        } else if self.has_turn() {
-            self.publish();
         }
+        let log = self.log_state(findings);
+        if log == LogState::Stalled && !self.owns_newest() {
+            self.vacant_since.get_or_insert(findings.at);
+        } else {
+            self.vacant_since = None;
+        }
+        match self.transition(log, findings, spool) {
+            Some(Transition::TakeOver) => self.take_over(),
+            Some(Transition::Renew) => self.renew(writer),
+            Some(Transition::StepDown) => self.step_down(),
+            Some(Transition::Discard) => self.discard(),
+            None => {}
+        }
+        if self.role() == Role::Observer && self.can_continue(view) {
+            self.saved.position = view.newest.zip(view.tip);
+        }
+    }
+
+    /// The table of transitions; the first line that fits counts. An observer has none here: it leaves its role when its
+    /// recorder starts.
+    fn transition(&self, log: LogState, findings: &Findings, spool: &[Segment]) -> Option<Transition> {
+        use LogState::{Current, Stalled, Superseded};
+        use Role::{Candidate, Outranked, Standby, Writer};
+
+        let own = self.open_timeline()?;
+        match (self.role(), log) {
+            (_, Superseded) => Some(Transition::StepDown),
+            (Standby | Outranked, Current) if !self.awaits_recorder() => Some(give_way(own, findings, spool)),
+            (Standby, Stalled) if self.has_turn() => Some(Transition::TakeOver),
+            (Outranked, Stalled) if self.has_turn() && self.is_recording() => Some(Transition::Renew),
+            (Candidate | Writer | Outranked, _) if self.has_outlived_era(own) => Some(Transition::Renew),
+            _ => None,
+        }
+    }
+
+    fn log_state(&self, findings: &Findings) -> LogState {
+        let view = &findings.view;
+        let behind_since = view.tip.and_then(|tip| self.saved.lag.beyond_since(tip.revision));
+        let is_late = behind_since.is_some_and(|since| findings.at >= since + STORED_WITHIN);
+        if view.lineage == Some(Lineage::Superseded) {
+            LogState::Superseded
+        } else if self.can_continue(view) && !is_late {
+            LogState::Current
+        } else if findings.has_advanced && has_had_writer(view) {
+            LogState::CatchingUp
+        } else {
+            LogState::Stalled
+        }
+    }
+
+    /// Whether this unit could record from the store's tip on.
+    fn can_continue(&self, view: &View) -> bool {
+        view.lineage == Some(Lineage::Proved) && view.tip != self.saved.dead_end
+    }
+
+    fn awaits_recorder(&self) -> bool {
+        !self.is_recording() && self.now() < self.member_absent_at + RECORDER_STARTS_WITHIN
+    }
+
+    /// Whether the timeline is from before a restore or recovery, and the member has proved to have its history still.
+    fn has_outlived_era(&self, own: OwnTimeline) -> bool {
+        let is_newest_proved = self.view().is_some_and(|view| view.lineage == Some(Lineage::Proved));
+        let is_proved = self.is_recording() || (self.owns_newest() && is_newest_proved);
+        is_proved && own.id().era < Some(self.era())
     }
 
     /// Whether this unit's turn to take over has come: the listings have shown for long enough that neither the last
     /// writer nor a unit whose turn comes earlier records the change log.
-    fn has_turn(&self) -> bool {
-        let (Some(member), Some((view, at_s)), Some(needed_s)) = (&self.member, &self.view, self.needed_s)
-        else {
-            return false;
-        };
-        let rank = member.voters.iter().take_while(|voter| **voter != member.id).count() as u64;
-        let has_writer = view.is_akin() && view.tip.is_some() && member.voters.len() > 1;
-        !self.is_missing && *at_s >= needed_s + TURN_S * (rank + u64::from(has_writer))
+    pub(super) fn has_turn(&self) -> bool {
+        let Some(member) = &self.member else { return false };
+        let Some(findings) = &self.findings else { return false };
+        let Some(vacant_since) = self.vacant_since else { return false };
+        let mut turns = member.voters.iter().take_while(|voter| **voter != member.id).count() as u32;
+        if has_had_writer(&findings.view) && member.voters.len() > 1 {
+            turns += 1;
+        }
+        !findings.misses_backups && findings.at >= vacant_since + TURN * turns
     }
 
-    /// Founds a timeline that begins after `tip`. `continued` is the timeline that is known to have the same tip, if
-    /// there is one. `writer` is a random number for the new timeline's id.
-    fn found_timeline(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
-        let number = self.saved.number.saturating_add(1);
-        let (era, cluster) = (Some(self.saved.era(&self.settings)), self.settings.cluster);
-        let timeline = TimelineId { era, number, cluster, writer: writer.max(1) };
-        // An origin that continues no timeline is dated no earlier than the end of the last history. If this unit's
-        // clock is behind the one that dated that end, the new revisions are dated before their origin, and `restore
-        // time=` refuses those times.
-        let last_ms = self.view().filter(|_| continued.is_none()).map_or(0, |view| view.last_ms);
-        let (at_ms, parent) = (self.time().latest_ms.max(last_ms), continued.or(self.saved.last));
-        let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
-        let link =
-            continued.map_or(if is_foreign { Link::Replaces } else { Link::Follows }, |_| Link::Continues);
-        let origin = Origin { timeline, tip, at_ms, parent, link };
-        self.saved.own_timelines.iter_mut().for_each(|mine| mine.is_open = false);
+    /// The timeline that this unit's recorder continues.
+    pub(super) fn open_timeline(&self) -> Option<OwnTimeline> {
+        self.saved.own_timelines.last().copied().filter(|own| own.is_open)
+    }
+
+    /// Whether this unit's open timeline is the newest in the store. Besides the writer's, so is that of a standby whose
+    /// disk was set back to before it took over.
+    pub(super) fn owns_newest(&self) -> bool {
+        self.open_timeline().is_some_and(|own| self.newest_timeline() == Some(own.id()))
+    }
+
+    fn newest_timeline(&self) -> Option<TimelineId> {
+        self.view()?.newest
+    }
+}
+
+fn has_had_writer(view: &View) -> bool {
+    view.is_akin() && view.tip.is_some()
+}
+
+/// What a unit does with its own timeline once the store's log is current without it.
+fn give_way(own: OwnTimeline, findings: &Findings, spool: &[Segment]) -> Transition {
+    let first = own.first_unsent(spool);
+    let covers_flaw = findings.view.flaws.iter().any(|(flaw, _)| flaw.after < own.end && first <= flaw.until);
+    let may_fill_hole = first <= own.end && (findings.has_hole || covers_flaw);
+    if !may_fill_hole {
+        Transition::Discard
+    } else if findings.view.newest > Some(own.id()) {
+        Transition::StepDown
+    } else {
+        // The upload makes this timeline the newest, so the unit has to go on with it.
+        Transition::TakeOver
+    }
+}
+
+/// The transitions. Nothing else opens, publishes or closes a timeline.
+impl Coordinator {
+    /// Becomes a standby, with a new timeline that begins after `tip`. `continued` is the timeline that is known to have
+    /// the same tip, if there is one. `writer` is a random number for the new timeline's id.
+    pub(super) fn stand_by(&mut self, tip: Tip, continued: Option<TimelineId>, writer: u32) {
+        let origin = self.new_origin(tip, continued, writer);
+        self.close_timelines();
         self.saved.own_timelines.push(OwnTimeline {
             origin,
             end: tip.revision,
@@ -171,87 +214,80 @@ impl Coordinator {
             is_open: true,
             unchecked_after: None,
         });
-        (self.saved.position, self.saved.last, self.saved.number) =
-            (Some((timeline, tip)), Some(timeline), number);
+        self.saved.position = Some((origin.timeline, tip));
+        self.saved.last = Some(origin.timeline);
+        self.saved.number = origin.timeline.number;
     }
 
-    /// Where the recorder starts; `None` if this unit should not record now.
-    pub fn where_to_start(&self) -> Option<Start> {
-        self.member.as_ref().filter(|_| self.settings.log_window_s > 0 && !self.is_superseded())?;
-        // Without a tip to continue, the new timeline needs a new full backup, so recording ahead is of no use. The
-        // unit starts when its turn to take over has come.
-        let Some((_, tip)) = self.saved.position else { return self.has_turn().then_some(Start::Present) };
-        let is_old =
-            self.saved.lag.beyond_since_s(tip.revision).is_some_and(|it| self.now_s() >= it + BLIND_S);
-        (self.open_timeline().is_some() || self.needed_s.is_some() || is_old).then_some(Start::From(tip))
-    }
-
-    /// Returns whether the recorder goes on from `start`, and founds a timeline for it if none is open. `seen` is the
-    /// tip that the member has at that start, if any.
-    pub fn begin(&mut self, start: Start, seen: Option<Tip>, writer: u32) -> bool {
-        match (start, seen) {
-            _ if self.where_to_start() != Some(start) => return false,
-            (Start::From(tip), _) if seen != Some(tip) => {
-                self.close();
-                return false;
-            }
-            (Start::From(_), _) if self.open_timeline().is_some() => {}
-            (Start::From(tip), _) => self.found_timeline(tip, self.saved.position.map(|(id, _)| id), writer),
-            (Start::Present, Some(tip)) => self.found_timeline(tip, None, writer),
-            (Start::Present, None) => return false,
+    /// Turns a standby into a candidate: publishes its timeline, beginning with the origin.
+    pub(super) fn take_over(&mut self) {
+        if self.role() == Role::Standby
+            && let Some(own) = self.saved.own_timelines.last_mut()
+        {
+            own.is_published = true;
+            self.unsent_origins.push(own.origin);
         }
-        if self.has_turn() {
-            self.publish();
+    }
+
+    /// Becomes a candidate again: continues the open timeline in a new one, which outranks all that this unit knows.
+    fn renew(&mut self, writer: u32) {
+        let Some(own) = self.open_timeline() else { return };
+        let tip = self.saved.position.map_or(own.origin.tip, |(_, tip)| tip);
+        self.stand_by(tip, Some(own.id()), writer);
+        self.take_over();
+    }
+
+    /// Becomes an observer. What was recorded is published first, since it may be the only copy.
+    pub(super) fn step_down(&mut self) {
+        if self.open_timeline().is_some_and(|own| own.end > own.origin.tip.revision) {
+            self.take_over();
         }
-        (self.is_following, self.listing_is_due) = (true, true);
-        true
+        self.close_timelines();
+        self.saved.position = None;
+        self.proved_tip = None;
+        self.recorder = Recorder::Idle;
+        self.list_again();
     }
 
-    /// The timeline for the revisions that the recorder has got, unless it has to stop and drop them.
-    pub fn recorded_timeline(&self) -> Option<TimelineId> {
-        self.open_timeline().filter(|_| self.is_following).map(|mine| mine.origin.timeline)
-    }
-
-    /// The earliest and the latest time at which a revision that arrives now has happened, in milliseconds since 1970.
-    pub fn times_of(&self, revision: i64) -> (u64, u64) {
-        let at_ms = self.time().latest_ms;
-        (self.saved.lag.after_ms(revision).min(at_ms), at_ms)
-    }
-
-    /// Notes that this segment is complete and waits on the unit for its upload.
-    pub fn note_recorded(&mut self, segment: &Segment) {
-        self.saved.position = segment.tip().map(|tip| (segment.timeline, tip));
-        self.saved.own_timelines.last_mut().into_iter().for_each(|mine| mine.end = segment.last.revision);
-    }
-
-    /// Notes that the recorder's watch has ended. `is_broken` says that it met a revision that cannot be recorded,
-    /// which closes the timeline.
-    pub fn stop(&mut self, is_broken: bool) {
-        if is_broken && self.is_following {
-            self.saved.dead_end = self.saved.position.map(|(_, tip)| tip);
-            self.close();
+    /// Becomes an observer, and has the segments deleted that have not gone to the store yet.
+    fn discard(&mut self) {
+        self.step_down();
+        if let Some(own) = self.saved.own_timelines.last_mut() {
+            self.unsent_origins.retain(|origin| *origin != own.origin);
+            own.end = 0;
+            own.is_published = false;
         }
-        self.is_following = false;
     }
 
-    /// An origin to put into the store, before any segment.
-    pub fn unsent_origin(&self) -> Option<Origin> {
-        self.usable_view().and(self.unsent.first().copied())
-    }
-
-    pub fn note_sent(&mut self, origin: Origin) {
-        self.unsent.retain(|unsent| *unsent != origin);
-        self.listing_is_due = true;
-    }
-
-    /// Whether a waiting segment is uploaded, kept or deleted. One of a timeline that this unit does not know is
-    /// uploaded: it is from format 1, or from a saved state that was lost.
-    pub fn fate(&self, segment: &Segment) -> Fate {
-        match self.saved.own_timelines.iter().find(|mine| mine.origin.timeline == segment.timeline) {
-            Some(mine) if segment.last.revision > mine.end => Fate::Delete,
-            Some(mine) if !mine.is_published => Fate::Keep,
-            _ if self.usable_view().is_none() || !self.unsent.is_empty() => Fate::Keep,
-            _ => Fate::Upload,
+    fn close_timelines(&mut self) {
+        for own in &mut self.saved.own_timelines {
+            own.is_open = false;
         }
+    }
+
+    fn new_origin(&self, tip: Tip, continued: Option<TimelineId>, writer: u32) -> Origin {
+        let timeline = TimelineId {
+            era: Some(self.era()),
+            number: self.saved.number.saturating_add(1),
+            cluster: self.settings.cluster,
+            writer: writer.max(1),
+        };
+        let now = self.time().latest;
+        if continued.is_some() {
+            return Origin {
+                timeline,
+                tip,
+                at_ms: now.as_millis(),
+                parent: continued,
+                link: Link::Continues,
+            };
+        }
+        // An origin that continues no timeline is dated no earlier than the end of the last history. If this unit's
+        // clock is behind the one that dated that end, the new revisions are dated before their origin, and `restore
+        // time=` refuses those times.
+        let at = self.view().map_or(now, |view| now.max(Timestamp::from_millis(view.last_ms)));
+        let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
+        let link = if is_foreign { Link::Replaces } else { Link::Follows };
+        Origin { timeline, tip, at_ms: at.as_millis(), parent: self.saved.last, link }
     }
 }

@@ -1,18 +1,21 @@
 //! What the service of a unit remembers across restarts and boots. Pure.
 
+use std::time::Duration;
+
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::world::backups::Settings;
 use serde::{Deserialize, Serialize};
 
-use super::clocks::{Clocks, Moment, Time};
+use super::clocks::{ClockReading, Clocks, TimeRange};
 use super::lag::Lag;
 use crate::catalog::Source;
 use crate::catalog::retention::Window;
-use crate::format::names::{Full, Origin, Point, TimelineId, Tip};
+use crate::format::names::{Full, Origin, Point, Segment, TimelineId, Tip};
+use crate::time::{ServiceTime, Uptime};
 
 /// The window of the change log has at most this many landmarks, so retention deletes up to a hundredth of a window
 /// late.
-const LANDMARKS: u64 = 100;
+const LANDMARKS: u32 = 100;
 
 /// The state of the backup service that is saved in a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +24,9 @@ pub struct SavedState {
     /// The id of the machine's boot at the last tick.
     boot: String,
     /// The machine's uptime at the last tick.
-    up_ms: u64,
-    /// The uptime that has passed since the service first started, added up over all boots.
+    #[serde(rename = "up-ms")]
+    uptime: Uptime,
+    /// The [`ServiceTime`], in milliseconds so that short ticks add up.
     lived_ms: u64,
     pub clocks: Clocks,
     /// The cluster and the era that `lag` is about.
@@ -57,6 +61,34 @@ pub struct OwnTimeline {
     pub unchecked_after: Option<i64>,
 }
 
+impl OwnTimeline {
+    pub fn id(&self) -> TimelineId {
+        self.origin.timeline
+    }
+
+    /// The first revision that has not gone to the store, given the segments that wait in the `spool`.
+    pub fn first_unsent(&self, spool: &[Segment]) -> i64 {
+        let waiting = spool.iter().find(|segment| segment.timeline == self.id());
+        waiting.map_or(self.end + 1, |segment| segment.first.revision)
+    }
+}
+
+/// What was the newest in the store at one time. Landmarks show what the window needs without trusting a wall clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+struct Landmark {
+    at: ServiceTime,
+    timeline: TimelineId,
+    /// The last full backup of that timeline's history.
+    full: Full,
+}
+
+/// A landmark is stored as an array, which the derived `Deserialize` reads in the order of the fields.
+impl Serialize for Landmark {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.at, self.timeline, self.full).serialize(serializer)
+    }
+}
+
 /// What the service knows about one store. It is forgotten when the settings name another.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
@@ -65,11 +97,11 @@ pub struct KnownStore {
     place: String,
     /// The store's oldest full backup. Retention deletes that only once there is a later one.
     pub oldest: Option<Full>,
-    /// Each landmark is a time in lived seconds, the timeline that was then the newest, and the last full backup of its
-    /// history; oldest first. They show what the window needs without trusting a wall clock.
-    landmarks: Vec<(u64, TimelineId, Full)>,
-    /// When the next round of reading back begins, in lived seconds.
-    pub read_back_s: u64,
+    /// The landmarks, oldest first.
+    landmarks: Vec<Landmark>,
+    /// When the next round of reading back begins.
+    #[serde(rename = "read-back-s")]
+    pub read_back_due: ServiceTime,
     /// The last object that was read back, while a round is under way.
     pub read_until: Option<(TimelineId, Point)>,
 }
@@ -77,53 +109,58 @@ pub struct KnownStore {
 impl SavedState {
     /// Adapts the saved state when the service starts: forgets what no longer holds after a boot, or for another store,
     /// cluster or era.
-    pub fn wake(&mut self, settings: &Settings, boot: &str, now: Moment) {
+    pub fn resume(&mut self, settings: &Settings, boot: &str, now: ClockReading) {
         let has_booted = self.boot != boot;
         if has_booted {
             // A container's uptime is that of its host, so it says nothing about the time that has passed.
-            (self.boot, self.up_ms, self.clocks) = (boot.to_owned(), now.up_ms, Clocks::default());
+            self.boot = boot.to_owned();
+            self.uptime = now.uptime;
+            self.clocks = Clocks::default();
             self.lived_ms += 1000;
         }
         self.tick(now);
         let is_other_store = self.store.place != place(settings);
         if is_other_store {
-            self.store =
-                KnownStore { place: place(settings), read_back_s: u64::MAX, ..KnownStore::default() };
+            self.store = KnownStore {
+                place: place(settings),
+                read_back_due: ServiceTime::MAX,
+                ..KnownStore::default()
+            };
         }
-        self.store.read_back_s = self.store.read_back_s.min(self.next_read_back_s(settings));
-        let cluster = (settings.cluster, settings.era);
-        let is_other = self.cluster.replace(cluster) != Some(cluster) || is_other_store;
+        self.store.read_back_due = self.store.read_back_due.min(self.next_read_back(settings));
+        let cluster = Some((settings.cluster, settings.era));
+        let is_other = self.cluster != cluster || is_other_store;
+        self.cluster = cluster;
         if is_other {
             self.lag = Lag::default();
         }
         if has_booted || is_other {
-            self.lag.doubt(self.lived_s());
+            self.lag.doubt(self.now());
         }
-        self.own_timelines
-            .iter_mut()
-            .for_each(|mine| mine.unchecked_after = mine.unchecked_after.or(Some(mine.end)));
+        for own in &mut self.own_timelines {
+            own.unchecked_after.get_or_insert(own.end);
+        }
     }
 
-    pub fn tick(&mut self, now: Moment) {
-        self.lived_ms += now.up_ms.saturating_sub(self.up_ms);
-        self.up_ms = now.up_ms;
+    pub fn tick(&mut self, now: ClockReading) {
+        self.lived_ms += now.uptime.since(self.uptime).as_millis() as u64;
+        self.uptime = now.uptime;
         self.clocks.tick(now);
     }
 
-    /// The service's age in seconds, over all boots of its machine. At least so much time has really passed.
-    pub fn lived_s(&self) -> u64 {
-        self.lived_ms / 1000
+    pub fn now(&self) -> ServiceTime {
+        ServiceTime::from_secs(self.lived_ms / 1000)
     }
 
     /// The present time, for an action that has read this saved state from its file.
-    pub fn time(&self, boot: &str, now: Moment) -> Time {
+    pub fn time(&self, boot: &str, now: ClockReading) -> TimeRange {
         if self.boot == boot { self.clocks.time(now) } else { Clocks::default().time(now) }
     }
 
-    /// When the next round of reading back is due if one begins now, in lived seconds: after three quarters of the
+    /// When the next round of reading back is due if one begins now: after three quarters of the
     /// window. Every object stays for a whole window, so that round still finds it.
-    pub fn next_read_back_s(&self, settings: &Settings) -> u64 {
-        self.lived_s() + settings.log_window_s * 3 / 4
+    pub fn next_read_back(&self, settings: &Settings) -> ServiceTime {
+        self.now() + settings.log_window() * 3 / 4
     }
 
     /// The latest era that this unit knows to be its own, from its settings or its last timeline.
@@ -131,43 +168,56 @@ impl SavedState {
         self.last.and_then(|last| last.era).unwrap_or(0).max(settings.era)
     }
 
+    /// The highest timeline number that this unit has seen, or that is in `source`.
+    pub fn highest_number(&self, source: &Source) -> u32 {
+        source.timelines.iter().map(|timeline| timeline.id.number).fold(self.number, u32::max)
+    }
+
     /// Whether this store has lost all backups that this unit knew, and has no later one.
     pub fn misses_backups(&self, settings: &Settings, source: &Source) -> bool {
-        let oldest = self.store.oldest.filter(|_| self.store.place == place(settings) && !source.is_lost);
-        oldest.is_some_and(|oldest| !source.fulls().any(|full| *full >= oldest))
+        if source.is_lost || self.store.place != place(settings) {
+            return false;
+        }
+        self.store.oldest.is_some_and(|oldest| !source.fulls().any(|full| *full >= oldest))
     }
 
     /// Notes that `timeline` is the newest now and `full` the last full backup of its history, and drops the landmarks
     /// that the window no longer needs.
-    pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window_s: u64) {
-        let (now_s, landmarks) = (self.lived_s(), &mut self.store.landmarks);
-        let is_new =
-            |&(at_s, id, point): &_| (id, point) != (timeline, full) && now_s >= at_s + window_s / LANDMARKS;
-        if landmarks.last().is_none_or(is_new) {
-            landmarks.push((now_s, timeline, full));
+    pub fn note_landmark(&mut self, timeline: TimelineId, full: Full, window: Duration) {
+        let now = self.now();
+        let landmarks = &mut self.store.landmarks;
+        let is_new = landmarks.last().is_none_or(|last| {
+            let has_changed = last.timeline != timeline || last.full != full;
+            has_changed && now >= last.at + window / LANDMARKS
+        });
+        if is_new {
+            landmarks.push(Landmark { at: now, timeline, full });
         }
-        let old = landmarks.iter().take_while(|(at_s, ..)| at_s + window_s < now_s).count();
+        let old = landmarks.iter().take_while(|landmark| landmark.at + window < now).count();
         landmarks.drain(..old.saturating_sub(1));
     }
 
     /// Forgets all landmarks if the store has lost the last one's backup. New timelines in such a store may sort before
     /// those of the landmarks, and retention would take them for expired.
     pub fn forget_lost_landmarks(&mut self, source: &Source) {
-        if self.store.landmarks.last().is_some_and(|(.., last)| !source.fulls().any(|full| full == last)) {
+        let Some(last) = self.store.landmarks.last() else { return };
+        if !source.fulls().any(|full| *full == last.full) {
             self.store.landmarks.clear();
         }
     }
 
     /// The earliest full backup that the change log's window is known to need.
     pub fn first_landmark(&self) -> Option<Full> {
-        self.store.landmarks.first().map(|(.., full)| *full)
+        self.store.landmarks.first().map(|landmark| landmark.full)
     }
 
-    /// Where a window of `window_s` seconds begins according to the landmarks.
-    pub fn window(&self, window_s: u64) -> Window {
-        match self.store.landmarks.iter().rfind(|(at_s, ..)| at_s + window_s < self.lived_s()) {
-            _ if window_s == 0 => Window::Off,
-            Some(&(_, timeline, full)) => Window::Since(timeline, full.id),
+    /// Where a window of this length begins according to the landmarks.
+    pub fn window(&self, window: Duration) -> Window {
+        if window.is_zero() {
+            return Window::Off;
+        }
+        match self.store.landmarks.iter().rfind(|landmark| landmark.at + window < self.now()) {
+            Some(landmark) => Window::Since(landmark.timeline, landmark.full.id),
             None => Window::Unknown,
         }
     }
@@ -175,4 +225,39 @@ impl SavedState {
 
 fn place(settings: &Settings) -> String {
     format!("{} {}", settings.location, settings.source)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::catalog::tests::{id, timeline};
+
+    #[test]
+    fn a_file_of_an_earlier_revision_is_written_back_unchanged() {
+        let full = timeline(id(1), &[5], &[]).fulls[0];
+        let file = json!({
+            "boot": "b", "up-ms": 1, "lived-ms": 2,
+            "clocks": {"others": [-3], "believed": [4, 5]},
+            "lag": {
+                "sightings": [{"revision": 6, "since_s": 7, "until_s": 8, "until_ms": 9}],
+                "confirmed_s": 10, "is_confirmed": true, "stored": 11, "judged_s": 12,
+            },
+            "runs": [{
+                "origin": {
+                    "timeline": id(1), "tip": {"revision": 13, "fingerprint": 14},
+                    "at_ms": 15, "parent": null, "link": "Follows",
+                },
+                "end": 16, "is-published": true, "is-open": true, "unchecked-after": 17,
+            }],
+            "cluster": null, "position": null, "dead-end": null, "last": null, "number": 18,
+            "store": {
+                "place": "p", "oldest": full, "landmarks": [[19, id(1), full]],
+                "read-back-s": 20, "read-until": [id(1), {"revision": 21, "at_ms": 22}],
+            },
+        });
+        let saved: SavedState = serde_json::from_str(&file.to_string()).unwrap();
+        assert_eq!(json!(saved), file);
+    }
 }

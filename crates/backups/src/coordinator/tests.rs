@@ -1,11 +1,19 @@
 //! Who does what when, and what is reported. The simulation has the cases that take several units and faults.
 
+use std::time::Duration;
+
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::world::backups::{BackupReport, Location};
 
+use super::jobs::FullReason;
+use super::lineage::Answer;
+use super::role::Role;
+use super::trouble::{Critical, Failure, Trouble, Warning};
 use super::*;
-use crate::catalog::tests::{id, point, source, timeline};
-use crate::format::names::Drill;
+use crate::catalog::tests::{id, point, source, timeline, tip};
+use crate::catalog::{Manifest, Source, Timeline};
+use crate::format::names::{Drill, Segment, TimelineId};
+use crate::time::Uptime;
 
 type Change = fn(&mut Scene);
 
@@ -57,15 +65,15 @@ fn scene(unit: u64) -> Scene {
     Scene { unit, settings: settings(id(1).cluster, 0), source, manifest: manifest(), revision: 200 }
 }
 
-fn at(seconds: u64) -> Moment {
-    Moment { up_ms: seconds * 1000, wall_ms: seconds * 1000 }
+fn at(seconds: u64) -> ClockReading {
+    ClockReading { uptime: Uptime::from_millis(seconds * 1000), wall: Timestamp::from_secs(seconds) }
 }
 
 impl Scene {
     fn started(&self, now_s: u64) -> Coordinator {
         let mut coordinator =
             Coordinator::new(self.settings.clone(), SavedState::default(), "boot", at(now_s));
-        self.look(&mut coordinator, now_s);
+        self.list(&mut coordinator, now_s);
         coordinator
     }
 
@@ -77,27 +85,27 @@ impl Scene {
             db_bytes: 570 << 21,
             voters: (0..3).map(MemberId).collect(),
         };
-        coordinator.member_answers(coordinator.time_of_asking(), member, self.revision);
+        coordinator.member_answers(coordinator.begin_read(), member, self.revision);
     }
 
-    fn look(&self, coordinator: &mut Coordinator, now_s: u64) {
+    fn list(&self, coordinator: &mut Coordinator, now_s: u64) {
         self.ask(coordinator, now_s);
         let fingerprint = coordinator.tip_to_prove(&self.source).map(|tip| tip.revision as u64);
         let answer = Some(Answer { revision: self.revision, fingerprint });
-        let ticket = coordinator.begin_look(&[]);
-        coordinator.end_look(
-            ticket,
+        let start = coordinator.begin_listing(&[]);
+        coordinator.end_listing(
+            start,
             Found { source: &self.source, manifest: Some(self.manifest.clone()), answer },
             &[],
             7,
         );
     }
 
-    /// After how many minutes the unit does that chore, if within the hour.
+    /// After how many minutes the unit does that job, if within the hour.
     fn minutes_until(&self, now_s: u64, job: impl Fn(&mut Coordinator) -> Option<Job>) -> Option<(u64, Job)> {
         let mut coordinator = self.started(now_s);
         (0..60).find_map(|minutes| {
-            self.look(&mut coordinator, now_s + minutes * 60);
+            self.list(&mut coordinator, now_s + minutes * 60);
             job(&mut coordinator).map(|job| (minutes, job))
         })
     }
@@ -116,16 +124,75 @@ impl Scene {
     }
 }
 
+/// The writer has stopped at revision 200, and this unit has recorded revision 201 in the returned segment.
+fn standby(scene: &mut Scene) -> (Coordinator, Segment) {
+    scene.revision = 201;
+    let mut coordinator = scene.started(1000);
+    assert_eq!(coordinator.role(), Role::Observer);
+    assert_eq!(coordinator.where_to_start(), None);
+    scene.list(&mut coordinator, 1010);
+    assert!(coordinator.begin_recording(Start::From(tip(200)), Some(tip(200)), 7));
+    let segment = timeline(coordinator.recorded_timeline().unwrap(), &[], &[(201, 201)]).segments[0];
+    coordinator.note_recorded(&segment);
+    assert_eq!(coordinator.role(), Role::Standby);
+    assert_eq!(coordinator.disposition(&segment), Disposition::Keep);
+    (coordinator, segment)
+}
+
+#[test]
+fn a_standby_discards_its_segments_if_the_writer_comes_back() {
+    let mut scene = scene(1);
+    let (mut coordinator, segment) = standby(&mut scene);
+    scene.source.timelines[0] = timeline(id(1), &[100], &[(101, 201)]);
+    scene.list(&mut coordinator, 1014);
+    assert_eq!(coordinator.role(), Role::Observer);
+    assert_eq!(coordinator.disposition(&segment), Disposition::Delete);
+}
+
+#[test]
+fn a_standby_takes_over_in_its_turn_and_again_if_a_later_timeline_stalls() {
+    let mut scene = scene(1);
+    let (mut coordinator, segment) = standby(&mut scene);
+    scene.list(&mut coordinator, 1021);
+    assert_eq!(coordinator.role(), Role::Standby);
+    scene.list(&mut coordinator, 1022);
+    assert_eq!(coordinator.role(), Role::Candidate);
+
+    let origin = coordinator.unsent_origin();
+    scene.source.timelines.push(Timeline { origin, ..Timeline::empty(segment.timeline) });
+    scene.list(&mut coordinator, 1023);
+    assert_eq!(coordinator.role(), Role::Writer);
+    assert_eq!(coordinator.disposition(&segment), Disposition::Upload);
+
+    scene.source.timelines.push(timeline(id(3), &[100], &[(101, 200)]));
+    for now_s in [1024, 1028, 1039] {
+        scene.list(&mut coordinator, now_s);
+        assert_eq!(coordinator.role(), Role::Outranked);
+    }
+    scene.list(&mut coordinator, 1040);
+    assert_eq!(coordinator.role(), Role::Candidate);
+    assert!(coordinator.recorded_timeline() > Some(id(3)));
+}
+
+#[test]
+fn a_unit_that_steps_down_uploads_what_it_has_recorded() {
+    let (mut coordinator, segment) = standby(&mut scene(1));
+    coordinator.end_recording(WatchEnd::Gap);
+    assert_eq!(coordinator.role(), Role::Observer);
+    coordinator.note_sent(coordinator.unsent_origin().unwrap());
+    assert_eq!(coordinator.disposition(&segment), Disposition::Upload);
+}
+
 #[test]
 fn a_follower_drills_first_and_a_unit_with_a_store_of_its_own_at_once() {
     let minutes = |scene: Scene| {
-        scene.minutes_until(1000, |coordinator| coordinator.drill(true)).map(|(minutes, _)| minutes)
+        scene.minutes_until(1000, |coordinator| coordinator.due_drill(true)).map(|(minutes, _)| minutes)
     };
     assert_eq!([0, 1, 2].map(scene).map(minutes), [Some(20), Some(10), Some(0)]);
     let mut apart = scene(0);
     apart.source.members.truncate(1);
     assert_eq!(minutes(apart), Some(0));
-    assert_eq!(scene(2).started(1000).drill(false), None);
+    assert_eq!(scene(2).started(1000).due_drill(false), None);
 }
 
 #[test]
@@ -134,7 +201,7 @@ fn a_drill_is_repeated_after_a_week_or_six_hours_after_a_failure() {
         let mut scene = scene(2);
         scene.drilled(0, has_passed);
         assert_eq!(
-            [after_s - 1, after_s].map(|now_s| scene.started(now_s).drill(true)),
+            [after_s - 1, after_s].map(|now_s| scene.started(now_s).due_drill(true)),
             [None, Some(Job::Drill)]
         );
     }
@@ -163,15 +230,15 @@ fn a_drill_counts_only_for_its_history_its_recipients_and_its_minor_version() {
 fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not() {
     let full = |scene: &Scene, now_s| scene.minutes_until(now_s, Coordinator::due_full_backup);
     assert_eq!(full(&scene(0), 1000), None);
-    let due = Job::Full("its time has come");
+    let due = Job::Full(FullReason::Scheduled);
     assert_eq!([0, 2].map(|unit| full(&scene(unit), 6 * HOUR_S)), [Some((10, due)), Some((30, due))]);
-    let changes: [(Change, &str); 6] = [
-        (|it| (101..=140_000).for_each(|last| it.source.timelines[0].count(last, 1)), "the log has grown"),
-        (|it| it.source.timelines[0].fulls[0].is_damaged = true, "there is none"),
-        (|it| it.source.timelines[0].fulls[0].id.at_ms = u64::MAX / 2, "there is none"),
-        (|it| it.revision = 150, "there is none"),
-        (|it| it.source.timelines[0] = timeline(id(1), &[100], &[(102, 200)]), "the log has a hole"),
-        (|it| it.drilled(900, false), "a drill has failed"),
+    let changes: [(Change, FullReason); 6] = [
+        (|it| (101..=140_000).for_each(|last| it.source.timelines[0].count(last, 1)), FullReason::LongLog),
+        (|it| it.source.timelines[0].fulls[0].is_damaged = true, FullReason::First),
+        (|it| it.source.timelines[0].fulls[0].id.at_ms = u64::MAX / 2, FullReason::First),
+        (|it| it.revision = 150, FullReason::First),
+        (|it| it.source.timelines[0] = timeline(id(1), &[100], &[(102, 200)]), FullReason::Hole),
+        (|it| it.drilled(900, false), FullReason::FailedDrill),
     ];
     for (change, why) in changes {
         let mut scene = scene(0);
@@ -182,9 +249,9 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
 
 #[test]
 fn only_the_unit_in_charge_takes_a_backup_for_its_own_version_or_recipients() {
-    let changes: [(Change, &str); 2] = [
-        (|it| it.manifest.etcd_version = "3.3.1".into(), "etcd has another minor version"),
-        (|it| it.manifest.recipients.push("age1".into()), "the recipients have changed"),
+    let changes: [(Change, FullReason); 2] = [
+        (|it| it.manifest.etcd_version = "3.3.1".into(), FullReason::NewVersion),
+        (|it| it.manifest.recipients.push("age1".into()), FullReason::NewRecipients),
     ];
     for (change, why) in changes {
         let full = |unit| {
@@ -202,9 +269,9 @@ fn a_window_whose_beginning_has_gone_is_reported_until_that_is_accepted() {
     let mut scene = scene(1);
     let mut coordinator = scene.started(1000);
     scene.source.timelines[0] = timeline(id(1), &[100, 200], &[(101, 200)]);
-    scene.look(&mut coordinator, 1040);
+    scene.list(&mut coordinator, 1040);
     scene.source.timelines[0].fulls.remove(0);
-    scene.look(&mut coordinator, 1050);
+    scene.list(&mut coordinator, 1050);
     assert!(
         coordinator
             .report(&[], None)
@@ -213,7 +280,7 @@ fn a_window_whose_beginning_has_gone_is_reported_until_that_is_accepted() {
             .starts_with("the store has lost what came before revision 200")
     );
     scene.source.accepted.push(199);
-    scene.look(&mut coordinator, 1060);
+    scene.list(&mut coordinator, 1060);
     assert_eq!(coordinator.report(&[], None).trouble, None);
 }
 
@@ -229,7 +296,7 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     let mut after = |seconds: u64, failures: &[Failure<'_>]| {
         coordinator =
             Coordinator::new(scene.settings.clone(), coordinator.saved.clone(), "boot", at(1000 + seconds));
-        scene.look(&mut coordinator, 1000 + seconds);
+        scene.list(&mut coordinator, 1000 + seconds);
         let report = coordinator.report(failures, None);
         (report.trouble, report.is_critical, report.well_until_s)
     };
@@ -237,7 +304,7 @@ fn an_idle_cluster_is_not_behind_but_a_write_that_never_arrives_is_also_after_a_
     assert_eq!(after(45, &[]), (Some("the log is behind".into()), false, None));
     (90..300).step_by(45).for_each(|seconds| drop(after(seconds, &[])));
     assert_eq!(
-        after(301, &[Failure { seconds: 0, why: "refused" }]),
+        after(301, &[Failure { duration: Duration::ZERO, why: "refused" }]),
         (Some("the log is far behind: refused".into()), true, None)
     );
 }
@@ -253,12 +320,17 @@ fn a_store_that_hangs_is_reported_within_a_minute() {
 #[test]
 fn a_failure_is_reported_once_it_lasts_and_the_gravest_trouble_first() {
     let trouble = |scene: &Scene, seconds| {
-        scene.started(1000).report(&[Failure { seconds, why: "refused" }], None).trouble
+        scene
+            .started(1000)
+            .trouble(&[Failure { duration: Duration::from_secs(seconds), why: "refused" }], None)
     };
     let mut scene = scene(0);
-    assert_eq!([trouble(&scene, 5), trouble(&scene, 20)], [None, Some("refused".to_owned())]);
+    assert_eq!(
+        [trouble(&scene, 5), trouble(&scene, 20)],
+        [None, Some(Trouble::Warning(Warning::TaskFails("refused".into())))]
+    );
     scene.drilled(900, false);
-    assert_eq!(trouble(&scene, 20).unwrap(), "the last drill has failed: run verify-backup");
+    assert_eq!(trouble(&scene, 20).unwrap(), Trouble::Critical(Critical::DrillFailed));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use tokio::sync::Mutex;
 use super::shared::{Shared, random_writer};
 use crate::catalog::listing::{self, Depth};
 use crate::catalog::{Manifest, Source, Timeline, history};
-use crate::coordinator::{Found, Ticket, view};
+use crate::coordinator::{Found, ListingStart, view};
 use crate::format::names::{Full, LOST, MEMBER};
 use crate::member;
 
@@ -34,7 +34,7 @@ impl<'a> Lister<'a> {
     pub async fn thoroughly(&self) -> Result<()> {
         let mut source =
             listing::source(&*self.shared.store()?, &self.shared.settings.source, Depth::All).await?;
-        self.shared.coordinator().listed_thoroughly(&source);
+        self.shared.coordinator().listed_completely(&source);
         source.timelines.iter_mut().for_each(Timeline::fold);
         *self.known.lock().await = Known { source, manifest: None };
         self.quickly().await
@@ -43,20 +43,20 @@ impl<'a> Lister<'a> {
     /// Lists what is new, passes the result to `Coordinator`, and writes a mark that the store lacks.
     pub async fn quickly(&self) -> Result<()> {
         let (shared, mut known) = (self.shared, self.known.lock().await);
-        let ticket = shared.coordinator().begin_look(&shared.spool.waiting());
-        if let Err(error) = self.look(&mut known, ticket).await {
-            shared.coordinator().look_fails();
+        let start = shared.coordinator().begin_listing(&shared.spool.waiting());
+        if let Err(error) = self.look(&mut known, start).await {
+            shared.coordinator().listing_fails();
             shared.close_store();
             return Err(error);
         }
         self.mark(&known.source).await
     }
 
-    async fn look(&self, known: &mut Known, ticket: Ticket) -> Result<()> {
+    async fn look(&self, known: &mut Known, start: ListingStart) -> Result<()> {
         let (shared, store) = (self.shared, self.shared.store()?);
         listing::update(&store, &mut known.source, Depth::All).await?;
         known.source.timelines.iter_mut().for_each(Timeline::fold);
-        let (source, now_ms) = (&known.source, shared.coordinator().time().latest_ms);
+        let (source, now_ms) = (&known.source, shared.coordinator().time().latest.as_millis());
         let full = history::newest(source).and_then(|newest| view::last_full(&newest, now_ms));
         if let Some(full) = full.filter(|full| known.manifest.as_ref().is_none_or(|(read, _)| read != full)) {
             known.manifest = Some((full, listing::manifest(&store, &source.name, &full).await?.ok()));
@@ -67,7 +67,7 @@ impl<'a> Lister<'a> {
         let answer =
             async { member::answer(&shared.client().await?, tip, &shared.settings).await }.await.ok();
         let found = Found { source, manifest, answer };
-        shared.coordinator().end_look(ticket, found, &shared.spool.waiting(), random_writer());
+        shared.coordinator().end_listing(start, found, &shared.spool.waiting(), random_writer());
         Ok(())
     }
 
@@ -87,7 +87,7 @@ impl<'a> Lister<'a> {
         };
         store.create_folder().await?;
         store.put(&source.path(&name), Vec::new()).await?;
-        shared.coordinator().look_again();
+        shared.coordinator().list_again();
         Ok(())
     }
 }

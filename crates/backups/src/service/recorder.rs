@@ -1,13 +1,13 @@
-//! Records every revision of the cluster in segments, while that is this unit's duty.
+//! Records every revision of the cluster in segments, while the coordinator says so.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{Arrival, History};
+use etcd_charm_ports::etcd::{Arrival, History, Recorded};
 use tokio::time::sleep;
 
 use super::shared::{Shared, Task, random_writer};
-use crate::coordinator::Start;
+use crate::coordinator::{Start, WatchEnd};
 use crate::format::segment::Open;
 use crate::member;
 
@@ -21,11 +21,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(16);
 /// A recorder that has worked for this long is over its last failure.
 const SETTLED: Duration = Duration::from_secs(10);
 
-/// Records whenever that is this unit's duty. Returns once the service is stopping and the last segment is closed.
+/// Records whenever the coordinator says so. Returns once the service is stopping and the last segment is closed.
 pub(super) async fn run(shared: &Shared) {
     let mut pause = TICK;
     while !shared.is_stopping.get() {
-        let (start, since) = (shared.coordinator().where_to_start(), Instant::now());
+        let start = shared.coordinator().where_to_start();
+        let since = Instant::now();
         let outcome = match start {
             Some(start) => record(shared, start).await,
             None => Ok(()),
@@ -49,53 +50,79 @@ async fn record(shared: &Shared, start: Start) -> Result<()> {
         Start::Present => None,
     };
     let (opened, _) = member::watch(&shared.client().await?, from, &shared.settings).await?;
-    let (history, seen) = opened.unzip();
-    let goes_on = shared.coordinator().begin(start, seen, random_writer());
-    let Some(history) = history.filter(|_| goes_on) else { return Ok(()) };
+    let seen = opened.as_ref().map(|(_, tip)| *tip);
+    if !shared.coordinator().begin_recording(start, seen, random_writer()) {
+        return Ok(());
+    }
+    let Some((history, _)) = opened else { return Ok(()) };
     let outcome = follow(shared, history).await;
-    if matches!(outcome, Ok(true)) {
+    let end = *outcome.as_ref().unwrap_or(&WatchEnd::Interrupted);
+    if end == WatchEnd::Gap {
         tracing::warn!("the log cannot go on here, so a full backup starts another timeline");
     }
-    shared.coordinator().stop(matches!(outcome, Ok(true)));
+    shared.coordinator().end_recording(end);
     outcome.map(drop)
 }
 
-/// Writes the watch's revisions into segments, and returns whether it has met a revision that cannot be recorded. The
-/// unfinished segment is kept in that case too, and after an error of etcd.
-async fn follow(shared: &Shared, mut history: History) -> Result<bool> {
-    let (mut open, since) = (None::<(Open, Instant)>, Instant::now());
-    let close = |open: Option<(Open, Instant)>| open.map_or(Ok(()), |(open, _)| keep(shared, open));
-    while !shared.is_stopping.get() && shared.coordinator().recorded_timeline().is_some() {
+/// Writes the watch's revisions into segments. The unfinished one is kept however the watch ends.
+async fn follow(shared: &Shared, mut history: History) -> Result<WatchEnd> {
+    let started = Instant::now();
+    let mut writer = SegmentWriter { shared, open: None, opened_at: started };
+    let end = loop {
+        if shared.is_stopping.get() || shared.coordinator().recorded_timeline().is_none() {
+            break Ok(WatchEnd::Interrupted);
+        }
         match history.next(TICK).await {
             Ok(Arrival::Nothing) => {}
-            Ok(Arrival::Revision(revision)) => {
-                let (after_ms, at_ms) = shared.coordinator().times_of(revision.number);
-                let next = Open::new(revision, after_ms, at_ms);
-                let left = match &mut open {
-                    Some((open, _)) => open.append(next),
-                    None => Some(next),
-                };
-                close(left.and_then(|next| open.replace((next, Instant::now()))))?;
-            }
-            Ok(Arrival::Gap) => return close(open).map(|()| true),
-            Err(error) => return close(open).and(Err(error.into())),
+            Ok(Arrival::Revision(revision)) => writer.add(revision)?,
+            Ok(Arrival::Gap) => break Ok(WatchEnd::Gap),
+            Err(error) => break Err(error.into()),
         }
-        close(open.take_if(|(_, since)| since.elapsed() >= OPEN_FOR))?;
-        if since.elapsed() >= SETTLED {
+        if writer.opened_at.elapsed() >= OPEN_FOR {
+            writer.flush()?;
+        }
+        if started.elapsed() >= SETTLED {
             shared.note(Task::Record, Ok(()));
         }
-    }
-    close(open).map(|()| false)
+    };
+    writer.flush()?;
+    end
 }
 
-/// Closes a segment and puts it into the spool, unless recording has ended. This function never yields, so no upload
-/// sees the segment before the state is saved.
-fn keep(shared: &Shared, open: Open) -> Result<()> {
-    let Some(timeline) = shared.coordinator().recorded_timeline() else { return Ok(()) };
-    let (segment, object) = open.close(timeline, &shared.settings.recipients)?;
-    shared.spool.add(&segment, &object)?;
-    shared.coordinator().note_recorded(&segment);
-    // A saved state that stays behind the store only costs a timeline, at the next start.
-    shared.note(Task::SavedState, shared.save());
-    Ok(())
+/// Gathers revisions in segments.
+struct SegmentWriter<'a> {
+    shared: &'a Shared,
+    open: Option<Open>,
+    opened_at: Instant,
+}
+
+impl SegmentWriter<'_> {
+    fn add(&mut self, revision: Recorded) -> Result<()> {
+        let time = self.shared.coordinator().time_of(revision.number);
+        let next = Open::new(revision, time.earliest.as_millis(), time.latest.as_millis());
+        let left_over = match &mut self.open {
+            Some(open) => open.append(next),
+            None => Some(next),
+        };
+        if left_over.is_some() {
+            self.opened_at = Instant::now();
+            self.flush()?;
+            self.open = left_over;
+        }
+        Ok(())
+    }
+
+    /// Closes the open segment and puts it into the spool, unless recording has ended. This function never yields, so
+    /// no upload sees the segment before the state is saved.
+    fn flush(&mut self) -> Result<()> {
+        let shared = self.shared;
+        let Some(open) = self.open.take() else { return Ok(()) };
+        let Some(timeline) = shared.coordinator().recorded_timeline() else { return Ok(()) };
+        let (segment, object) = open.close(timeline, &shared.settings.recipients)?;
+        shared.spool.add(&segment, &object)?;
+        shared.coordinator().note_recorded(&segment);
+        // A saved state that stays behind the store only costs a timeline, at the next start.
+        shared.note(Task::Save, shared.save());
+        Ok(())
+    }
 }

@@ -8,12 +8,14 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use etcd_charm_ports::etcd::Client;
+use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
 use etcd_charm_rules::world::backups::{BackupReport, Settings};
 
 use super::spool::Spool;
 use super::state_file;
-use crate::coordinator::{Coordinator, Failure, Fate};
+use crate::coordinator::trouble::Failure;
+use crate::coordinator::{Coordinator, Disposition};
 use crate::format::codec::Keys;
 use crate::member;
 use crate::store::Store;
@@ -34,15 +36,21 @@ pub(super) struct Places {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
     Member,
-    Look,
+    ListNew,
     Upload,
     Record,
     Full,
-    SavedState,
-    List,
+    Save,
+    ListAll,
     Drill,
     ReadBack,
     Prune,
+}
+
+/// Since when a task has been failing, and its last error.
+struct Failing {
+    since: Instant,
+    why: String,
 }
 
 /// The state and the connections that all loops of the service use.
@@ -54,23 +62,18 @@ pub(super) struct Shared {
     coordinator: RefCell<Coordinator>,
     store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
-    /// Since when each task has been failing, and why.
-    failures: RefCell<BTreeMap<Task, (Instant, String)>>,
+    failures: RefCell<BTreeMap<Task, Failing>>,
 }
 
 impl Shared {
     pub fn new(settings: Settings, places: Places) -> Result<Shared> {
-        etcd_charm_ports::host::files::make_dir(&places.work, 0o700)?;
+        files::make_dir(&places.work, 0o700)?;
         let saved = state_file::read(&places.work);
+        let coordinator = Coordinator::new(settings.clone(), saved, &state_file::boot(), state_file::now());
         Ok(Shared {
             spool: Spool::open(places.work.join(SPOOL))?,
             is_stopping: Cell::new(false),
-            coordinator: RefCell::new(Coordinator::new(
-                settings.clone(),
-                saved,
-                &state_file::boot(),
-                state_file::now(),
-            )),
+            coordinator: RefCell::new(coordinator),
             store: RefCell::default(),
             client: RefCell::default(),
             failures: RefCell::default(),
@@ -92,9 +95,12 @@ impl Shared {
     }
 
     pub fn store(&self) -> Result<Rc<Store>> {
-        let mut store = self.store.borrow_mut();
-        let opened = store.take().map_or_else(|| Store::open(&self.settings).map(Rc::new), Ok)?;
-        Ok(store.insert(opened).clone())
+        if let Some(store) = self.store.borrow().clone() {
+            return Ok(store);
+        }
+        let store = Rc::new(Store::open(&self.settings)?);
+        self.store.replace(Some(store.clone()));
+        Ok(store)
     }
 
     /// Drops the store's client, so that the next use reads the machine's certificate authorities again.
@@ -120,10 +126,11 @@ impl Shared {
     /// keys opens them.
     pub fn keys(&self) -> Result<Keys> {
         let recipients = &self.settings.recipients;
-        let keys = Keys::load(self.settings.keys.as_ref()).or_else(|error| match recipients.is_empty() {
-            true => Ok(Keys::default()),
-            false => Err(error),
-        })?;
+        let keys = match Keys::load(self.settings.keys.as_ref()) {
+            Ok(keys) => keys,
+            Err(_) if recipients.is_empty() => Keys::default(),
+            Err(error) => return Err(error),
+        };
         ensure!(
             keys.fit(recipients),
             "it has no key for backup_recipients, so it opens no new backup: add one"
@@ -144,18 +151,19 @@ impl Shared {
                 if before.is_none() {
                     tracing::warn!("{why}");
                 }
-                failures.insert(task, (before.map_or_else(Instant::now, |(since, _)| since), why));
+                let since = before.map_or_else(Instant::now, |failing| failing.since);
+                failures.insert(task, Failing { since, why });
             }
         }
         outcome.ok()
     }
 
     pub fn report(&self) -> BackupReport {
-        let (failures, no_key) =
-            (self.failures.borrow(), self.keys().err().map(|error| format!("{error:#}")));
+        let failures = self.failures.borrow();
+        let no_key = self.keys().err().map(|error| format!("{error:#}"));
         let all: Vec<_> = failures
             .values()
-            .map(|(since, why)| Failure { seconds: since.elapsed().as_secs(), why })
+            .map(|failing| Failure { duration: failing.since.elapsed(), why: &failing.why })
             .collect();
         self.coordinator().report(&all, no_key.as_deref())
     }
@@ -163,9 +171,12 @@ impl Shared {
     /// Deletes the waiting segments that nobody needs.
     pub fn tidy_spool(&self) -> Result<()> {
         let coordinator = self.coordinator();
-        let mut needless =
-            self.spool.waiting().into_iter().filter(|segment| coordinator.fate(segment) == Fate::Delete);
-        needless.try_for_each(|segment| self.spool.remove(&segment))
+        for segment in self.spool.waiting() {
+            if coordinator.disposition(&segment) == Disposition::Delete {
+                self.spool.remove(&segment)?;
+            }
+        }
+        Ok(())
     }
 
     /// Uploads the origins and then the segments that wait for the store.
@@ -179,7 +190,7 @@ impl Shared {
             self.coordinator().note_sent(origin);
         }
         for segment in self.spool.waiting() {
-            if self.coordinator().fate(&segment) == Fate::Upload {
+            if self.coordinator().disposition(&segment) == Disposition::Upload {
                 self.spool.upload(&segment, &*self.store()?, source).await?;
             }
         }

@@ -7,11 +7,12 @@ use etcd_charm_ports::clock;
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::backups::MEMORY;
 
-use crate::coordinator::clocks::{Moment, Time};
+use crate::coordinator::clocks::{ClockReading, TimeRange};
 use crate::coordinator::saved_state::SavedState;
+use crate::time::{Timestamp, Uptime};
 
-/// Reads the saved state from the directory `work`. An unreadable one counts as empty: the service then starts a timeline,
-/// and deletes no change log for a window.
+/// Reads the saved state from the directory `work`. An unreadable one counts as empty: the service then starts a
+/// timeline, and deletes no change log for a window.
 pub fn read(work: &Path) -> SavedState {
     let read = record::read(&work.join(MEMORY).display().to_string());
     read.inspect_err(|error| tracing::warn!("{error:#}")).ok().flatten().unwrap_or_default()
@@ -26,11 +27,14 @@ pub(crate) fn boot() -> String {
     record::text("/proc/sys/kernel/random/boot_id").ok().flatten().unwrap_or_default()
 }
 
-pub(crate) fn now() -> Moment {
-    Moment { up_ms: clock::since_boot_ms(), wall_ms: clock::now_ms() }
+pub(crate) fn now() -> ClockReading {
+    ClockReading {
+        uptime: Uptime::from_millis(clock::since_boot_ms()),
+        wall: Timestamp::from_millis(clock::now_ms()),
+    }
 }
 
 /// The time as the service would tell it.
-pub(crate) fn time(work: &Path) -> Time {
+pub(crate) fn time(work: &Path) -> TimeRange {
     read(work).time(&boot(), now())
 }

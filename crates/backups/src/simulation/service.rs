@@ -1,4 +1,4 @@
-//! One unit's service: the real decisions, and in place of its loops one turn for each tick. Lister and full backups
+//! One unit's service: the real decisions, and in place of its loops one turn for each tick. Listings and full backups
 //! take time, so that other things happen between their beginning and their end.
 
 use std::collections::BTreeMap;
@@ -11,13 +11,14 @@ use super::cluster::{Cluster, State};
 use super::shelf::{self, Entry, Shelf};
 use super::stage::{Link, MINUTE_MS, Stage};
 use crate::catalog::{Source, Timeline, flaws, history, retention};
-use crate::coordinator::clocks::Moment;
+use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
 use crate::coordinator::saved_state::SavedState;
 use crate::coordinator::tests::{manifest, settings};
-use crate::coordinator::{Coordinator, Fate, Found, Member, Start, Ticket};
+use crate::coordinator::{Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
 use crate::format::names::{Drill, Point, Segment, Tip};
 use crate::restore::plan;
+use crate::time::{Timestamp, Uptime};
 
 /// So many segments fill a unit's spool.
 const SPOOL_MAX: usize = 60;
@@ -46,7 +47,7 @@ struct Process {
     coordinator: Coordinator,
     known: Source,
     /// A look under way: when it ends, and what the store has answered, if it has.
-    look: Option<(Ticket, u64, Option<Source>)>,
+    look: Option<(ListingStart, u64, Option<Source>)>,
     /// The recorder's watch, its last revision and its open segment.
     watch: Option<(Servers, i64, Vec<Entry>)>,
     snapshot: Option<Snapshot>,
@@ -128,8 +129,8 @@ impl Service {
     }
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
-        let now = Moment { up_ms: stage.up_ms(self.unit), wall_ms: stage.wall_ms(self.unit) };
-        let at_ms = self.disk.saved.time(&stage.boot(self.unit), now).latest_ms;
+        let now = read_clock(stage, self.unit);
+        let at_ms = self.disk.saved.time(&stage.boot(self.unit), now).latest.as_millis();
         self.action = snapshot(stage, self.unit, at_ms, accepts_loss);
     }
 
@@ -161,6 +162,13 @@ impl Service {
     }
 }
 
+fn read_clock(stage: &Stage, unit: usize) -> ClockReading {
+    ClockReading {
+        uptime: Uptime::from_millis(stage.up_ms(unit)),
+        wall: Timestamp::from_millis(stage.wall_ms(unit)),
+    }
+}
+
 fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
     stage.member(unit).map(|member| (stage.machines[unit].cluster, member.starts))
 }
@@ -172,8 +180,8 @@ fn snapshot(stage: &Stage, unit: usize, at_ms: u64, accepts_loss: bool) -> Optio
 }
 
 impl<'a> Turn<'a> {
-    fn now(&self) -> Moment {
-        Moment { up_ms: self.stage.up_ms(self.unit), wall_ms: self.stage.wall_ms(self.unit) }
+    fn now(&self) -> ClockReading {
+        read_clock(self.stage, self.unit)
     }
 
     fn member(&self) -> Option<&'a Cluster> {
@@ -228,10 +236,9 @@ impl<'a> Turn<'a> {
         let quorum = stage.quorum(stage.machines[self.unit].cluster);
         if stage.now_ms >= process.compared_ms + 30_000 {
             let others = quorum.iter().filter(|other| **other != self.unit);
-            coordinator
-                .saved
-                .clocks
-                .compare(others.map(|other| Moment { wall_ms: stage.wall_ms(*other), ..self.now() }));
+            coordinator.saved.clocks.compare(
+                others.map(|other| ClockReading { wall: read_clock(stage, *other).wall, ..self.now() }),
+            );
             process.compared_ms = stage.now_ms;
         }
         let mut voters: Vec<usize> = if member.voters == 1 { quorum } else { (0..member.voters).collect() };
@@ -243,48 +250,48 @@ impl<'a> Turn<'a> {
             db_bytes: 0,
             voters,
         };
-        coordinator.member_answers(coordinator.time_of_asking(), own, member.revision());
+        coordinator.member_answers(coordinator.begin_read(), own, member.revision());
     }
 
     fn look(&mut self, process: &mut Process) {
         let (coordinator, now_ms) = (&mut process.coordinator, self.stage.now_ms);
-        if process.look.is_none() && coordinator.wants_look() {
+        if process.look.is_none() && coordinator.is_listing_due() {
             let mut source =
-                if coordinator.wants_thorough_look() { Source::default() } else { process.known.clone() };
+                if coordinator.is_complete_listing_due() { Source::default() } else { process.known.clone() };
             let (end_ms, is_thorough) =
                 (now_ms + u64::from(self.random.u8(..4) == 0), source.timelines.is_empty());
-            let ticket = coordinator.begin_look(&self.spool());
+            let start = coordinator.begin_listing(&self.spool());
             process.look = Some(match self.stage.machines[self.unit].link {
                 Link::Works => {
                     self.shelf.update(&mut source);
-                    is_thorough.then(|| coordinator.listed_thoroughly(&source));
-                    (ticket, end_ms, Some(source))
+                    is_thorough.then(|| coordinator.listed_completely(&source));
+                    (start, end_ms, Some(source))
                 }
-                Link::Refuses => (ticket, now_ms, None),
-                Link::Hangs => (ticket, now_ms + MINUTE_MS, None),
+                Link::Refuses => (start, now_ms, None),
+                Link::Hangs => (start, now_ms + MINUTE_MS, None),
             });
         }
         match process.look.take_if(|(_, end_ms, _)| now_ms >= *end_ms) {
-            Some((ticket, _, Some(source))) => self.end_look(process, ticket, source),
-            Some(_) => coordinator.look_fails(),
+            Some((start, _, Some(source))) => self.end_listing(process, start, source),
+            Some(_) => coordinator.listing_fails(),
             None => {}
         }
     }
 
-    fn end_look(&mut self, process: &mut Process, ticket: Ticket, mut source: Source) {
+    fn end_listing(&mut self, process: &mut Process, start: ListingStart, mut source: Source) {
         let (coordinator, own) = (&mut process.coordinator, MemberId(self.unit as u64));
         source.timelines.iter_mut().for_each(Timeline::fold);
         // A watch that has broken says so at once.
         if process.watch.as_ref().is_some_and(|(to, ..)| !self.is_still(*to)) {
             self.record(process);
-            return self.end_look(process, ticket, source);
+            return self.end_listing(process, start, source);
         }
         let answer = self.member().map(|member| shelf::answer(member, coordinator.tip_to_prove(&source)));
         let found = Found { source: &source, manifest: Some(manifest()), answer };
-        coordinator.end_look(ticket, found, &self.spool(), self.random.u32(..));
+        coordinator.end_listing(start, found, &self.spool(), self.random.u32(..));
         if self.reaches_store() && coordinator.misses_backups() {
             self.shelf.names.is_lost = true;
-            coordinator.look_again();
+            coordinator.list_again();
         } else if self.reaches_store() && !self.shelf.names.members.contains(&own) {
             self.shelf.names.members.push(own);
         }
@@ -301,19 +308,19 @@ impl<'a> Turn<'a> {
     fn record(&mut self, process: &mut Process) {
         let coordinator = &mut process.coordinator;
         let Some((to, mut last, mut open)) = process.watch.take() else {
-            self.disk.spool.retain(|segment, _| coordinator.fate(segment) != Fate::Delete);
+            self.disk.spool.retain(|segment, _| coordinator.disposition(segment) != Disposition::Delete);
             let start = coordinator.where_to_start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
             let (Some(start), Some(member)) = (start, self.member()) else { return };
             let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
             let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
-            if coordinator.begin(start, seen, self.random.u32(..)) {
+            if coordinator.begin_recording(start, seen, self.random.u32(..)) {
                 process.watch = servers(self.stage, self.unit).map(|to| (to, revision, Vec::new()));
             }
             return;
         };
         let Some(timeline) = coordinator.recorded_timeline().filter(|_| self.disk.spool.len() < SPOOL_MAX)
         else {
-            return coordinator.stop(false);
+            return coordinator.end_recording(WatchEnd::Interrupted);
         };
         if let Some(end) = open.last() {
             let first = Point {
@@ -328,7 +335,7 @@ impl<'a> Turn<'a> {
             self.disk.saved.clone_from(&coordinator.saved);
         }
         if !self.is_still(to) {
-            return coordinator.stop(false);
+            return coordinator.end_recording(WatchEnd::Interrupted);
         }
         for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
             let Some(state) =
@@ -336,27 +343,30 @@ impl<'a> Turn<'a> {
             else {
                 // What has arrived before it is kept first.
                 if open.is_empty() {
-                    return coordinator.stop(true);
+                    return coordinator.end_recording(WatchEnd::Gap);
                 }
                 break;
             };
-            let (after_ms, at_ms) = coordinator.times_of(revision);
-            open.push(Entry { state, after_ms, at_ms });
+            let time = coordinator.time_of(revision);
+            open.push(Entry { state, after_ms: time.earliest.as_millis(), at_ms: time.latest.as_millis() });
             last = revision;
         }
         process.watch = Some((to, last, open));
     }
 
     fn upload(&mut self, process: &mut Process) {
-        self.disk.spool.retain(|segment, _| process.coordinator.fate(segment) != Fate::Delete);
+        self.disk.spool.retain(|segment, _| process.coordinator.disposition(segment) != Disposition::Delete);
         while let Some(origin) = process.coordinator.unsent_origin().filter(|_| self.reaches_store()) {
             self.save(process);
             self.shelf.folder(origin.timeline).origin = Some(origin);
             process.coordinator.note_sent(origin);
         }
         // A backlog takes a while.
-        for segment in
-            self.spool().into_iter().filter(|it| process.coordinator.fate(it) == Fate::Upload).take(10)
+        for segment in self
+            .spool()
+            .into_iter()
+            .filter(|it| process.coordinator.disposition(it) == Disposition::Upload)
+            .take(10)
         {
             if self.reaches_store() {
                 self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
@@ -366,21 +376,21 @@ impl<'a> Turn<'a> {
 
     /// Looks at everything now, as each chore does first.
     fn look_thoroughly(&mut self, process: &mut Process) {
-        let (ticket, source) = (process.coordinator.begin_look(&self.spool()), self.shelf.list());
-        process.coordinator.listed_thoroughly(&source);
+        let (start, source) = (process.coordinator.begin_listing(&self.spool()), self.shelf.list());
+        process.coordinator.listed_completely(&source);
         process.look = None;
-        self.end_look(process, ticket, source);
+        self.end_listing(process, start, source);
     }
 
     fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
         let is_due =
-            process.coordinator.due_full_backup().is_some() || process.coordinator.drill(true).is_some();
+            process.coordinator.due_full_backup().is_some() || process.coordinator.due_drill(true).is_some();
         if process.snapshot.is_none() && is_due && self.reaches_store() {
             self.look_thoroughly(process);
             if process.coordinator.due_full_backup().is_some() {
                 process.snapshot =
-                    snapshot(self.stage, self.unit, process.coordinator.time().latest_ms, false);
-            } else if process.coordinator.drill(true).is_some() {
+                    snapshot(self.stage, self.unit, process.coordinator.time().latest.as_millis(), false);
+            } else if process.coordinator.due_drill(true).is_some() {
                 self.drill(process);
             }
         }
@@ -405,7 +415,7 @@ impl<'a> Turn<'a> {
         }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
         let has_passed = is_same || self.stage.window_ms == 0;
-        let (at_ms, scope) = (process.coordinator.time().latest_ms, manifest().scope());
+        let (at_ms, scope) = (process.coordinator.time().latest.as_millis(), manifest().scope());
         self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
         self.look_thoroughly(process);
     }

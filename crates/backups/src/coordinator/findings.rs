@@ -1,0 +1,189 @@
+//! What a listing of the store says about this member's history. Pure.
+
+use super::Coordinator;
+use super::lineage::{self, Answer, Lineage};
+use super::listing_schedule::Attempt;
+use super::view::View;
+use crate::catalog::{Manifest, Source, Timeline};
+use crate::format::names::{Segment, Tip};
+use crate::time::ServiceTime;
+
+/// The state of this unit when a listing began, against which the listing's result is judged.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ListingStart {
+    at: ServiceTime,
+    /// The last revision of this unit's open timeline that had gone to the store.
+    sent: Option<i64>,
+    /// Segments of this unit's other timelines were waiting for their upload.
+    has_backlog: bool,
+}
+
+/// What the store and the member have answered during a listing.
+#[derive(Debug)]
+pub(crate) struct Found<'a> {
+    pub source: &'a Source,
+    /// The manifest of the newest history's [last full backup](super::view::last_full), unless it is damaged.
+    pub manifest: Option<Manifest>,
+    /// The member's answer about the [`Coordinator::tip_to_prove`]; `None` if the member did not answer.
+    pub answer: Option<Answer>,
+}
+
+/// The conclusions from a listing that has succeeded.
+#[derive(Debug, Clone)]
+pub(super) struct Findings {
+    pub view: View,
+    /// When the listing began.
+    pub at: ServiceTime,
+    /// The store has lost all backups, and does not say so itself yet.
+    pub misses_backups: bool,
+    /// The newest history cannot be restored as far as its change log has come.
+    pub has_hole: bool,
+    /// The store's change log has got further since the listing before.
+    pub has_advanced: bool,
+}
+
+impl Coordinator {
+    /// Notes that a listing begins. `spool` has the segments that wait on this unit.
+    pub fn begin_listing(&mut self, spool: &[Segment]) -> ListingStart {
+        self.listings.begin();
+        let open = self.open_timeline();
+        let open_id = open.map(|own| own.id());
+        ListingStart {
+            at: self.now(),
+            sent: open.map(|own| own.first_unsent(spool) - 1),
+            has_backlog: spool.iter().any(|segment| Some(segment.timeline) != open_id),
+        }
+    }
+
+    /// The newest timeline's tip, if the member has to be asked for its fingerprint. A tip that is already proved is
+    /// left out, since the question makes etcd read all later revisions.
+    pub fn tip_to_prove(&self, source: &Source) -> Option<Tip> {
+        let newest = source.timelines.last()?;
+        let may_be_own = self.settings.has_log() && newest.id.cluster == self.settings.cluster;
+        if may_be_own && self.known_tip(newest).is_none() { newest.tip() } else { None }
+    }
+
+    /// The timeline's tip, if that needs no proof: this unit's recorder is writing the timeline, or the tip was proved
+    /// before.
+    fn known_tip(&self, timeline: &Timeline) -> Option<Tip> {
+        let is_recorded_here = self.recorded_timeline() == Some(timeline.id);
+        timeline.tip().filter(|tip| is_recorded_here || self.proved_tip == Some(*tip))
+    }
+
+    pub fn listing_fails(&mut self) {
+        self.listings.end(Attempt::Failed(self.now()));
+        self.vacant_since = None;
+        self.saved.lag.fail(self.now());
+    }
+
+    /// Draws the conclusions from a listing that has succeeded. `spool` has the segments that wait on this unit now.
+    /// `writer` is a random number for the timeline's id, in case this unit founds one.
+    pub fn end_listing(&mut self, start: ListingStart, found: Found<'_>, spool: &[Segment], writer: u32) {
+        let Found { source, manifest, answer } = found;
+        self.check_own_timelines(source, spool);
+
+        let mut view =
+            View::of(source, &self.settings, &self.saved, self.view(), self.time().latest.as_millis());
+        view.manifest = manifest;
+        view.lineage = answer.map(|answer| self.lineage(source, answer));
+        self.proved_tip = match (view.lineage, answer) {
+            (Some(Lineage::Proved), Some(answer)) => view.tip.filter(|tip| answer.revision > tip.revision),
+            _ => None,
+        };
+        let findings = Findings {
+            at: start.at,
+            misses_backups: self.saved.misses_backups(&self.settings, source),
+            has_hole: self.shows_hole(&view, start),
+            has_advanced: self.shows_advance(&view),
+            view,
+        };
+        self.remember(source, &findings);
+        self.confirm_stored(&findings);
+
+        if let Some(before) = &self.findings {
+            self.listings.compare(&before.view, &findings.view);
+        }
+        self.listings.end(Attempt::Succeeded(self.now()));
+        self.findings = Some(findings.clone());
+        self.reconsider_role(&findings, spool, writer);
+    }
+
+    fn lineage(&self, source: &Source, mut answer: Answer) -> Lineage {
+        let Some(newest) = source.timelines.last() else { return Lineage::Foreign };
+        if answer.fingerprint.is_none() {
+            answer.fingerprint = self.known_tip(newest).map(|tip| tip.fingerprint);
+        }
+        lineage::of(newest, &self.settings, self.era(), answer)
+    }
+
+    fn shows_hole(&self, view: &View, start: ListingStart) -> bool {
+        let mut logged = view.tip.map(|tip| tip.revision);
+        if view.newest.is_some() && view.newest == self.recorded_timeline() {
+            logged = logged.max(start.sent);
+        }
+        !start.has_backlog && logged.is_some_and(|logged| logged > view.last_restorable())
+    }
+
+    fn shows_advance(&self, view: &View) -> bool {
+        let differs =
+            self.view().is_some_and(|before| before.newest != view.newest || before.tip != view.tip);
+        differs && self.listings.has_last_succeeded()
+    }
+
+    /// Saves what this unit must still know if the store loses it.
+    fn remember(&mut self, source: &Source, findings: &Findings) {
+        if !findings.misses_backups {
+            self.saved.forget_lost_landmarks(source);
+            self.saved.store.oldest = source.fulls().min().copied();
+        }
+        self.saved.number = self.saved.highest_number(source);
+        if findings.view.lineage.is_some_and(|lineage| lineage != Lineage::Superseded) {
+            self.saved.last = self.saved.last.max(findings.view.newest);
+        }
+    }
+
+    /// Tells `Lag` up to which revision the store has this member's history, and notes a landmark if all is sound.
+    fn confirm_stored(&mut self, findings: &Findings) {
+        let view = &findings.view;
+        let Some(lineage) = view.lineage else { return };
+        if !self.settings.has_log() {
+            // Without a change log, one full backup of this era is all that the store can be asked for.
+            let has_full = view.own_full().is_some_and(|full| full.timeline.era >= Some(self.era()));
+            let stored = if has_full { i64::MAX } else { 0 };
+            self.saved.lag.confirm(stored, findings.at);
+            return;
+        }
+        let stored = if lineage == Lineage::Proved { view.last_restorable() } else { 0 };
+        self.saved.lag.confirm(stored, findings.at);
+        let is_sound = stored > 0 && !findings.has_hole && !findings.misses_backups;
+        if is_sound
+            && let Some(timeline) = view.newest
+            && let Some(full) = view.full
+        {
+            self.saved.note_landmark(timeline, full, self.settings.log_window());
+        }
+    }
+
+    pub(super) fn view(&self) -> Option<&View> {
+        self.findings.as_ref().map(|findings| &findings.view)
+    }
+
+    /// Whether the store may be written to: the last listing has succeeded, and no loss of all backups is waiting to be
+    /// marked.
+    pub(super) fn may_write(&self) -> bool {
+        self.listings.has_last_succeeded() && !self.misses_backups()
+    }
+
+    /// Whether the store has lost all backups, and has to be marked so before anything else is written there.
+    pub fn misses_backups(&self) -> bool {
+        self.findings.as_ref().is_some_and(|findings| findings.misses_backups)
+    }
+
+    pub(super) fn has_hole(&self) -> bool {
+        self.findings.as_ref().is_some_and(|findings| findings.has_hole)
+    }
+
+    pub(super) fn is_superseded(&self) -> bool {
+        self.view().is_some_and(|view| view.lineage == Some(Lineage::Superseded))
+    }
+}

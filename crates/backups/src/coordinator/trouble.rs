@@ -1,0 +1,227 @@
+//! What can be wrong with the backups, and which trouble is reported first. Pure.
+//!
+//! Invariant: trouble is critical only for something that was seen, never for what is merely unknown.
+
+use std::time::Duration;
+
+use etcd_charm_ports::times::lasting;
+use etcd_charm_rules::world::limits::{BACKUP_OVERDUE_S, LOG_FAR_BEHIND_S};
+
+use super::Coordinator;
+use super::jobs::DRILL_INTERVAL;
+use super::lineage::{MISSING, SUPERSEDED};
+use crate::catalog::flaws::Flaw;
+use crate::time::Timestamp;
+
+/// After this long without a confirmation that the store is up to date, the service reports trouble.
+pub(super) const UNCONFIRMED_MAX: Duration = Duration::from_secs(45);
+/// The store counts as silent once the last successful listing is this old.
+const SILENT_AFTER: Duration = Duration::from_secs(25);
+/// A failure is reported once it has lasted this long, so that a restart of etcd does not count.
+const FAILING_AFTER: Duration = Duration::from_secs(20);
+/// A report names so many losses, and counts the others.
+const LOSSES_NAMED_MAX: usize = 2;
+
+/// A task of the service that is failing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Failure<'a> {
+    pub duration: Duration,
+    /// The task's last error.
+    pub why: &'a str,
+}
+
+/// What is wrong with the backups. Its `Display` is what the operator reads.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+pub(crate) enum Trouble {
+    Critical(Critical),
+    Warning(Warning),
+}
+
+/// Data would be lost if the cluster were lost now, or has been lost.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+pub(crate) enum Critical {
+    /// The store has lost all backups, and could not be marked so.
+    #[display("{MISSING}; until then none are taken")]
+    BackupsMissing,
+    #[display("{MISSING}")]
+    BackupsLost,
+    #[display("{SUPERSEDED}")]
+    Superseded,
+    #[display("there is no full backup: {_0}")]
+    NoFullBackup(Cause),
+    #[display("the log is far behind: {_0}")]
+    LogFarBehind(Cause),
+    #[display("the last drill has failed: run verify-backup")]
+    DrillFailed,
+    #[display("a full backup is overdue: {_0}")]
+    FullBackupOverdue(Cause),
+}
+
+/// The error of a failing task, if there is one.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{}", _0.as_deref().unwrap_or("see journalctl -u etcd-backup"))]
+pub(crate) struct Cause(Option<String>);
+
+/// Trouble that is not known to endanger the cluster's present data.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+pub(crate) enum Warning {
+    TaskFails(String),
+    #[display("this unit's member does not answer")]
+    MemberSilent,
+    #[display("the store has not answered for {}", lasting(_0.as_secs()))]
+    StoreSilent(Duration),
+    #[display("there is no full backup")]
+    NoFullBackup,
+    #[display("the log is behind")]
+    LogBehind,
+    #[display("backup_identity: {_0}")]
+    UnusableIdentity(String),
+    /// All that `accept-loss=true` would accept. One damaged segment is often two losses: a hole, and a failed drill.
+    #[display("{}: see list-backups, and run create-backup accept-loss=true", name_losses(_0))]
+    Losses(Vec<Flaw>),
+    #[display("backup_schedule names no future time: correct it")]
+    ScheduleEnded,
+    #[display(
+        "the clock is uncertain by {}, so restore may refuse these times: check the units' clocks",
+        lasting(_0.as_secs())
+    )]
+    UncertainClock(Duration),
+    #[display("a drill is overdue: run verify-backup")]
+    DrillOverdue,
+}
+
+impl Coordinator {
+    /// The gravest trouble, if there is any. Among the `failures`, the likeliest cause of the others comes first.
+    /// `no_key` says why this unit has no key for a drill, if it has none.
+    pub fn trouble(&self, failures: &[Failure<'_>], no_key: Option<&str>) -> Option<Trouble> {
+        let persistent = failures.iter().find(|failure| failure.duration >= FAILING_AFTER);
+        let failure = persistent.or(failures.first());
+        match self.critical(failure) {
+            Some(critical) => Some(Trouble::Critical(critical)),
+            None => self.warning(failure, no_key).map(Trouble::Warning),
+        }
+    }
+
+    fn critical(&self, failure: Option<&Failure<'_>>) -> Option<Critical> {
+        let cause = Cause(failure.map(|failure| failure.why.to_owned()));
+        let is_far_behind = self.saved.lag.at_least().as_secs() >= LOG_FAR_BEHIND_S;
+        let overdue = self.full_backup_due().map_or(Duration::ZERO, |due| self.time().earliest.since(due));
+        if self.misses_backups() {
+            Some(Critical::BackupsMissing)
+        } else if self.is_marked_lost() {
+            Some(Critical::BackupsLost)
+        } else if self.is_superseded() {
+            Some(Critical::Superseded)
+        } else if is_far_behind && self.lacks_full_backup() {
+            Some(Critical::NoFullBackup(cause))
+        } else if is_far_behind {
+            Some(Critical::LogFarBehind(cause))
+        } else if self.member.is_some() && self.failed_drill().is_some() {
+            Some(Critical::DrillFailed)
+        } else if overdue.as_secs() > BACKUP_OVERDUE_S {
+            Some(Critical::FullBackupOverdue(cause))
+        } else {
+            None
+        }
+    }
+
+    fn warning(&self, failure: Option<&Failure<'_>>, no_key: Option<&str>) -> Option<Warning> {
+        let unconfirmed = self.saved.lag.unconfirmed_for(self.now());
+        let is_unconfirmed = unconfirmed >= UNCONFIRMED_MAX;
+        if let Some(failure) = failure
+            && (is_unconfirmed || failure.duration >= FAILING_AFTER)
+        {
+            return Some(Warning::TaskFails(failure.why.to_owned()));
+        }
+        if is_unconfirmed {
+            return Some(self.why_unconfirmed(unconfirmed));
+        }
+        if let Some(why) = no_key
+            && self.settings.keys.is_some()
+        {
+            return Some(Warning::UnusableIdentity(why.to_owned()));
+        }
+        if let Some(view) = self.view() {
+            let unaccepted = view.flaws.iter().filter(|(_, is_accepted)| !is_accepted);
+            let losses: Vec<Flaw> = unaccepted.map(|(flaw, _)| flaw.clone()).collect();
+            if !losses.is_empty() {
+                return Some(Warning::Losses(losses));
+            }
+            if view.full.is_some() && view.due_s.is_none() {
+                return Some(Warning::ScheduleEnded);
+            }
+        }
+        let time = self.time();
+        if time.earliest != time.latest {
+            return Some(Warning::UncertainClock(time.latest.since(time.earliest)));
+        }
+        self.is_drill_overdue(no_key.is_none()).then_some(Warning::DrillOverdue)
+    }
+
+    fn why_unconfirmed(&self, unconfirmed: Duration) -> Warning {
+        if self.member.is_none() {
+            Warning::MemberSilent
+        } else if self.findings.as_ref().is_none_or(|findings| self.now() >= findings.at + SILENT_AFTER) {
+            Warning::StoreSilent(unconfirmed)
+        } else if self.lacks_full_backup() {
+            Warning::NoFullBackup
+        } else {
+            Warning::LogBehind
+        }
+    }
+
+    fn is_drill_overdue(&self, has_key: bool) -> bool {
+        if self.jobs.drill_due_since.is_some_and(|since| self.now() > since + DRILL_INTERVAL) {
+            return true;
+        }
+        let Some(drill) = self.last_drill() else { return false };
+        has_key && self.time().earliest > Timestamp::from_millis(drill.at_ms) + 2 * DRILL_INTERVAL
+    }
+
+    fn lacks_full_backup(&self) -> bool {
+        self.view().is_some_and(|view| view.own_full().is_none())
+    }
+
+    pub(super) fn is_marked_lost(&self) -> bool {
+        self.view().is_some_and(|view| view.is_lost)
+    }
+
+    /// Without its member this unit cannot judge the store, where the others may well go on.
+    pub(super) fn can_judge_store(&self) -> bool {
+        self.member.is_some() && self.view().is_some_and(|view| view.lineage.is_some())
+    }
+
+    /// When the next full backup is due, if this unit can tell.
+    pub(super) fn full_backup_due(&self) -> Option<Timestamp> {
+        if !self.can_judge_store() || self.lacks_full_backup() {
+            return None;
+        }
+        // A history that has just been continued from an early tip may not have the last backup.
+        let view = self.view()?;
+        Some(Timestamp::from_secs(view.due_s?.max(view.taken_s)))
+    }
+}
+
+fn name_losses(losses: &[Flaw]) -> String {
+    let named: Vec<String> = losses.iter().take(LOSSES_NAMED_MAX).map(Flaw::to_string).collect();
+    let words = named.join(", and ");
+    match losses.len() - named.len() {
+        0 => words,
+        others => format!("{words} (and {others} more)"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::flaws::FlawKind;
+
+    #[test]
+    fn every_loss_is_named_or_counted() {
+        let holes = [1, 4, 7].map(|after| Flaw { after, until: after + 2, kind: FlawKind::Hole });
+        let two = "the log lacks revisions 2 to 3, and the log lacks revisions 5 to 6";
+        let advice = "see list-backups, and run create-backup accept-loss=true";
+        assert_eq!(Warning::Losses(holes[..2].to_vec()).to_string(), format!("{two}: {advice}"));
+        assert_eq!(Warning::Losses(holes.to_vec()).to_string(), format!("{two} (and 1 more): {advice}"));
+    }
+}
