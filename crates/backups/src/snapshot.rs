@@ -162,7 +162,8 @@ pub(crate) async fn receive<W: Write>(
 ) -> Result<(SnapshotSummary, W)> {
     progress.say("saving the snapshot");
     let stream = client.open_snapshot().await.context("cannot start the snapshot")?;
-    let (bytes, limit) = (stream.bytes(), limit(stream.bytes()));
+    let bytes = stream.bytes();
+    let limit = limit(stream.bytes());
     let mut sink = open(bytes)?;
     let saving = stream.save(&mut sink, |done| progress.bytes("saving the snapshot", done, bytes));
     let saved = tokio::time::timeout(limit, saving).await;
@@ -202,7 +203,8 @@ fn header(bytes: u64, now_s: u64) -> tar::Header {
 
 /// Success depends on what is on the disk, not on what was sent there.
 async fn read_again(path: &Path, snapshot: &SnapshotSummary, progress: &Progress) -> Result<(u64, String)> {
-    let (path, progress) = (path.to_owned(), progress.clone());
+    let path = path.to_owned();
+    let progress = progress.clone();
     let checked = tokio::task::spawn_blocking(move || check(&path, &progress)).await?;
     let (found, archive) = checked.context("cannot read the archive back")?;
     let sent = (ENTRY.to_owned(), (snapshot.bytes, snapshot.sha256.clone()));

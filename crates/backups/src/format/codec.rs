@@ -33,9 +33,9 @@ fn compress(from: impl Read, to: impl Write) -> io::Result<()> {
         compressor.include_checksum(true)?;
         compressor.compress(block)
     };
-    let mut packer = Compressor::new(to, pack);
-    io::copy(&mut io::BufReader::with_capacity(1 << 17, from), &mut packer)?;
-    packer.finish().map(drop)
+    let mut compressor = Compressor::new(to, pack);
+    io::copy(&mut io::BufReader::with_capacity(1 << 17, from), &mut compressor)?;
+    compressor.finish().map(drop)
 }
 
 /// The private keys that an operator has provided.
@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn a_key_is_read_as_people_save_it_or_the_cause_is_named() {
         let pair = age::pq::Identity::generate();
-        let (public, private) = (pair.to_public().to_string(), pair.to_string().expose_secret().to_owned());
+        let public = pair.to_public().to_string();
+        let private = pair.to_string().expose_secret().to_owned();
         let saved = format!("# public key: {public}\r\n{private}\r\n");
         let utf16 =
             |order: fn(u16) -> [u8; 2]| format!("\u{feff}{saved}").encode_utf16().flat_map(order).collect();

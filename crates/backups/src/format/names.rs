@@ -121,7 +121,8 @@ impl Origin {
         let (&["origin", timeline, point, fingerprint], rest) = parts.split_first_chunk()? else {
             return None;
         };
-        let (Point { revision, at_ms }, fingerprint) = (Point::parse(point)?, hex(fingerprint)?);
+        let Point { revision, at_ms } = Point::parse(point)?;
+        let fingerprint = hex(fingerprint)?;
         let origin = Origin {
             timeline: TimelineId::parse(timeline)?,
             tip: Tip { revision, fingerprint },
@@ -197,7 +198,8 @@ impl Segment {
         let (&[last, first, from, to], rest) = parts.split_first_chunk()?;
         let sums = rest.first_chunk().and_then(|[fingerprint, crc]| hex(fingerprint).zip(hex(crc)));
         let point = |number, at| Some(Point { revision: revision(number)?, at_ms: of_stamp(at)? });
-        let (first, last) = (point(first, from)?, point(last, to)?);
+        let first = point(first, from)?;
+        let last = point(last, to)?;
         let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged: false };
         (segment.name() == name && first.revision <= last.revision).then_some(segment)
     }
@@ -206,7 +208,8 @@ impl Segment {
     /// that go beyond a revision.
     pub fn name(&self) -> String {
         let Segment { first, last, sums, is_encrypted, .. } = *self;
-        let (from, to) = (stamp(first.at_ms), stamp(last.at_ms));
+        let from = stamp(first.at_ms);
+        let to = stamp(last.at_ms);
         let sums = sums.map_or(String::new(), |(fingerprint, crc)| format!("-{fingerprint:016x}-{crc:08x}"));
         format!("{:019}-{:019}-{from}-{to}{sums}{}", last.revision, first.revision, suffix(is_encrypted))
     }
@@ -236,7 +239,8 @@ impl Drill {
         let (rest, outcome) = name.strip_prefix("drill-")?.rsplit_once('.')?;
         let (rest, scope) = rest.split_once('_').map_or((rest, None), |(rest, scope)| (rest, hex(scope)));
         let (at, backup) = rest.split_once('-')?;
-        let (backup, at_ms) = (Point::parse(backup)?, of_stamp(at)?);
+        let backup = Point::parse(backup)?;
+        let at_ms = of_stamp(at)?;
         let drill = Drill { backup, at_ms, scope, has_passed: outcome == "passed" };
         (drill.to_string() == name).then_some(drill)
     }
@@ -273,7 +277,10 @@ fn suffix(is_encrypted: bool) -> &'static str {
 
 /// The name without `.zst` or `.zst.age`, and whether the object is encrypted.
 fn stem(name: &str) -> Option<(&str, bool)> {
-    [true, false].into_iter().find_map(|it| Some((name.strip_suffix(suffix(it))?, it)))
+    match name.strip_suffix(suffix(true)) {
+        Some(stem) => Some((stem, true)),
+        None => Some((name.strip_suffix(suffix(false))?, false)),
+    }
 }
 
 #[cfg(test)]

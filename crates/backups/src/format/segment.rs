@@ -40,7 +40,8 @@ impl Open {
         let mut length = Vec::new();
         prost::encoding::encode_varint(changes.len() as u64, &mut length);
         changes.splice(..0, length);
-        let (first, last) = (Point { revision: number, at_ms: after_ms }, Point { revision: number, at_ms });
+        let first = Point { revision: number, at_ms: after_ms };
+        let last = Point { revision: number, at_ms };
         Open { first, last, fingerprint, bytes: changes }
     }
 
@@ -60,7 +61,9 @@ impl Open {
     pub fn close(self, timeline: TimelineId, recipients: &[String]) -> Result<(Segment, Vec<u8>)> {
         let mut object = Vec::new();
         codec::pack(&self.bytes[..], &mut object, recipients)?;
-        let (first, last, sums) = (self.first, self.last, Some((self.fingerprint, crc32c::crc32c(&object))));
+        let first = self.first;
+        let last = self.last;
+        let sums = Some((self.fingerprint, crc32c::crc32c(&object)));
         let is_encrypted = !recipients.is_empty();
         Ok((Segment { timeline, first, last, sums, is_encrypted, is_damaged: false }, object))
     }
@@ -70,7 +73,8 @@ impl Open {
 pub fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<Revision>> {
     let mut bytes = Vec::new();
     keys.open(object, segment.is_encrypted, BYTES_MAX)?.read_to_end(&mut bytes)?;
-    let (mut rest, mut revisions) = (&bytes[..], Vec::new());
+    let mut rest = &bytes[..];
+    let mut revisions = Vec::new();
     let mut changes = 0;
     for number in segment.first.revision..=segment.last.revision {
         changes += Counted::decode_length_delimited(rest).map_or(0, |counted| counted.changes.len());

@@ -27,20 +27,15 @@ impl Plan {
 /// The plan for this revision of one history. It starts from the full backup `base`, or else from the last whole one
 /// that is not after the revision.
 pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Plan, String> {
-    let fits = |full: &&Full| base.map_or(full.is_whole(), |base| full.id == base);
-    let earlier = || history.fulls.iter().filter(|full| full.id.revision <= revision);
-    // If no full backup is whole, the error names the last one.
-    let full = earlier().rfind(fits).or_else(|| earlier().next_back().filter(|_| base.is_none()));
-    let full = *full.ok_or_else(|| match base.filter(|base| base.revision > revision) {
-        Some(base) => format!("the backup {base} is later than revision {revision}; {SEE_LIST}"),
-        None => too_early(revision),
-    })?;
-    let (source, timeline) = (history.source.name.clone(), history.id());
+    let full = starting_backup(history, revision, base)?;
+    let source = history.source.name.clone();
+    let timeline = history.id();
     if !full.is_whole() {
         let what = if full.is_damaged { "damaged" } else { "missing" };
         return Err(format!("{source}/{} is {what}; {SEE_LIST}", full.object()));
     }
-    let (mut segments, mut reached) = (Vec::new(), full.id.revision);
+    let mut segments = Vec::new();
+    let mut reached = full.id.revision;
     for segment in history.chain(reached) {
         if reached >= revision {
             break;
@@ -51,20 +46,34 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     if reached >= revision {
         return Ok(Plan { source, timeline, full, segments, revision });
     }
-    let (folder, highest) = (format!("{source}/{timeline}/log"), history.timeline.highest());
+    let folder = format!("{source}/{timeline}/log");
+    let highest = history.timeline.highest();
     if highest <= reached {
         return Err(format!(
             "the log in {folder} ends at revision {reached}, before revision {revision}; {SEE_LIST}"
         ));
     }
     let resumed = history.segments().map(|segment| segment.first.revision - 1);
-    let end =
-        resumed.chain(history.fulls.iter().map(|full| full.id.revision)).filter(|it| *it > reached).min();
+    let fulls = history.fulls.iter().map(|full| full.id.revision);
+    let end = resumed.chain(fulls).filter(|end| *end > reached).min();
     Err(format!(
         "the log has a hole: the history that ends in {folder} has no whole object that has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
         reached + 1,
         end.unwrap_or(highest)
     ))
+}
+
+fn starting_backup(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Full, String> {
+    let mut earlier = history.fulls.iter().copied().filter(|full| full.id.revision <= revision);
+    let full = match base {
+        Some(base) if base.revision > revision => {
+            return Err(format!("the backup {base} is later than revision {revision}; {SEE_LIST}"));
+        }
+        Some(base) => earlier.rfind(|full| full.id == base),
+        // If no full backup is whole, the caller's error names the last one.
+        None => earlier.clone().rfind(Full::is_whole).or(earlier.next_back()),
+    };
+    full.ok_or_else(|| too_early(revision))
 }
 
 fn too_early(revision: i64) -> String {
@@ -80,8 +89,11 @@ pub(crate) fn of_revision(
     if let Some(plan) = histories.iter().find_map(|history| to_revision(history, revision, base).ok()) {
         return Ok(plan);
     }
-    let before = |it: &&History<'_>| it.fulls.iter().map(|full| full.id.revision).rfind(|it| *it <= revision);
-    let closest = histories.iter().rev().max_by_key(before).ok_or_else(|| too_early(revision))?;
+    let closest = histories.iter().rev().max_by_key(|history| {
+        let mut fulls = history.fulls.iter().map(|full| full.id.revision);
+        fulls.rfind(|full| *full <= revision)
+    });
+    let closest = closest.ok_or_else(|| too_early(revision))?;
     to_revision(closest, revision, base)
 }
 
@@ -110,15 +122,16 @@ pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Resul
 /// Why a plan for the latest revision may not lead to the cluster's last state. This is asked only when the cluster
 /// cannot tell its revision: this unit's member does not answer, or the backups are another application's.
 pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
-    let goes_further = |other: &&History<'_>| {
-        let (id, own) = (other.id(), plan.timeline);
-        let is_sibling = other.fulls.contains(&plan.full) && other.last_restorable() > plan.revision;
-        id != own && (is_sibling || id.era.is_some() && id > own)
-    };
-    histories.iter().find(goes_further).map(|other| {
-        let (id, highest) = (other.id(), other.timeline.highest());
-        format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE_LIST}")
-    })
+    let other = histories.iter().find(|other| goes_further(other, plan))?;
+    let id = other.id();
+    let highest = other.timeline.highest();
+    Some(format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE_LIST}"))
+}
+
+fn goes_further(other: &History<'_>, plan: &Plan) -> bool {
+    let is_longer_sibling = other.fulls.contains(&plan.full) && other.last_restorable() > plan.revision;
+    let is_later = other.id().era.is_some() && other.id() > plan.timeline;
+    other.id() != plan.timeline && (is_longer_sibling || is_later)
 }
 
 #[cfg(test)]

@@ -68,7 +68,8 @@ async fn a_failure_leaves_nothing_behind() {
     filled(&server.client, 800).await;
     let home = tempfile::tempdir().unwrap();
     // The stream breaks in the middle.
-    let (partial, client) = (Partial(home.path().join(PARTIAL)), server.client.clone());
+    let partial = Partial(home.path().join(PARTIAL));
+    let client = server.client.clone();
     let open = |_| {
         drop(server);
         create(&partial.0)

@@ -48,7 +48,8 @@ impl<W: Write> Write for Compressor<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.block.len() == BLOCK {
             self.write_until(AT_ONCE - 1)?;
-            let (block, pack) = (std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK)), self.pack);
+            let block = std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK));
+            let pack = self.pack;
             self.busy.push_back(thread::Builder::new().spawn(move || pack(&block))?);
         }
         let count = bytes.len().min(BLOCK - self.block.len());

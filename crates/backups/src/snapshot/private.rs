@@ -58,7 +58,8 @@ impl Private<'_> {
         let scratch_dir = ScratchDir::open(self.scratch_dir);
         let scratch_dir =
             scratch_dir.with_context(|| format!("cannot create {}", self.scratch_dir.display()))?;
-        let ((client_port, _client), (peer_port, _peer)) = (reserve_port()?, reserve_port()?);
+        let (client_port, _client) = reserve_port()?;
+        let (peer_port, _peer) = reserve_port()?;
         let (config, client) = self.set_up(scratch_dir.path(), [client_port, peer_port], purpose)?;
         // It ends with this process, however that ends.
         let server = Run::new("setpriv")
@@ -182,7 +183,8 @@ pub(super) fn raise_revision(data: &Path, wanted: i64) -> Result<()> {
 fn root() -> Result<Credentials> {
     let now_s = clock::now().unix_timestamp();
     let validity = Validity { not_before_s: now_s - VALID_S, not_after_s: now_s + VALID_S };
-    let (authority, sans) = (Authority::create("private", validity)?, [Ipv4Addr::LOCALHOST.to_string()]);
+    let authority = Authority::create("private", validity)?;
+    let sans = [Ipv4Addr::LOCALHOST.to_string()];
     let request = Request::new(etcd::ROOT, &sans)?;
     let certificate = authority.sign_member(&request.csr_pem, etcd::ROOT, &sans, validity)?;
     Ok(Credentials {

@@ -42,7 +42,8 @@ pub async fn save_v2(source: &V2Source, directory: &Path, now_s: u64) -> Result<
     let scratch = Partial(source.scratch.clone());
     scratch.remove().with_context(|| format!("cannot remove {}", scratch.0.display()))?;
     copy_out(source).await?;
-    let (from, to) = (source.scratch.clone(), partial.0.clone());
+    let from = source.scratch.clone();
+    let to = partial.0.clone();
     let bytes = directory::size(&from).with_context(|| format!("cannot read {}", from.display()))?;
     check_space(bytes, directory)?;
     let checked = tokio::task::spawn_blocking(move || {

@@ -77,7 +77,7 @@ impl Finder {
 
     /// The object that was removed, if it was a single one.
     pub fn object<'a>(&self, removal: &'a Removal) -> Option<Object<'a>> {
-        self.cascades.roots.object(&removal.key).filter(|_| removal.count == 1)
+        if removal.count == 1 { self.cascades.roots.object(&removal.key) } else { None }
     }
 
     fn is_namespace(&self, removal: &Removal) -> bool {
@@ -86,10 +86,11 @@ impl Finder {
 
     /// The encrypted puts that have not turned out to be marks: neither their keys nor what depends on them was deleted.
     pub fn unconfirmed(&self) -> HashSet<i64> {
-        let all = || self.removals.all.values();
-        let suspected = all().filter(|it| it.act == Act::Suspected && it.parent.is_none());
+        let all = &self.removals.all;
+        let suspected = all.values().filter(|it| it.act == Act::Suspected && it.parent.is_none());
         let mut unconfirmed = HashSet::from_iter(suspected.map(|it| it.first.revision));
-        for parent in all().filter(|it| it.act == Act::Deleted && !it.is_derived).filter_map(|it| it.parent) {
+        let deleted = all.values().filter(|it| it.act == Act::Deleted && !it.is_derived);
+        for parent in deleted.filter_map(|it| it.parent) {
             unconfirmed.remove(&parent);
         }
         unconfirmed
@@ -98,9 +99,10 @@ impl Finder {
     /// The removals that are neither routine nor only suspected.
     fn notable(&self) -> impl Iterator<Item = &Removal> {
         let unconfirmed = self.unconfirmed();
-        let is_unconfirmed =
-            move |it: &Removal| unconfirmed.contains(&it.parent.unwrap_or(it.first.revision));
-        self.removals.all.values().filter(move |it| !is_unconfirmed(it) && !self.removals.is_churn(it))
+        self.removals.all.values().filter(move |removal| {
+            let begun = removal.parent.unwrap_or(removal.first.revision);
+            !unconfirmed.contains(&begun) && !self.removals.is_churn(removal)
+        })
     }
 
     /// All bursts, in the order in which they began.
@@ -141,8 +143,9 @@ impl Finder {
 
     /// The burst's removals, without those of keys that controllers would replace or that have probably expired.
     fn lasting<'a>(&self, burst: &Burst<'a>) -> Vec<&'a Removal> {
-        let lasts = |it: &&Removal| !it.is_derived && !self.removals.may_have_expired(it);
-        burst.removals.iter().copied().filter(lasts).collect()
+        let mut lasting = burst.removals.clone();
+        lasting.retain(|removal| !removal.is_derived && !self.removals.may_have_expired(removal));
+        lasting
     }
 
     /// How many keys the burst has taken that nothing replaces.
@@ -157,7 +160,8 @@ impl Finder {
 
     /// The parameters that select the burst, and as little else as they can.
     pub fn target(&self, burst: &Burst<'_>) -> Target {
-        let (selection, first) = (self.narrowest(burst), burst.head.first.revision);
+        let selection = self.narrowest(burst);
+        let first = burst.head.first.revision;
         let last = burst.removals.last().map_or(first, |it| it.first.revision);
         let is_open = burst.is_under_way() && self.is_namespace(burst.head) && selection.root().is_some();
         let through = if is_open { Through::Latest } else { Through::Revision(last) };
@@ -178,8 +182,9 @@ impl Finder {
         }
         if let Some(Object { root, namespace: Some(name), .. }) = self.object(head) {
             let namespace = Selection::Namespace { root: root.into(), name: name.into() };
-            let is_inside = |it: &&Removal| it.count == 1 && namespace.has(&it.key);
-            choices.extend(burst.removals.iter().all(is_inside).then_some(namespace));
+            if burst.removals.iter().all(|removal| removal.count == 1 && namespace.has(&removal.key)) {
+                choices.push(namespace);
+            }
         }
         if self.selection.has_all_below(directory(shared)) {
             choices.push(Selection::Prefix(directory(shared).into()));
@@ -191,7 +196,8 @@ impl Finder {
     /// Prefixes for the other keys that were being removed during the burst, as many as a command has room for.
     fn beside(&self, burst: &Burst<'_>, target: &Target, last: i64) -> Vec<String> {
         let own = Own::of(burst, self);
-        let (mut prefixes, mut bytes) = (BTreeSet::new(), 0);
+        let mut prefixes = BTreeSet::new();
+        let mut bytes = 0;
         for (revision, other) in self.removals.all.range(..=last) {
             let is_over = other.last.revision <= target.revision;
             if is_over || own.revisions.contains(revision) || !target.selection.has(&other.key) {
@@ -227,7 +233,9 @@ impl<'a> Own<'a> {
             own.revisions.insert(removal.first.revision);
             own.keys.insert(removal.key.clone());
             own.keys.extend(finder.object(removal).and_then(|it| it.namespace_key()));
-            own.ranges.extend((removal.count > 1).then_some(&removal.key[..]));
+            if removal.count > 1 {
+                own.ranges.push(&removal.key);
+            }
         }
         own
     }

@@ -175,7 +175,8 @@ impl Cascades {
                 return Some(revision);
             }
         }
-        let (controller, mut name) = (object.made_by()?, object.name);
+        let controller = object.made_by()?;
+        let mut name = object.name;
         // Each controller appends one part to the name, and a pod may have a ReplicaSet or a Job in between.
         let generations = if object.is("pods") { 2 } else { 1 };
         for _ in 0..=generations {

@@ -179,12 +179,14 @@ impl Changes {
     /// The last encrypted puts that may be marks, although nothing has been deleted yet.
     fn suspicions(&self, commands: &Commands) -> Vec<String> {
         let unconfirmed = self.finder.unconfirmed();
-        let is_meant = |it: &&Removal| it.back == 0 && unconfirmed.contains(&it.first.revision);
+        let newest_first = self.finder.removals.all.values().rev();
+        let suspected = newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
         let mut lines = Vec::new();
-        for removal in self.finder.removals.all.values().rev().filter(is_meant).take(DIRECTORIES_SHOWN) {
+        for removal in suspected.take(DIRECTORIES_SHOWN) {
             let burst = Burst { head: removal, removals: vec![removal] };
             let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
-            let (at, key) = (times::text(removal.first.at_ms), shown(&removal.key));
+            let at = times::text(removal.first.at_ms);
+            let key = shown(&removal.key);
             lines.push(format!(
                 "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
             ));
@@ -206,13 +208,12 @@ impl Changes {
 
 impl Entry<'_> {
     fn lines(&self, commands: &Commands) -> Vec<String> {
-        let (burst, first) = (self.burst, self.burst.head.first);
-        let count = |is_meant: fn(&Removal) -> bool| -> u64 {
-            burst.removals.iter().filter(|it| is_meant(it)).map(|it| it.count).sum()
-        };
-        let mut line =
-            format!("{}  {} deleted", period(first, burst.last()), count(|it| it.act == Act::Deleted));
-        let marked = count(|it| it.act != Act::Deleted);
+        let burst = self.burst;
+        let first = self.burst.head.first;
+        let deletions = burst.removals.iter().filter(|removal| removal.act == Act::Deleted);
+        let deleted: u64 = deletions.map(|removal| removal.count).sum();
+        let mut line = format!("{}  {deleted} deleted", period(first, burst.last()));
+        let marked = burst.count() - deleted;
         if marked > 0 {
             line += &format!(", {marked} marked for deletion");
         }
@@ -249,7 +250,9 @@ fn note_write(writes: &mut VecDeque<Writes>, at: Point, key: &[u8], act: Act) {
 impl Writes {
     fn line(&self) -> String {
         let mut keys = Vec::from_iter(self.keys.iter().take(DIRECTORIES_SHOWN).map(|key| shown(key)));
-        keys.extend((self.keys.len() > DIRECTORIES_SHOWN).then(|| "others".to_owned()));
+        if self.keys.len() > DIRECTORIES_SHOWN {
+            keys.push("others".to_owned());
+        }
         format!(
             "{}  {} put, {} deleted: {}",
             period(self.first, self.last),

@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn only_keys_that_are_safe_to_bring_back_are_put() {
         let fates = |then: &Stored, now: Option<&Stored>| fates(then, now, PLAIN);
-        let (plain, other) = (stored("a", "1", 0), stored("a", "2", 0));
+        let plain = stored("a", "1", 0);
+        let other = stored("a", "2", 0);
         assert_eq!([fates(&plain, None), fates(&plain, Some(&plain))], [[Fate::Absent; 2], [Fate::Same; 2]]);
         assert_eq!(fates(&plain, Some(&other)), [Fate::Differs, Fate::Overwritten]);
         assert_eq!(fates(&plain, Some(&Stored { revision: 10, ..other })), [Fate::Differs, Fate::Busy]);

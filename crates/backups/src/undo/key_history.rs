@@ -72,7 +72,8 @@ impl KeyHistory {
             listing.lines.push(format!("{} earlier writes are not shown: until= shows them.", self.earlier));
         }
         for write in &self.writes {
-            let (at, revision) = (times::text(write.at.at_ms), write.at.revision);
+            let at = times::text(write.at.at_ms);
+            let revision = write.at.revision;
             let mut line = format!("{at}  revision {revision}  {}", write.kind);
             if let Some(command) = write.way_back(selection, commands) {
                 line += &format!("; before it: {command}");

@@ -38,7 +38,8 @@ impl Roots {
         if !value.starts_with(PROTOBUF) && !value.starts_with(ENCRYPTED) {
             return;
         }
-        let (second, third) = (split_last(key, 2), split_last(key, 3));
+        let second = split_last(key, 2);
+        let third = split_last(key, 3);
         let root = match (third, second) {
             (Some((before, b"specs")), _) => before.strip_suffix(b"services/"),
             (Some((root, b"configmaps" | b"secrets" | b"serviceaccounts" | b"leases" | b"pods")), _) => {
@@ -181,7 +182,10 @@ impl<'a> Object<'a> {
 
     /// The key of the namespace that it is in.
     pub fn namespace_key(&self) -> Option<Vec<u8>> {
-        let namespace = self.namespace.filter(|_| !self.is_namespace())?;
+        if self.is_namespace() {
+            return None;
+        }
+        let namespace = self.namespace?;
         Some([self.root, b"namespaces/", namespace].concat())
     }
 

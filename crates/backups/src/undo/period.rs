@@ -39,7 +39,8 @@ pub fn find(
     let history = histories.get(place).ok_or("the store has no backups; the action health says why")?;
     let segments = Vec::from_iter(history.segments().filter(is_within));
     let spans = history.spans();
-    let (mut gaps, mut is_unknown) = (Vec::new(), spans.is_empty());
+    let mut gaps = Vec::new();
+    let mut is_unknown = spans.is_empty();
     let mut lacks = |from_ms: u64, to_ms: u64, sentence: String| {
         let is_in_period = to_ms > *window.start() && from_ms <= *window.end();
         if is_in_period {
@@ -53,7 +54,9 @@ pub fn find(
     }
     let mut before_hole = None;
     for Hole { from, to } in holes(histories, history) {
-        let (before, since, until) = (from.revision, times::text(from.at_ms), times::text(to.at_ms));
+        let before = from.revision;
+        let since = times::text(from.at_ms);
+        let until = times::text(to.at_ms);
         let words = format!(
             "The log has a hole from {since} to {until}, as a very large deletion leaves one. The last revision before it is {before}: give restore-keys revision={before} and a prefix or namespace."
         );

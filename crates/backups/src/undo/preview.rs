@@ -117,7 +117,10 @@ impl Preview {
         if !object.is_claim() {
             return;
         }
-        let Some(content) = Content::of(&then.value).filter(|_| self.claims.len() < CLAIMS_MAX) else {
+        if self.claims.len() >= CLAIMS_MAX {
+            return self.unchecked.add(&then.key);
+        }
+        let Some(content) = Content::of(&then.value) else {
             return self.unchecked.add(&then.key);
         };
         if content.has_owner() {
@@ -159,7 +162,8 @@ impl Preview {
     }
 
     pub fn describe(&self, target: &Target, taken: &Taken, is_confirmed: bool) -> String {
-        let (Target { selection, revision, .. }, count) = (target, self.count(|_| true));
+        let Target { selection, revision, .. } = target;
+        let count = self.count(|_| true);
         let mut lines = vec![match (selection, target.through) {
             (Selection::Key(_), _) => format!("The {selection} of revision {revision}:"),
             (_, None) => format!("At revision {revision} the {selection} had {count} keys:"),
@@ -176,7 +180,9 @@ impl Preview {
             });
         }
         let mut younger = Names::default();
-        taken.rewritten.difference(&self.outdated).for_each(|key| younger.add(key));
+        for key in taken.rewritten.difference(&self.outdated) {
+            younger.add(key);
+        }
         let none = Names::default();
         let orphans = if self.has_new_owners || !self.has_owners { &self.owned } else { &none };
         let lists = [

@@ -69,8 +69,10 @@ impl<S: Site> Run<'_, S> {
             if batch.is_empty() {
                 return Ok(());
             }
-            let found = self.site.look_up(&Vec::from_iter(batch.iter().map(|it| &it.key[..]))).await?;
-            take(batch.into_iter().zip(found).map(|(then, now)| Pair { then, now }).collect()).await
+            let keys: Vec<&[u8]> = batch.iter().map(|then| &then.key[..]).collect();
+            let found = self.site.look_up(&keys).await?;
+            let pairs = batch.into_iter().zip(found).map(|(then, now)| Pair { then, now });
+            take(pairs.collect()).await
         };
         self.site.each_batch(self.keys, phase, compare).await
     }
@@ -104,7 +106,9 @@ impl<S: Site> Run<'_, S> {
         let present = self.request.is_own_log.then_some(self.request.begun);
         let mut taken = inspection.finish(present).map_err(Error::msg)?;
         let learn = async |batch: Vec<Stored>| {
-            batch.iter().for_each(|it| taken.roots.learn(&it.key, &it.value));
+            for stored in &batch {
+                taken.roots.learn(&stored.key, &stored.value);
+            }
             Ok(())
         };
         self.site.each_batch(self.keys, "reading the keys", learn).await?;
@@ -152,7 +156,9 @@ impl<S: Site> Run<'_, S> {
     async fn preview(&self, taken: &Taken) -> Result<Preview> {
         let mut preview = Preview::new(taken);
         let note = async |pairs: Vec<Pair>| {
-            pairs.iter().for_each(|pair| preview.add(&pair.then, self.fate(pair, taken), taken));
+            for pair in &pairs {
+                preview.add(&pair.then, self.fate(pair, taken), taken);
+            }
             Ok(())
         };
         self.each_meant("comparing the keys", taken, note).await?;
@@ -177,7 +183,8 @@ impl<S: Site> Run<'_, S> {
         }
         self.check(&preview).await?;
 
-        let (receipts, wanted) = (self.receipts().await?, preview.count(Fate::is_put));
+        let receipts = self.receipts().await?;
+        let wanted = preview.count(Fate::is_put);
         if !confirm || wanted == 0 {
             if preview.is_sound() {
                 self.offer(
@@ -241,7 +248,8 @@ impl<S: Site> Run<'_, S> {
 
     /// Puts the keys, and counts them in `put`.
     async fn write(&self, taken: &Taken, receipts: &Receipts, put: &mut u64) -> Result<()> {
-        let (lease, mut batches) = (self.site.grant(receipts::DAYS * 86_400).await?, 0);
+        let lease = self.site.grant(receipts::DAYS * 86_400).await?;
+        let mut batches = 0;
         let write = async |mut pairs: Vec<Pair>| {
             pairs.retain(|pair| self.fate(pair, taken).is_put());
             let swaps = pairs.into_iter().map(|Pair { then, now }| Swap {

@@ -128,7 +128,8 @@ impl Removals {
     /// Takes in the next change of the revision `at`.
     pub fn add(&mut self, at: Point, event: &Event<'_>) {
         self.begun_ms.get_or_insert(at.at_ms);
-        let (key, cause) = (hashed(&event.change.key), event.cause);
+        let key = hashed(&event.change.key);
+        let cause = event.cause;
         let goes_on = self.update_earlier(at, key, event);
         if event.act == Act::Put {
             return self.note_put(at, key, event);
@@ -231,10 +232,12 @@ impl Removals {
     pub fn end_revision(&mut self, at: Point) {
         let ended = self.ending.take().and_then(|begun| self.all.get(&begun));
         let Some(removal) = ended.filter(|it| !it.is_derived) else { return };
-        let (count, first_put) = (removal.count, removal.first_put);
+        let count = removal.count;
+        let first_put = removal.first_put;
         let family = self.family_mut(hashed(removal.family()));
         if family.removals == 0 {
-            (family.turned, family.fewest) = (at.revision, count);
+            family.turned = at.revision;
+            family.fewest = count;
         }
         family.removals += 1;
         family.fewest = family.fewest.min(count);
@@ -245,7 +248,8 @@ impl Removals {
             family.lives_ms = family.lives_ms.saturating_add(life_ms);
             family.last_ms = at.at_ms;
             if put.revision > family.turned {
-                (family.turns, family.turned) = (family.turns + 1, at.revision);
+                family.turns += 1;
+                family.turned = at.revision;
             }
         }
     }

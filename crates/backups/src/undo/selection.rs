@@ -44,11 +44,15 @@ pub(super) fn directory(key: &[u8]) -> &[u8] {
 
 /// A key's first part, or what stands before its first number.
 pub(super) fn stem(key: &[u8]) -> &[u8] {
-    let end = |(at, byte): (usize, &u8)| match byte {
-        b'/' | b':' => Some(at + 1),
-        _ => (byte.is_ascii_digit() || at == SHOWN_MAX).then_some(at),
-    };
-    &key[..key.iter().enumerate().skip(1).find_map(end).unwrap_or(key.len())]
+    for (at, byte) in key.iter().enumerate().skip(1) {
+        if matches!(byte, b'/' | b':') {
+            return &key[..=at];
+        }
+        if byte.is_ascii_digit() || at == SHOWN_MAX {
+            return &key[..at];
+        }
+    }
+    key
 }
 
 /// The prefix that two keys have in common.

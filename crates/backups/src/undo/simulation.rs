@@ -30,9 +30,11 @@ struct Score {
 
 #[test]
 fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
-    let (first, shown) = (first_seed(), number("UNDO_SEED"));
+    let first = first_seed();
+    let shown = number("UNDO_SEED");
     let count = number("UNDO_SEEDS").unwrap_or(USUAL_SEEDS);
-    let (mut finished, mut under_way) = (Score::default(), Score::default());
+    let mut finished = Score::default();
+    let mut under_way = Score::default();
     let mut lies = BTreeMap::<_, Vec<String>>::new();
     for seed in shown.map_or(first..first + count, |seed| seed..seed + 1) {
         let mut scene = scenes::stage(seed);

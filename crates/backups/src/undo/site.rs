@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn nothing_is_put_that_would_fill_the_database() {
-        let (roomy, bytes) = (Sizes { in_use: 90 << 20, file: 97 << 20, quota: 100 << 20 }, (2 << 20) + 1);
+        let roomy = Sizes { in_use: 90 << 20, file: 97 << 20, quota: 100 << 20 };
+        let bytes = (2 << 20) + 1;
         assert_eq!(roomy.refusal(bytes), None);
         assert!(
             Sizes { in_use: 93 << 20, ..roomy }.refusal(bytes).unwrap().contains("3 MiB, and 2 MiB are left")

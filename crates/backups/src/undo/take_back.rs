@@ -53,11 +53,14 @@ impl<S: Site> Run<'_, S> {
     /// Without `confirm=true` it only reports what it would do.
     pub(super) async fn take_back(&self, results: &mut Results) -> Result<()> {
         let target = &self.request.target;
-        let (receipts, revision) = (self.receipts().await?, target.revision);
+        let receipts = self.receipts().await?;
+        let revision = target.revision;
         // The receipts say which keys are meant, so the log is read only to learn which are objects of Kubernetes.
         let roots = self.inspect(&Target { through: None, ..target.clone() }, results).await?.roots;
         let mut traces = self.traces(&receipts, &roots).await.context("nothing was changed")?;
-        let (mut earlier, mut overwritten, mut bytes) = (Vec::new(), Names::default(), 0);
+        let mut earlier = Vec::new();
+        let mut overwritten = Names::default();
+        let mut bytes = 0;
         for (seen, mut keys) in std::mem::take(&mut traces.overwritten) {
             let values = self.site.rebuild_own(seen).await.context("nothing was changed")?;
             let note = async |batch: Vec<Stored>| {
@@ -165,10 +168,13 @@ impl<S: Site> Run<'_, S> {
     async fn give_back(&self, Earlier { values, keys }: &Earlier<S::Keys>) -> Result<u64> {
         let mut given = 0;
         let write = async |batch: Vec<Stored>| {
-            let back = |then: Stored| {
-                Some(Swap { seen: *keys.get(&then.key)?, key: then.key, value: Some(then.value) })
-            };
-            given += self.swap(batch.into_iter().filter_map(back).collect(), None).await?;
+            let mut swaps = Vec::new();
+            for then in batch {
+                if let Some(&seen) = keys.get(&then.key) {
+                    swaps.push(Swap { seen, key: then.key, value: Some(then.value) });
+                }
+            }
+            given += self.swap(swaps, None).await?;
             Ok(())
         };
         self.site.each_batch(values, "giving the keys their earlier values", write).await?;

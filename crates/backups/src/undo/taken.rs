@@ -121,7 +121,8 @@ impl Taken {
 
     /// Takes in a change of a selected key in one of the target's revisions.
     fn note(&mut self, target: &Target, event: &Event<'_>, revision: i64) {
-        let (name, cause) = (&event.change.key, event.cause);
+        let name = &event.change.key;
+        let cause = event.cause;
         let key = hashed(name);
         if event.act == Act::Put {
             return self.note_put(key, event, revision);
@@ -244,7 +245,8 @@ impl<'a> Inspection<'a> {
         let is_left = |it: &&Removal| it.back < it.count && !self.covers(it);
         let bursts = self.finder.bursts();
         let covered = Vec::from_iter(self.finder.removals.all.values().filter(|it| self.covers(it)));
-        let (mut missed, mut whole) = (Vec::new(), None);
+        let mut missed = Vec::new();
+        let mut whole = None;
         for burst in &bursts {
             if burst.removals.iter().any(|it| self.covers(it)) && burst.removals.iter().any(is_left) {
                 missed.extend(burst.removals.iter().copied().filter(is_left));
@@ -260,7 +262,8 @@ impl<'a> Inspection<'a> {
         }
         missed.sort_by_key(|it| it.first);
         missed.dedup_by_key(|it| it.first);
-        let (missed, suspected) = (bursts::names(missed), bursts::names(suspected));
+        let missed = bursts::names(missed);
+        let suspected = bursts::names(suspected);
         self.taken.missed = missed;
         self.taken.suspected = suspected;
         self.taken.whole = whole.filter(|whole| whole != self.target);

@@ -97,9 +97,11 @@ impl Names {
         largest.sort_by_key(|(_, directory)| Reverse(directory.count));
         largest.truncate(most);
         largest.sort_by_key(|(path, _)| *path);
-        let (mut lines, mut rest) = (Vec::new(), self.total);
+        let mut lines = Vec::new();
+        let mut rest = self.total;
         for (path, Directory { count, names }) in largest {
-            let (path, more) = (shown(path), count - names.len() as u64);
+            let path = shown(path);
+            let more = count - names.len() as u64;
             lines.push(match (&names[..], more) {
                 ([], _) => format!("    {path}… ({count})"),
                 ([only], 0) => format!("    {path}{only}"),

@@ -26,7 +26,8 @@ async fn pair(binaries: &Binaries, pki: &Pki, snapshot_count: u64) -> [Server; 2
 async fn recover(binaries: &Binaries, data: &Path, revision: i64) {
     let told = keep_log(data);
     assert!(told.iter().all(|line| line.starts_with("keeping ")), "{told:?}");
-    let (programs, scratch_dir) = (binaries.etcd.parent().unwrap(), data.with_extension("private"));
+    let programs = binaries.etcd.parent().unwrap();
+    let scratch_dir = data.with_extension("private");
     let left = leave_alone(programs, data, &scratch_dir, revision, PATIENCE).await;
     left.unwrap_or_else(|error| panic!("{}: {error:#}", binaries.version));
 }
@@ -50,7 +51,8 @@ async fn last_writes(client: &Client) -> i64 {
 
 /// Kills a recovery after each of its parts in turn.
 async fn killed_everywhere(binaries: &Binaries, data: &Path, settings: &Settings, pki: &Pki) {
-    let (programs, scratch_dir) = (binaries.etcd.parent().unwrap(), &data.with_extension("private"));
+    let programs = binaries.etcd.parent().unwrap();
+    let scratch_dir = &data.with_extension("private");
     let server = Private { programs, data, scratch_dir, patience: PATIENCE };
     for parts in 0..3 {
         keep_log(data);
@@ -72,7 +74,8 @@ async fn killed_everywhere(binaries: &Binaries, data: &Path, settings: &Settings
 #[test]
 fn a_survivor_keeps_everything_at_a_raised_revision_wherever_it_is_killed() {
     on_every_version(async |binaries| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
         let [mut survivor, mut lost] = pair(&binaries, &pki, 10_000).await;
         if binaries.has_v2() {
             survivor.v2(&binaries, &["set", "/old", "key"]).await;
@@ -110,7 +113,8 @@ fn neither_a_learner_nor_alarms_nor_users_prevent_a_recovery() {
     on_every_version(async |binaries| {
         let pki = Pki::new();
         let [mut survivor, mut lost] = pair(&binaries, &pki, 2).await;
-        let (client, learner) = (survivor.client.clone(), free_url());
+        let client = survivor.client.clone();
+        let learner = free_url();
         let data = PathBuf::from(&survivor.settings.data_dir);
         etcd_charm_ports::etcd::test_server::add_learner(&client, &learner).await;
         let added = client.status().await.unwrap().raft_index;

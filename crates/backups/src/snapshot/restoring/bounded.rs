@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn reading_stops_at_the_limit_and_the_error_names_it() {
         let read = |patience| {
-            let (budget, mut bytes) = (Budget::new(10, Instant::now() + patience), Vec::new());
+            let budget = Budget::new(10, Instant::now() + patience);
+            let mut bytes = Vec::new();
             let error =
                 Bounded { inner: io::repeat(0), budget: &budget }.read_to_end(&mut bytes).unwrap_err();
             (bytes.len(), error.downcast::<Excess>().unwrap().0)

@@ -75,7 +75,8 @@ fn undo(kept: &Path, from_nothing: bool) -> Result<Option<PathBuf>> {
 /// under a name with this `label`, which is returned, since somebody may have written to it. If neither exists, their
 /// disk is missing, unless there was no previous data: `from_nothing`.
 pub fn put_back(kept: &Path, member: &Path, label: &str, from_nothing: bool) -> Result<Option<PathBuf>> {
-    let (is_kept, is_there) = (is_there(kept)?, is_there(member)?);
+    let is_kept = is_there(kept)?;
+    let is_there = is_there(member)?;
     if !is_kept && !from_nothing {
         ensure!(is_there, "neither {} nor {} exists", kept.display(), member.display());
         return Ok(None);
@@ -111,7 +112,8 @@ mod tests {
     #[test]
     fn a_rollback_never_mistakes_a_missing_disk_for_the_earlier_data() {
         let home = tempfile::tempdir().unwrap();
-        let (kept, member) = (home.path().join("member.before-restore-1"), home.path().join("member"));
+        let kept = home.path().join("member.before-restore-1");
+        let member = home.path().join("member");
         let error = undo(&kept, false).unwrap_err().to_string();
         assert!(error.starts_with("neither "), "{error}");
         let made = |path: &Path, text: &str| {

@@ -74,7 +74,9 @@ mod tests {
 
         #[tokio::test]
         async fn accepted_snapshots_are_served() {
-            let (pki, binaries, home) = (Pki::new(), all_binaries(), tempfile::tempdir().unwrap());
+            let pki = Pki::new();
+            let binaries = all_binaries();
+            let home = tempfile::tempdir().unwrap();
             let mut refused = Vec::new();
             for of in &binaries {
                 let server = Server::alone(of, &pki).await;

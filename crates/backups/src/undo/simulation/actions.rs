@@ -47,7 +47,8 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
         "latest" => Some(Through::Latest),
         number => Some(Through::Revision(number.parse().unwrap())),
     };
-    let (revision, except) = (given("revision").parse().unwrap(), Target::prefixes(given("except")));
+    let revision = given("revision").parse().unwrap();
+    let except = Target::prefixes(given("except"));
     let request = Request {
         target: Target { selection, revision, through, except },
         overwrite: given("overwrite") == "true",

@@ -162,7 +162,8 @@ impl Cluster {
             self.deliberate.insert(key.to_owned());
         }
         if motive == Motive::Mistake && !thing.is_marked && thing.lease == 0 {
-            let (value, revision) = (self.etcd.keys[key].value.clone(), self.etcd.revision() + 1);
+            let value = self.etcd.keys[key].value.clone();
+            let revision = self.etcd.revision() + 1;
             let first = Touched { thing: thing.clone(), value, revision, is_taken };
             self.touched.entry(key.to_owned()).or_insert(first).is_taken |= is_taken;
         }
@@ -219,7 +220,8 @@ impl Cluster {
     }
 
     fn remove(&mut self, step: &Step) {
-        let (key, thing) = (&step.key, self.things[&step.key].clone());
+        let key = &step.key;
+        let thing = self.things[&step.key].clone();
         if thing.is_marked {
             return;
         }

@@ -109,7 +109,8 @@ impl Operator<'_> {
     /// Takes the command of the first burst that names something that the mistake took.
     fn find_burst(&mut self) -> Result<Choice, Lie> {
         let found = self.paste(LIST)?;
-        let (cluster, mut entries) = (&*self.cluster, output(&found));
+        let cluster = &*self.cluster;
+        let mut entries = output(&found);
         entries.retain(|it| it.command.is_some());
         oracle::judge_urgency(cluster)?;
         let taken = || cluster.touched.iter().filter(|(_, it)| it.is_taken).map(|(key, _)| key);

@@ -94,7 +94,9 @@ impl Run<'_> {
     /// `words` are in the heading for the keys that appear or disappear, and `deed` is the verb of the result.
     fn judge_counts(&self, words: &str, deed: &str) -> Result<(), Lie> {
         let changed = self.changed();
-        let (mut all, mut whole, mut replaced) = (0, 0, 0);
+        let mut all = 0;
+        let mut whole = 0;
+        let mut replaced = 0;
         for section in &self.told {
             let Some(count) = section.count() else { continue };
             all += count;
@@ -157,7 +159,8 @@ impl Truth {
     }
 
     pub fn judge(&self, cluster: &Cluster, run: &Run<'_>) -> Result<Outcome, Lie> {
-        let (changed, mut outcome) = (run.changed(), Outcome::Exact);
+        let changed = run.changed();
+        let mut outcome = Outcome::Exact;
         for (key, owed) in &self.owed {
             if value(&run.after, key) == Some(owed) {
                 continue;
@@ -265,7 +268,8 @@ pub fn judge_undo(
     back: &Run<'_>,
     written: Option<&str>,
 ) -> Result<(), Lie> {
-    let (put, taken_back) = (run.changed(), back.changed());
+    let put = run.changed();
+    let taken_back = back.changed();
     for key in &taken_back {
         let is_true = put.contains(key) && value(&back.after, key) == value(&run.before, key);
         require!(is_true && written != Some(&key[..]), Kind::Undo, "{key} has changed");

@@ -61,7 +61,8 @@ pub fn stage(seed: u64) -> Scene {
     } else {
         (&["/app/", "my app/", "/k8s/v1/", "app:"], &[Range, Range, Many, Many, Deleted, Overwritten])
     };
-    let (root, mistake) = (*random.choice(roots).unwrap(), *random.choice(mistakes).unwrap());
+    let root = *random.choice(roots).unwrap();
+    let mistake = *random.choice(mistakes).unwrap();
     let secrets = Encrypted::Secrets;
     let encrypted = random.choice([Encrypted::Nothing, secrets, secrets, Encrypted::Everything]).unwrap();
     let mut stage = Stage { cluster: Cluster::new(random, encrypted), root, is_kubernetes };
@@ -144,9 +145,11 @@ impl Stage {
 
     fn add_claim(&mut self, claim: Thing) {
         let name = format!("pvc-{}", self.cluster.next_number());
-        let (volume, key) = (self.global(VOLUMES, &name), claim.key.clone());
+        let volume = self.global(VOLUMES, &name);
+        let key = claim.key.clone();
         self.cluster.create(Thing { volume: Some(volume.key.clone()), ..claim });
-        let (claim, is_retained) = (self.cluster.things[&key].uid, self.cluster.random.bool());
+        let claim = self.cluster.things[&key].uid;
+        let is_retained = self.cluster.random.bool();
         self.cluster.create(Thing { claim, is_retained, ..volume });
     }
 

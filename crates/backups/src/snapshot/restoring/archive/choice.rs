@@ -1,5 +1,6 @@
 //! Which of the things in an attached file is the backup. Only a choice that an operator has to make is refused.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -79,28 +80,39 @@ pub(super) fn why_none(found: &Found) -> String {
 }
 
 fn backups(found: &Found) -> Vec<Backup<'_>> {
-    let named = |name: String| found.databases.iter().find(|database| database.place.name == name);
-    let logs = || found.directories.iter().filter(|directory| directory.has_log);
-    let database_of = |directory: &Directory| named(format!("{}snap/db", directory.place.name));
-    let v2: Vec<_> = logs()
-        .map(|directory| (directory, database_of(directory)))
-        .filter(|(directory, database)| is_v2(directory, *database))
-        .collect();
-    // A member's unfinished defragmentation, or a database that it was receiving.
-    let is_leftover = |database: &Candidate| {
-        let name = &database.place.name;
-        let (folder, file) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
-        let is_unfinished =
-            file.ends_with(".snap.db") || file.starts_with("db.tmp") || file.starts_with("tmp");
-        is_unfinished && folder.ends_with("snap/") && named(format!("{folder}db")).is_some()
-    };
-    let databases = found.databases.iter().filter_map(|database| {
-        let is_it = |other: Option<&Candidate>| other.is_some_and(|other| other.path == database.path);
-        let counts =
-            !is_foreign(&database.path) && !is_leftover(database) && !v2.iter().any(|(_, own)| is_it(*own));
-        counts.then(|| Backup::Database(database, logs().find(|directory| is_it(database_of(directory)))))
-    });
-    databases.chain(v2.iter().map(|(directory, database)| Backup::V2Store(directory, *database))).collect()
+    let mut v2_stores = Vec::new();
+    let mut of_v2_stores = Vec::new();
+    let mut directories = HashMap::new();
+    for directory in found.directories.iter().filter(|directory| directory.has_log) {
+        let database = database_named(found, &format!("{}snap/db", directory.place.name));
+        if is_v2(directory, database) {
+            v2_stores.push(Backup::V2Store(directory, database));
+            of_v2_stores.extend(database.map(|database| &database.path));
+        } else if let Some(database) = database {
+            directories.entry(&database.path).or_insert(directory);
+        }
+    }
+    let mut backups = Vec::new();
+    for database in &found.databases {
+        let path = &database.path;
+        if !is_foreign(path) && !is_leftover(found, database) && !of_v2_stores.contains(&path) {
+            backups.push(Backup::Database(database, directories.get(path).copied()));
+        }
+    }
+    backups.extend(v2_stores);
+    backups
+}
+
+fn database_named<'a>(found: &'a Found, name: &str) -> Option<&'a Candidate> {
+    found.databases.iter().find(|database| database.place.name == name)
+}
+
+/// Whether this is a member's unfinished defragmentation, or a database that it was receiving.
+fn is_leftover(found: &Found, database: &Candidate) -> bool {
+    let name = &database.place.name;
+    let (folder, file) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
+    let is_unfinished = file.ends_with(".snap.db") || file.starts_with("db.tmp") || file.starts_with("tmp");
+    is_unfinished && folder.ends_with("snap/") && database_named(found, &format!("{folder}db")).is_some()
 }
 
 /// A damaged database may be etcd's, whatever it seems to contain.
@@ -111,10 +123,12 @@ fn is_foreign(database: &Path) -> bool {
 /// `etcdctl backup` writes what looks like any data directory. One with v2 keys is restored as a whole, since its
 /// database alone would lack them.
 fn is_v2(directory: &Directory, database: Option<&Candidate>) -> bool {
-    let lacks_v3_keys =
-        |database: &Candidate| etcd::describe(&database.path).is_ok_and(|found| found.last_key_revision == 0);
     directory.place.name.rsplit('/').nth(1) == Some("member")
         && has_v2_keys(&directory.path.join("member")).unwrap_or_else(|_| database.is_none_or(lacks_v3_keys))
+}
+
+fn lacks_v3_keys(database: &Candidate) -> bool {
+    etcd::describe(&database.path).is_ok_and(|found| found.last_key_revision == 0)
 }
 
 fn has_v2_keys(member: &Path) -> io::Result<bool> {
@@ -126,15 +140,18 @@ fn has_v2_keys(member: &Path) -> io::Result<bool> {
     etcd::has_v2_keys(&member.join("wal"), &member.join("snap"))
 }
 
+fn next_part(file: &File) -> io::Result<Vec<u8>> {
+    let mut part = Vec::with_capacity(128 << 10);
+    file.take(128 << 10).read_to_end(&mut part)?;
+    Ok(part)
+}
+
 fn are_equal(one: &Path, other: &Path) -> io::Result<bool> {
-    let (one, other) = (File::open(one)?, File::open(other)?);
-    let next = |file: &File| {
-        let mut part = Vec::with_capacity(128 << 10);
-        file.take(128 << 10).read_to_end(&mut part).map(|_| part)
-    };
+    let one = File::open(one)?;
+    let other = File::open(other)?;
     loop {
-        let part = next(&one)?;
-        if part != next(&other)? {
+        let part = next_part(&one)?;
+        if part != next_part(&other)? {
             return Ok(false);
         }
         if part.is_empty() {

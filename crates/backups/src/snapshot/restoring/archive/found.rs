@@ -42,7 +42,8 @@ impl Place {
 
     /// `database in a tar.gz in a zip archive`
     pub fn format(&self, what: &str) -> String {
-        let (mut words, mut rest) = (what.to_owned(), &self.wrappings[..]);
+        let mut words = what.to_owned();
+        let mut rest = &self.wrappings[..];
         loop {
             let (outer, word) = match rest {
                 [] => return words,
@@ -146,8 +147,10 @@ impl Found {
         let index = known.unwrap_or(self.directories.len());
         if known.is_none() {
             self.check_count()?;
-            let (place, path) = (Place { name: name.to_owned(), ..place.clone() }, self.new_path());
-            ["member/wal", "member/snap"].into_iter().try_for_each(|folder| make(&path.join(folder)))?;
+            let place = Place { name: name.to_owned(), ..place.clone() };
+            let path = self.new_path();
+            make(&path.join("member/wal"))?;
+            make(&path.join("member/snap"))?;
             self.directories.push(Directory { place, path, bytes: 0, has_log: false });
         }
         let path = self.directories[index].path.join("member").join(folder).join(file);

@@ -22,7 +22,10 @@ impl<R: BufRead> Read for Members<R> {
                 return Ok(count);
             }
             let has_more = member.get_mut().fill_buf()?.first() == Some(&0x1f);
-            self.0 = self.0.take().filter(|_| has_more).map(|ended| GzDecoder::new(ended.into_inner()));
+            let ended = self.0.take();
+            if has_more {
+                self.0 = ended.map(|ended| GzDecoder::new(ended.into_inner()));
+            }
         }
         Ok(0)
     }

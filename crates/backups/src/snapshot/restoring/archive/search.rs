@@ -89,7 +89,8 @@ impl Search<'_> {
 
     /// A file in an archive. If it is a damaged archive itself, that matters only if nothing else is found.
     fn entry(&mut self, from: &mut dyn Read, place: &Place, size: u64) -> Result<()> {
-        let (head, before) = (head(from)?, self.found.begun);
+        let head = head(from)?;
+        let before = self.found.begun;
         let is_archive = matches!(Kind::of(&head), Kind::Gzip | Kind::Tar | Kind::Zip);
         match self.file(&mut head.as_slice().chain(from), place, Some(size)) {
             Err(error) if is_archive && self.found.begun == before && error.is::<Damaged>() => {
@@ -108,7 +109,8 @@ impl Search<'_> {
         for entry in archive.entries().map_err(unreadable)? {
             let mut entry = entry.map_err(unreadable)?;
             let place = self.enter(place, Wrapping::Tar, &entry.path_bytes())?;
-            let (kind, size) = (entry.header().entry_type(), entry.size());
+            let kind = entry.header().entry_type();
+            let size = entry.size();
             let stored =
                 if kind.is_gnu_sparse() { entry.header().entry_size().map_err(unreadable)? } else { size };
             budget.allow(stored.saturating_add(HEADERS_BYTES));

@@ -77,7 +77,8 @@ pub(super) fn extracted(
     may_lack_digest: bool,
 ) -> Result<(Content, Vec<u8>), String> {
     let home = tempfile::tempdir().unwrap();
-    let (source, folder) = (home.path().join("resource"), home.path().join("folder"));
+    let source = home.path().join("resource");
+    let folder = home.path().join("folder");
     fs::write(&source, bytes).unwrap();
     fs::create_dir(&folder).unwrap();
     let content = extract(&source, &folder, limit, may_lack_digest).map_err(|refusal| refusal.to_string());
@@ -118,7 +119,8 @@ fn a_snapshot_is_found_whatever_its_name_and_wrapping() {
     ];
     for (number, (bytes, wrapping)) in cases.iter().enumerate() {
         let (content, taken) = extracted(bytes, LIMIT, false).unwrap_or_else(|why| panic!("{number}: {why}"));
-        let (bytes, format) = (good.len() as u64, format!("database{wrapping}"));
+        let bytes = good.len() as u64;
+        let format = format!("database{wrapping}");
         assert_eq!(content, Content::Database(Database { bytes, is_proved: true, format, warning: None }));
         assert!(taken == good, "{number}");
     }
@@ -127,7 +129,8 @@ fn a_snapshot_is_found_whatever_its_name_and_wrapping() {
 #[test]
 fn a_damaged_archive_beside_a_snapshot_matters_only_if_it_has_a_backup() {
     let cut = |whole: Vec<u8>| whole[..whole.len() - 30].to_vec();
-    let (logs, backup) = (cut(tar_gz(&[("syslog", b"started")])), cut(tar_gz(&[("other.db", &snapshot())])));
+    let logs = cut(tar_gz(&[("syslog", b"started")]));
+    let backup = cut(tar_gz(&[("other.db", &snapshot())]));
     assert!(
         extracted(&tar_gz(&[("logs.tar.gz", &logs), ("snapshot.db", &snapshot())]), LIMIT, false).is_ok()
     );
@@ -140,7 +143,8 @@ fn a_damaged_archive_beside_a_snapshot_matters_only_if_it_has_a_backup() {
 #[test]
 fn only_a_members_files_are_taken_from_a_v2_backup() {
     let home = tempfile::tempdir().unwrap();
-    let (source, folder) = (home.path().join("resource"), home.path());
+    let source = home.path().join("resource");
+    let folder = home.path();
     let without_v3 = fixtures::file(&[("members", vec![])]);
     let backup = tar_gz(&[
         ("./etcd0/member/wal/0.wal", b"log"),
@@ -151,7 +155,8 @@ fn only_a_members_files_are_taken_from_a_v2_backup() {
         ("./etcd0/notes", b"no"),
     ]);
     fs::write(&source, backup).unwrap();
-    let (bytes, format) = (8 + without_v3.len() as u64, "backup of v2 keys in a tar.gz".to_owned());
+    let bytes = 8 + without_v3.len() as u64;
+    let format = "backup of v2 keys in a tar.gz".to_owned();
     let refused = extract(&source, folder, bytes - 1, false).unwrap_err().to_string();
     assert!(refused.contains("is larger than the 0 MiB that this unit has room for"), "{refused}");
     assert_eq!(extract(&source, folder, bytes, false).unwrap(), Content::V2Store { bytes, format });
@@ -164,7 +169,8 @@ fn only_a_members_files_are_taken_from_a_v2_backup() {
 
 #[test]
 fn a_copied_database_file_needs_the_operators_consent() {
-    let (copy, other) = (&database()[..], &database_with(vec![put(2, "a")])[..]);
+    let copy = &database()[..];
+    let other = &database_with(vec![put(2, "a")])[..];
     let leftovers = [("snap/db.tmp.1", other), ("snap/db", copy), ("snap/0000000000000009.snap.db", other)];
     for bytes in [copy.to_vec(), gzip(copy), tar_gz(&[("member/snap/db", copy)]), zip(&leftovers)] {
         assert!(refusal(&bytes).ends_with("run restore with skip-hash-check=true"));
@@ -207,7 +213,8 @@ fn the_earlier_charms_archive_needs_no_consent_if_it_is_consistent() {
 
 #[test]
 fn an_unusable_snapshot_is_rejected_with_a_remedy() {
-    let (good, other) = (&snapshot()[..], &with_digest(database_with(vec![]))[..]);
+    let good = &snapshot()[..];
+    let other = &with_digest(database_with(vec![]))[..];
     let changed = |mut bytes: Vec<u8>, from_end: usize| {
         let at = bytes.len() - from_end;
         bytes[at] ^= 1;
