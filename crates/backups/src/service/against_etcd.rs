@@ -207,7 +207,7 @@ impl Stage {
     async fn writer(&self) -> usize {
         let newest = self.source(|_| true).await.timelines.last().unwrap().id;
         let writes = |unit: &usize| {
-            remembered::read(&self.work(*unit)).own_timelines.iter().any(|it| it.origin.timeline == newest)
+            state_file::read(&self.work(*unit)).own_timelines.iter().any(|it| it.origin.timeline == newest)
         };
         (0..3).find(writes).unwrap()
     }
