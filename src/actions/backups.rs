@@ -84,7 +84,7 @@ impl Opened<'_> {
         let new = flaws::since(&histories, first, 0)
             .into_iter()
             .filter(|flaw| !source.accepted.contains(&flaw.after));
-        let accepted = new.map(|flaw| flaw.words).collect();
+        let accepted = new.map(|flaw| flaw.to_string()).collect();
         if source.is_lost {
             self.store.delete(&source.path(LOST)).await?;
         }

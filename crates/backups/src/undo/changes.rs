@@ -12,7 +12,6 @@ use super::cascade::Act;
 use super::command::{Commands, Target, Through};
 use super::key_history::KeyHistory;
 use super::period::Found;
-use super::removals::Removal;
 use super::selection::{Selection, shown};
 use super::tally::Names;
 use super::{Results, receipts};
