@@ -13,6 +13,7 @@ mod files;
 mod first_answer;
 mod membership;
 mod owner;
+mod pause;
 mod recovery;
 mod release;
 mod remove_snap;
@@ -32,6 +33,7 @@ pub use fence::set as set_fence;
 pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
 pub use owner::delete_keys;
+pub use pause::{lock_for_pause, pause};
 pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
@@ -134,6 +136,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ResumeUpgrade(pending) => resume(pending, world).await,
         Step::ForgetRefusedUpgrade => Ok(release::forget_refusal(world).await?),
         Step::StopService => Ok(snap::stop_service().await?),
+        Step::EndPause => Ok(StateFile::Paused.remove()?),
         Step::AddLearner { peer_url } => membership::add_learner(world, peer_url).await,
         Step::Promote(member) => membership::promote(world, *member).await,
         Step::MovePeerUrl { member, peer_url } => membership::move_peer_url(world, *member, peer_url).await,

@@ -66,6 +66,7 @@ pub(super) async fn look() -> Result<Host> {
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
             damage,
             is_removed,
+            is_paused: StateFile::Paused.text()?.is_some(),
         },
         tls,
         disk: Disk {

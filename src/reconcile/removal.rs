@@ -29,6 +29,8 @@ async fn delete_own_keys(context: &Context) -> Result<()> {
         None => {
             act::delete_keys()?;
             tracing::info!("Deleted this unit's private keys");
+            // The record would keep any later etcd on this machine from starting.
+            StateFile::Paused.remove()?;
         }
     }
     Ok(())

@@ -30,7 +30,7 @@ use self::access::{grants, port_trust, users};
 use self::certificates::{ca_rotation, client_certificates};
 use self::data::{inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
-use self::members::{etcd_users, healing, leaving, membership, set_back};
+use self::members::{etcd_users, healing, leaving, membership, paused, set_back};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
 use self::server::{defragmentation, fallback, service, warnings};
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
@@ -84,6 +84,7 @@ pub fn needs_old_records(w: &World) -> bool {
 pub fn next(w: &World) -> Next {
     let next = if w.is_outdated() { bring_along(w) } else { manage(w) };
     let next = next.unwrap_or_else(|| status::next(w));
+    let next = paused::postpone(w, &next).unwrap_or(next);
     #[cfg(any(test, feature = "testing"))]
     rig::check::enforce(w, &next);
     next
@@ -92,7 +93,9 @@ pub fn next(w: &World) -> Next {
 /// With etcd 3.4 or later.
 fn manage(w: &World) -> Option<Next> {
     guard(w)
+        .or_else(|| paused::end_if_void(w))
         .or_else(|| leave(w))
+        .or_else(|| paused::next(w))
         .or_else(|| prepare(w))
         .or_else(|| serve(w))
         .or_else(|| change(w))
@@ -107,7 +110,9 @@ fn bring_along(w: &World) -> Option<Next> {
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| port_trust::update_revocation_list(w))
+        .or_else(|| paused::end_if_void(w))
         .or_else(|| leave(w))
+        .or_else(|| paused::next(w))
         .or_else(|| provide(w))
         .or_else(|| if has_certificates { None } else { certificates::next(w) })
         .or_else(|| storage::data(w))

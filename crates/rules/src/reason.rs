@@ -12,6 +12,7 @@ mod membership;
 mod options;
 #[cfg(test)]
 mod page;
+mod pauses;
 mod phrases;
 mod start;
 mod steps;
@@ -28,6 +29,7 @@ pub use data::DataReason;
 pub use health::HealthReason;
 pub use membership::MembershipReason;
 pub use options::OptionReason;
+pub use pauses::PauseReason;
 pub use phrases::{AGAIN, KnownPeers};
 pub use start::StartReason;
 pub use steps::StepReason;
@@ -92,6 +94,7 @@ topics! {
     Data(DataReason),
     Start(StartReason),
     Membership(MembershipReason),
+    Pause(PauseReason),
     Certificate(CertificateReason),
     Option(OptionReason),
     Version(VersionReason),
@@ -127,7 +130,7 @@ impl Reason {
                     | HealthReason::NoQuorum { .. }
                     | HealthReason::SilentWithoutQuorum { .. }
                     | HealthReason::AlarmsUnknown { .. }
-            )
+            ) | Reason::Pause(PauseReason::NoQuorum { .. })
         )
     }
 }

@@ -326,6 +326,9 @@ pub enum Step {
     /// Stop and disable etcd's service.
     #[display("Stopping etcd")]
     StopService,
+    /// Remove the record that keeps a paused member from starting.
+    #[display("Ending the pause")]
+    EndPause,
     /// Put back the data from before an unfinished restore.
     #[display("Rolling back the unfinished restore")]
     UndoRestore(Journal),

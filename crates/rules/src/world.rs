@@ -25,6 +25,7 @@ mod members;
 pub mod naming;
 pub mod orphans;
 mod owner;
+mod pauses;
 mod port_trust;
 pub mod quorum;
 pub mod quota;

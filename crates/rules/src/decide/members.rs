@@ -1,7 +1,9 @@
-//! Who is a member of the cluster: joining, leaving, and members whose data cannot be used.
+//! Who is a member of the cluster: joining, pausing, leaving, and members whose data cannot be used.
 
 pub mod etcd_users;
 pub(crate) mod healing;
 pub mod leaving;
 pub(crate) mod membership;
+pub mod pause_plan;
+pub(crate) mod paused;
 pub(crate) mod set_back;

@@ -3,7 +3,7 @@
 use crate::etcd::Member;
 use crate::juju::UnitName;
 use crate::options::OptionError;
-use crate::reason::{HealthReason, KnownPeers, OptionReason, Reason, VersionReason};
+use crate::reason::{HealthReason, KnownPeers, OptionReason, PauseReason, Reason, VersionReason};
 use crate::step::StepKind;
 use crate::world::naming::{name_and_address, unit_of};
 use crate::world::{Membership, World};
@@ -35,7 +35,12 @@ pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
     }
     let others = w.peers.units.values().filter(|peer| peer.record.member.is_some()).count();
     let known = KnownPeers(stored.max(others + 1));
-    Some(HealthReason::SilentWithoutQuorum { known, says: says.to_owned() }.into())
+    paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says: says.to_owned() }.into()))
+}
+
+/// The status without a quorum while a member is paused: resuming it loses nothing, so that comes before any recovery.
+pub(super) fn paused_quorum(w: &World) -> Option<Reason> {
+    Some(PauseReason::NoQuorum { unit: w.awaited_pause()?.clone() }.into())
 }
 
 /// Unhealthy voters of a confirmed cluster.
@@ -75,9 +80,9 @@ pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
     told.collect::<Vec<_>>().join(", ")
 }
 
-/// The unhealthy voters that are not being removed, each with its trouble.
+/// The unhealthy voters that are neither paused nor being removed, each with its trouble.
 fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = (&'a Member, &'a str)> {
-    let stay = voters(members).filter(|member| !w.is_leaving(member));
+    let stay = voters(members).filter(|member| !w.is_leaving(member) && !w.is_member_paused(member));
     stay.filter_map(|member| Some((member, w.why_unhealthy(member.id)?)))
 }
 

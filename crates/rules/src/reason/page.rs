@@ -43,6 +43,7 @@ fn page() -> String {
         data = lines(DataReason::rows()),
         start = lines(StartReason::rows()),
         membership = lines(MembershipReason::rows()),
+        pauses = lines(PauseReason::rows()),
         certificates = lines(CertificateReason::rows()),
         options = lines(OptionReason::rows()),
         versions = lines(VersionReason::rows()),

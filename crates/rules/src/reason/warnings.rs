@@ -8,6 +8,10 @@ reasons! {
     /// What the status of a healthy unit adds in parentheses.
     pub enum Warning;
 
+    Paused { units: String = "etcd/1" }
+        Active: "paused: {units}",
+        meaning: "the other members serve, but the cluster can bear fewer failures",
+        remedy: "[resume that unit](../how-to/reboot.md) when the work on its machine is done";
     PlainHttp
         Active: "plain HTTP on 127.0.0.1:4001",
         meaning: "healthy, but anyone who can log in to the machine can read and write all data",

@@ -49,6 +49,8 @@ pub struct UnitRecord {
     pub sees_quorum: bool,
     /// `member-data`: it was a member, and nothing is left of its data, or only an earlier state.
     pub is_data_lost: bool,
+    /// `paused`: an operator has stopped its member.
+    pub is_paused: bool,
     /// `removed-members`: members that other units still publish, and that its cluster has removed.
     pub removed: BTreeSet<MemberId>,
     /// `client-address-db-7`: where the other side of that relation reaches it, if that is a different
@@ -77,6 +79,8 @@ pub const INQUIRY: &str = "log-inquiry";
 /// The key for the time of a unit's last slow restart (Unix, in seconds). Only its change matters: it runs a
 /// hook on the other units.
 pub const SLOW_RESTART: &str = "slow-restart";
+/// The key by which a unit says that it is paused.
+pub const PAUSED: &str = "paused";
 /// The key for the clusters that restores have replaced.
 const REPLACED: &str = "replaced-clusters";
 /// The key for the recipients that backups have inherited from a restore.
@@ -114,6 +118,7 @@ impl UnitRecord {
             inquiry: text(INQUIRY).and_then(|number| number.parse().ok()),
             sees_quorum: text("sees-quorum").is_some(),
             is_data_lost: text("member-data").is_some(),
+            is_paused: text(PAUSED).is_some(),
             removed: removed.split(',').filter_map(|id| id.parse().ok()).collect(),
             inherited: list(INHERITED),
             inherited_names: list(INHERITED_NAMES),
@@ -157,6 +162,7 @@ impl UnitRecord {
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
+            (PAUSED.to_owned(), self.is_paused.then(|| "yes".to_owned())),
             ("removed-members".to_owned(), (!removed.is_empty()).then(|| removed.join(","))),
             (INHERITED.to_owned(), list(&self.inherited)),
             (INHERITED_NAMES.to_owned(), list(&self.inherited_names)),
@@ -275,6 +281,7 @@ mod tests {
             inquiry: Some(2),
             sees_quorum: true,
             is_data_lost: true,
+            is_paused: true,
             removed: [MemberId(7), MemberId(0xc)].into(),
             reached_at: [("db-7".to_owned(), "192.0.2.1".to_owned())].into(),
             inherited: ["db-2".to_owned(), "proxy-3".to_owned()].into(),
@@ -285,7 +292,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 22);
+        assert_eq!(written.len(), 23);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -38,6 +38,7 @@ fn set_aside_in(home: &Path) -> Result<()> {
         StateFile::UpgradeRefused,
         StateFile::Dispensable,
         StateFile::ConfigChange,
+        StateFile::Paused,
     ];
     all.into_iter().try_for_each(|file| record::set_aside(&home.join(file.name()).display().to_string()))
 }
@@ -76,6 +77,8 @@ pub enum StateFile {
     TakenPorts,
     /// A run of this unit has taken the restart lock and not released it yet.
     RestartLock,
+    /// An operator has paused this unit's member. `templates/restart.conf` names this file too.
+    Paused,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,
     /// What the snap store had at the last daily check.

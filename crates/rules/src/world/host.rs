@@ -84,6 +84,8 @@ pub struct Server {
     pub damage: Option<&'static str>,
     /// A server that keeps exiting says that its cluster has removed it.
     pub is_removed: bool,
+    /// An operator has stopped it until further notice.
+    pub is_paused: bool,
 }
 
 /// This unit's certificates and keys, and whom it trusts.

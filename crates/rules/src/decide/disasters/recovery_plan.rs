@@ -102,7 +102,7 @@ fn why_not_here(world: &World) -> Option<String> {
                 .to_owned(),
         );
     }
-    if let Some(why) = world.host.why_half_done() {
+    if let Some(why) = world.why_paused().or_else(|| world.host.why_half_done()) {
         return Some(why);
     }
     match &world.host.disk.data {
@@ -159,6 +159,11 @@ fn why_not_lost(
     let (present, voters) = (answering.count() + 1, wording::voters(world.last_known()).count());
     if let Some(rivals) = recovery_marks::rivals(world) {
         return Some(format!("nothing was changed: {rivals}"));
+    }
+    if let Some((unit, _)) = world.paused_peers().find(|(unit, _)| !without.contains(unit)) {
+        return Some(format!(
+            "nothing was changed: {unit} is only paused; resume it first: juju run {unit} resume"
+        ));
     }
     if let Some((unit, mark)) = recovery_marks::later_unit(world) {
         return Some(format!(

@@ -80,6 +80,7 @@ pub fn why_not_here(w: &World) -> Option<String> {
 /// Why no file can be restored on this unit now.
 pub fn why_not(w: &World) -> Option<String> {
     why_not_here(w)
+        .or_else(|| w.why_paused())
         .or_else(|| outdated::why_data_stays(w))
         .or_else(|| w.host.why_half_done())
         .or_else(|| why_not_on_this_data(w))

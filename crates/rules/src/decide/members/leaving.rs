@@ -5,12 +5,12 @@
 //!
 //! Most of the remaining units must also be working voters, unless this member's data was set back. Without
 //! confirmation from a quorum the member counts as needed. A needed member that an earlier hook has stopped starts
-//! again, unless its data was set back, and it is published if nobody could find the cluster otherwise. Only an
-//! operator's `juju resolved --no-retry` bypasses this.
+//! again, unless it is paused or its data was set back, and it is published if nobody could find the cluster
+//! otherwise. Only an operator's `juju resolved --no-retry` bypasses this.
 
 use std::collections::BTreeSet;
 
-use super::membership;
+use super::{membership, paused};
 use crate::decide::data::{ownership, storage};
 use crate::decide::disasters::{recovering, recovery_marks};
 use crate::decide::server::{fallback, starting};
@@ -64,6 +64,7 @@ fn leave_cluster(w: &World) -> Option<Next> {
             .or_else(|| if stayers(w).is_empty() { None } else { reach_data() })
             // What members from before a recovery acknowledge now would be discarded with them.
             .or_else(|| if recovery_marks::predates_recovery(w) { starting::stop(w) } else { None })
+            .or_else(|| if nobody_stays(w) { None } else { paused::hold(w) })
             .or_else(|| serve_again(w))
             .or_else(|| fall_back(w))
             .or_else(|| stay(w, &why));

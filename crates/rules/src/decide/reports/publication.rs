@@ -21,7 +21,7 @@ use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use crate::juju::{RelationId, UnitName};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::Pair;
-use crate::relations::cluster::{ClusterRecord, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
+use crate::relations::cluster::{ClusterRecord, PAUSED, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
 use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy, spelling};
@@ -127,14 +127,16 @@ fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 
-/// All that a departing unit publishes: its member, if nobody could join it otherwise, and its recovery,
-/// without which the members that it has replaced would serve again.
+/// All that a departing unit publishes: its member, if nobody could join it otherwise; its recovery,
+/// without which the members that it has replaced would serve again; and the end of its pause.
 fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
     let wanted = if owes_its_member(w) {
         own_record(w).write(&w.own_record())
     } else {
-        let recovered = recoveries::recovered(&w.host).filter(|_| !w.had_another_owner())?;
-        [(RECOVERY.to_owned(), Some(recovered.to_string()))].into()
+        let recovered = recoveries::recovered(&w.host).filter(|_| !w.had_another_owner());
+        let recovered = recovered.map(|mark| (RECOVERY.to_owned(), Some(mark.to_string())));
+        let resumed = (!w.is_paused()).then(|| (PAUSED.to_owned(), None));
+        recovered.into_iter().chain(resumed).collect()
     };
     Some((w.peers.relation.clone()?, changes(&w.peers.own, &wanted))).filter(|(_, news)| !news.is_empty())
 }
@@ -214,6 +216,7 @@ fn own_record(w: &World) -> UnitRecord {
             inquiry: inquiry(w, &record),
             sees_quorum: false,
             is_data_lost: loss::is_own(w) || is_set_back(w),
+            is_paused: w.is_paused(),
             inherited: w.inherited_relations(),
             refused_config: fallback::own_refusal(w).cloned(),
             refused_release: release::own_refusal(w),
@@ -237,6 +240,7 @@ fn own_record(w: &World) -> UnitRecord {
         inquiry: inquiry(w, &w.own_record()),
         sees_quorum: sees_quorum(w),
         is_data_lost: false,
+        is_paused: false,
         removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
         zone: w.zone.clone(),

@@ -6,10 +6,12 @@ use super::{monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
-use crate::decide::members::{healing, leaving};
+use crate::decide::members::{healing, leaving, paused};
 use crate::decide::server::{addresses, defragmentation, fallback, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
-use crate::decide::wording::{list_of_sick, mute_without_quorum, sick_members, voters, wrong_options};
+use crate::decide::wording::{
+    list_of_sick, mute_without_quorum, paused_quorum, sick_members, voters, wrong_options,
+};
 use crate::decide::{Next, Waiting, access, backups, certificates};
 use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
 use crate::juju::StatusKind;
@@ -41,7 +43,7 @@ pub(crate) fn next(w: &World) -> Next {
 fn departure(w: &World, leaver: &Member) -> Reason {
     let unit = w.peers.leaving.iter().find(|unit| unit.member_name() == leaver.name);
     match (w.why_unhealthy(leaver.id), unit) {
-        (Some(why), Some(unit)) => MembershipReason::OtherCannotLeave {
+        (Some(why), Some(unit)) if !w.is_member_paused(leaver) => MembershipReason::OtherCannotLeave {
             who: name_and_address(leaver),
             why: why.to_owned(),
             unit: unit.clone(),
@@ -124,7 +126,7 @@ fn without_quorum(w: &World) -> Option<Reason> {
             let known = KnownPeers(voters(last_known).count());
             let sick = list_of_sick(w, last_known);
             let why = if sick.is_empty() { cause.clone() } else { sick };
-            Some(HealthReason::NoQuorum { known, why }.into())
+            paused_quorum(w).or(Some(HealthReason::NoQuorum { known, why }.into()))
         }
     }
 }
@@ -158,6 +160,7 @@ fn spent_window(w: &World) -> Option<Warning> {
 fn healthy(w: &World) -> Reason {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
     let notes = [
+        paused::note(w),
         plain_http.then_some(Warning::PlainHttp),
         access::note(w),
         backups::note(w),

@@ -8,6 +8,7 @@ mod data;
 mod members;
 mod outdated;
 mod owner;
+pub(crate) mod pauses;
 mod rollbacks;
 mod verdict;
 mod words;
@@ -41,6 +42,7 @@ pub(crate) fn verdict(w: &World, next: &Next) -> Verdict {
     match next {
         Next::Do(step) => {
             outdated::check(w, step)?;
+            pauses::check_step(w, step)?;
             check_step(w, step)
         }
         Next::Wait(waiting) => {
@@ -71,6 +73,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::MoveLeadership { to } => members::check_new_leader(w, *to),
         Step::NoteDispensable(member) => members::check_note(w, *member),
         Step::StopService => members::check_stop(w),
+        Step::EndPause => pauses::check_end(w),
         Step::StartService => data::check_start(w),
         Step::RestartService => data::check_restart(w),
         Step::UpgradeSnap { minor, .. } => data::check_version(w, *minor),

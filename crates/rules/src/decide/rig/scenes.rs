@@ -13,6 +13,7 @@ use proptest::prelude::*;
 use self::choices::{Juju, Machine, Other, Scene};
 use self::twists::{FOUND, TOLD};
 use super::worlds::{ready, written};
+use crate::decide::members::pause_plan;
 use crate::decide::{Next, next};
 use crate::state::recovery::Recovery;
 use crate::step::StepKind;
@@ -114,6 +115,7 @@ proptest! {
     #[test]
     fn no_decision_breaks_an_invariant_in_any_world(scene in scenes()) {
         let mut w = scene.world();
+        let _ = (pause_plan::pause(&w, false), pause_plan::pause(&w, true), pause_plan::restart(&w));
         for _ in 0..STEPS_MAX {
             let decided = next(&w);
             prop_assert_eq!(&decided, &next(&w), "the same world led to two decisions");

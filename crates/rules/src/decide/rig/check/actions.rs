@@ -76,6 +76,7 @@ fn check_recovery(w: &World, heard: &Heard, (is_confirmed, without): (bool, &BTr
 }
 
 fn check_idle(w: &World) -> Verdict {
+    demand(!super::pauses::is_paused(w), "this member is paused")?;
     let host = &w.host;
     let is_idle = host.member.restore.is_none()
         && host.member.recovery.is_none()

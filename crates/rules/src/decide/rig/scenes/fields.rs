@@ -46,7 +46,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             tracked_channel, pending_upgrade, store_check, upgrade_refused,
         }),
         texts!(&w.host.server => Server {
-            service, lifetime, drop_in, config, restart_due, change, taken_ports, damage, is_removed,
+            service, lifetime, drop_in, config, restart_due, change, taken_ports, damage, is_removed, is_paused,
         }),
         texts!(&w.host.tls => Tls {
             credentials, certificates, port_trust, request, draft, trusted, shell_profile,

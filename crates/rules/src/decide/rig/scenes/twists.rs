@@ -183,7 +183,11 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 46] = [
+pub(super) const FOUND: [Twist; 48] = [
+    twist("this unit is paused", |w| w.host.server.is_paused = true),
+    twist("the other units say that they are paused", |w| {
+        w.peers.units.values_mut().for_each(|peer| peer.record.is_paused = true);
+    }),
     twist("another program had the port for metrics", |w| w.host.server.taken_ports = [2381].into()),
     twist("a configuration is being tried", |w| change_config(w, Outcome::Open)),
     twist("a configuration was rejected", |w| {

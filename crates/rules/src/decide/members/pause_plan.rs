@@ -1,0 +1,157 @@
+//! What the actions `pause`, `resume` and `restart` decide. Invariant: unless it is forced, a pause leaves a working
+//! quorum. It is decided under the restart lock, which is held until the server is down.
+
+use crate::decide::data::ownership;
+use crate::decide::disasters::restoring;
+use crate::decide::wording::voters;
+use crate::decide::{self, Next};
+use crate::etcd::MemberId;
+use crate::reason::{PauseReason, Reason};
+use crate::step::Step;
+use crate::world::restart_safety::{Dependents, RestartKind, dependents};
+use crate::world::room::SPARE_BYTES;
+use crate::world::{Data, Service, World, history, quorum};
+
+const NO_VOTER: &str = "this unit has no voting member; see its status";
+
+/// A pause that may begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Pause {
+    /// The member that takes over raft leadership first.
+    pub heir: Option<MemberId>,
+}
+
+/// The pause of this unit's member, or why it is refused.
+pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
+    if let Some(why) = why_not_now(w) {
+        return Err(why);
+    }
+    if !is_forced && let Some(why) = why_needed(w).or_else(|| why_no_return(w)) {
+        return Err(unless_forced(w, &why));
+    }
+    let pause = Pause { heir: heir(w) };
+    #[cfg(any(test, feature = "testing"))]
+    decide::rig::check::pauses::enforce_pause(w, is_forced, pause.heir);
+    Ok(pause)
+}
+
+/// A refusal that `force` overrides.
+pub fn unless_forced(w: &World, why: &str) -> String {
+    format!("{why}; to stop it anyway: juju run {} pause force=true", w.unit)
+}
+
+/// Whether an upgrade of Ubuntu pauses this unit. Fewer than three voters can never spare one, so theirs keep running
+/// for as long as their machines do.
+pub fn pauses_for_upgrade(w: &World) -> bool {
+    let published = w.peers.existing().filter(|(_, peer)| peer.may_be_member()).count() + 1;
+    has_voter(w) && w.members().map_or(published, |members| voters(members).count()) >= 3
+}
+
+fn has_voter(w: &World) -> bool {
+    let votes = match w.members() {
+        Some(members) => w.own_entry(members).is_some_and(|own| !own.learner),
+        None => w.own_status().is_none_or(|own| !own.learner),
+    };
+    votes
+        && w.own_record().was_member()
+        && w.host.disk.data == Data::Present
+        && ownership::foreign(w).is_none()
+}
+
+/// What not even `force` overrides.
+fn why_not_now(w: &World) -> Option<String> {
+    if w.event.is_leaving() {
+        return Some("this unit is being removed; see its status".to_owned());
+    }
+    let has_none = || (!has_voter(w)).then(|| NO_VOTER.to_owned());
+    w.host.why_half_done().or_else(has_none)
+}
+
+fn why_needed(w: &World) -> Option<String> {
+    let why = match w.members() {
+        None => "no quorum answers".to_owned(),
+        Some(members) if voters(members).count() < 3 => "it has fewer than three voters".to_owned(),
+        Some(members) => quorum::why_not_stop(w.own_entry(members)?.id, members, &w.etcd.health)?,
+    };
+    let paused = w.awaited_pause().map(|unit| format!("; resume {unit} first")).unwrap_or_default();
+    Some(format!("the cluster cannot spare this member: {why}{paused}"))
+}
+
+/// A server keeps running on a disk on which it could not start.
+fn why_no_return(w: &World) -> Option<String> {
+    let free = w.host.disk.room.free.known().filter(|free| **free < SPARE_BYTES)?;
+    Some(format!("etcd may not start again with {} MiB free on its disk; free some space first", free >> 20))
+}
+
+fn heir(w: &World) -> Option<MemberId> {
+    let own = w.own_status().filter(|own| own.can_hand_over())?;
+    let able = voters(w.members()?).filter(|one| one.id != own.member && w.is_healthy(one.id));
+    able.min_by_key(|one| w.is_leaving(one)).map(|one| one.id)
+}
+
+/// The step that restarts this unit's member, or why there is none. The step itself waits for the other members.
+pub fn restart(w: &World) -> Result<Step, String> {
+    let refusal = w.why_paused().or_else(|| why_not_now(w)).or_else(|| why_not_restart(w));
+    if let Some(why) = refusal.or_else(|| why_no_return(w)) {
+        return Err(why);
+    }
+    #[cfg(any(test, feature = "testing"))]
+    decide::rig::check::pauses::enforce_restart(w);
+    Ok(Step::RestartService)
+}
+
+fn why_not_restart(w: &World) -> Option<String> {
+    let (server, unit) = (&w.host.server, &w.unit);
+    if server.service != Service::Running {
+        return Some(format!("etcd is not running on this unit; to start it: juju run {unit} resume"));
+    }
+    if let Some(paused) = w.awaited_pause() {
+        return Some(format!("{paused} is paused; resume it first: juju run {paused} resume"));
+    }
+    if restoring::is_replaced(w) || history::why_set_back(w, &w.host).is_some() {
+        return Some("this member's data is outdated; see the unit's status".to_owned());
+    }
+    // A change may have to wait for more than the lock, for example for the other units to open a new port.
+    if server.restart_due.is_some() {
+        return Some("a restart is already due; see the unit's status for what it is waiting for".to_owned());
+    }
+    let Dependents::Unknown(why) = dependents(w, RestartKind::Plain) else { return None };
+    Some(format!("{why}; to restart it anyway, run the action pause with force=true, then resume"))
+}
+
+/// Why there is nothing to resume. A member that is down without being paused is started like a paused one.
+pub fn why_not_resume(w: &World) -> Option<&'static str> {
+    (!w.is_paused() && !w.own_record().was_member()).then_some(NO_VOTER)
+}
+
+/// How far a resumed unit has got.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Return {
+    /// Its member votes in the cluster. A read through that member shows whether it has caught up.
+    Votes,
+    /// Waiting may help; with what the unit is doing or waiting for.
+    UnderWay(String),
+    /// Only the operator or another unit's hook can help.
+    Stuck(Reason),
+}
+
+/// Judges a unit that has done a hook's work since its pause ended.
+pub fn progress(w: &World) -> Return {
+    let own = w.own_voter().filter(|own| Some(own.cluster) == w.cluster() && w.is_healthy(own.member));
+    if let (Some(own), Some(members)) = (own, w.members())
+        && voters(members).any(|one| one.id == own.member)
+    {
+        return Return::Votes;
+    }
+    match decide::next(w) {
+        Next::Done(reason) => Return::Stuck(reason),
+        Next::Do(step) => Return::UnderWay(step.to_string()),
+        Next::Wait(waiting) => match waiting.reason() {
+            reason @ Reason::Pause(PauseReason::NoQuorum { .. }) => Return::Stuck(reason),
+            reason => Return::UnderWay(reason.to_string()),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,23 @@
+//! Reasons about members that an operator has paused.
+
+use super::table::reasons;
+use crate::juju::UnitName;
+
+reasons! {
+    /// Why a unit waits for the action `resume`.
+    pub enum PauseReason;
+
+    Paused { unit: UnitName = "etcd/1" }
+        Maintenance: "{unit} is paused; to start its member again: juju run {unit} resume",
+        meaning: "the action `pause` or an upgrade of Ubuntu has stopped this member, and nothing else starts it",
+        remedy: "[resume it](../how-to/reboot.md) when the work on its machine is done";
+    AwaitsResume { step: String = "Restarting etcd", unit: UnitName = "etcd/1" }
+        Waiting: "Waiting for {unit}, which is paused (next step: {step}): juju run {unit} resume",
+        meaning: "no member restarts or joins while another is paused",
+        remedy: "resume that unit; this one then continues on its own";
+    NoQuorum { unit: UnitName = "etcd/1" }
+        Blocked: "UnHealthy: no quorum while {unit} is paused; start its machine if that is off, then juju run \
+            {unit} resume",
+        meaning: "a pause was forced, or another member has failed during one: no writes, no safe reads",
+        remedy: "resume that unit; it still has its data";
+}

@@ -1,0 +1,30 @@
+//! Stops this unit's server until an operator resumes it. While the record of that exists, the service's restart rules
+//! keep systemd from starting it, whoever asks.
+
+use anyhow::Result;
+
+use super::membership::{another, move_leadership};
+use super::{StepError, restart_lock, snap};
+use crate::etcd::{Lock, MemberId, Taken};
+use crate::state::StateFile;
+use crate::world::World;
+
+/// Takes the restart lock through another member, which stays up.
+pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {
+    match restart_lock::take(&another(world).await?, world).await? {
+        Taken::Held(lock) => Ok(lock),
+        Taken::Elsewhere(holder) => Err(StepError::Retry(holder.to_string())),
+    }
+}
+
+/// Hands raft leadership over to `heir`, and stops the server.
+pub async fn pause(heir: Option<MemberId>, world: &World) -> Result<()> {
+    if let Some(heir) = heir
+        && let Err(error) = move_leadership(world, heir).await
+    {
+        tracing::warn!(%error, "could not hand raft leadership over; etcd tries that again when it stops");
+    }
+    // The record comes first, so that a server is not stopped if it cannot be kept down.
+    StateFile::Paused.write_text("")?;
+    snap::stop_service().await
+}
