@@ -7,6 +7,7 @@
 //!   up;
 //! - at no moment did two histories accept writes, nor did a revision get other data (`clients`);
 //! - a configuration that etcd rejects takes no member down for good, and only one is restarted for it (`rejection`);
+//! - a pause leaves a quorum unless it is forced, and its member stays down until it is resumed (`pauses`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
 //!   statuses say.
@@ -20,6 +21,7 @@ mod hooks;
 mod model;
 mod observing;
 mod operator;
+mod pauses;
 mod raft;
 mod recovery;
 mod rejection;
@@ -31,6 +33,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use self::deed::{Deed, Pausing};
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
 use self::set_back::Extent;
@@ -78,6 +81,8 @@ pub(crate) enum Op {
     Restore(usize),
     RecoverQuorum(usize),
     RollOut,
+    /// The action `pause`, `resume` or `restart`, by its first stage.
+    Ask(usize, Pausing),
     /// Nothing happens for this many seconds.
     Pass(u64),
 }
@@ -104,6 +109,7 @@ pub(crate) fn ops() -> impl Strategy<Value = Op> {
         2 => place().prop_map(Op::Restore),
         2 => place().prop_map(Op::RecoverQuorum),
         1 => Just(Op::RollOut),
+        2 => pauses::actions(),
         1 => place().prop_map(Op::LoseTheOthers),
         1 => place().prop_map(Op::LoseMachine),
         1 => place().prop_map(Op::CopyMachine),
@@ -166,6 +172,9 @@ fn happen(model: &mut Model, op: Op) {
         Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
         Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),
         Op::RecoverQuorum(place) => pick(place).into_iter().for_each(|unit| model.ask_to_recover(unit)),
+        Op::Ask(place, action) => {
+            pick(place).into_iter().for_each(|unit| model.ask_for(unit, Deed::Pausing(action)))
+        }
         Op::CopyMachine(place) => pick(place).into_iter().for_each(|unit| model.copy_machine(unit)),
         Op::SetBack(place, extent) => {
             settle(model);
@@ -183,6 +192,7 @@ fn happen(model: &mut Model, op: Op) {
         }
     }
     model.clients.watch(&model.servers);
+    model.watch_pauses();
 }
 
 /// Ends all faults, removes the units of lost machines as an operator would, and then runs hooks until every
@@ -201,6 +211,7 @@ fn settle(model: &mut Model) {
     }
     model.bear_spoiled_option();
     for round in 0..HOOKS_MAX {
+        model.resume_all();
         if round >= PATIENCE && model.follow_advice() {
             continue;
         }

@@ -64,6 +64,9 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             model.servers.disable(number);
             Ok(())
         }
+        Step::RestartService | Step::UpgradeSnap { .. } if model.is_locked_for_pause() => {
+            Err(StepError::Retry("another unit holds the lock".into()))
+        }
         Step::RestartService => {
             check_others(w, RestartKind::Plain)?;
             assert_eq!(model.servers.down_beside(number), 0, "two members restart at once");
@@ -151,6 +154,7 @@ fn on_machine(model: &mut Model, number: Machine, step: &Step, w: &World) -> Out
 
 fn write(host: &mut Host, step: &Step) {
     match step {
+        Step::EndPause => host.server.is_paused = false,
         Step::ClaimMachine(owner) => host.disk.owner = Some(owner.clone()),
         _ => assert!(written(host, step), "this model does not cover the step: {step}"),
     }

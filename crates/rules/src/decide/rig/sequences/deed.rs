@@ -1,4 +1,4 @@
-//! An action that replaces a unit's data, and how far it has got.
+//! An action that replaces a unit's data or stops its server, and how far it has got.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ pub(super) enum Deed {
     Mend(Box<Deed>),
     Restore(Restore),
     Recover(Recover),
+    Pausing(Pausing),
     /// Publish the change, as a hook does.
     Tell,
     /// Juju applies what was written. If the action has succeeded, the operator relies on it.
@@ -45,6 +46,17 @@ pub(super) enum Recover {
     ServeAlone(Agreed),
     /// The second look, and the point of no return.
     Open(Agreed),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pausing {
+    /// The look under the restart lock, and the record.
+    Mark {
+        is_forced: bool,
+    },
+    Stop,
+    Resume,
+    Restart,
 }
 
 /// What a recovery knows from its first look.

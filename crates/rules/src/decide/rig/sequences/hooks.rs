@@ -52,6 +52,7 @@ impl Model {
     pub fn advance(&mut self, number: Machine) -> Pace {
         let pace = self.decide(number);
         self.clients.watch(&self.servers);
+        self.watch_pauses();
         pace
     }
 

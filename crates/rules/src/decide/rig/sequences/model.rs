@@ -40,6 +40,8 @@ pub(super) struct Unit {
     pub is_full: bool,
     /// Its server does not get past reading its database.
     pub is_slow: bool,
+    /// A pause has stopped its server, and the operator has not resumed it.
+    pub must_stay_down: bool,
     /// It has completed a hook, so the others can see it.
     pub has_entered: bool,
     pub host: Host,
@@ -130,6 +132,7 @@ impl Model {
             is_off: false,
             is_full: false,
             is_slow: false,
+            must_stay_down: false,
             has_entered: false,
             host: {
                 let mut host = ready(number).host;
@@ -199,7 +202,9 @@ impl Model {
         unit.is_off = false;
         // Juju elects a leader as soon as any unit is there.
         self.leader.get_or_insert(number);
-        if self.servers.all.get(&number).is_some_and(|server| server.is_enabled) {
+        if !unit.host.server.is_paused
+            && self.servers.all.get(&number).is_some_and(|server| server.is_enabled)
+        {
             self.bring_up(number);
         }
     }

@@ -12,7 +12,7 @@ use crate::world::{ConfigFile, World};
 
 impl Model {
     /// `juju run`.
-    fn ask_for(&mut self, number: Machine, deed: Deed) {
+    pub fn ask_for(&mut self, number: Machine, deed: Deed) {
         if let Some(unit) = self.units.get_mut(&number).filter(|unit| unit.is_up()) {
             unit.deed.get_or_insert(Deed::Mend(Box::new(deed)));
         }
@@ -47,6 +47,7 @@ impl Model {
             }
             Deed::Restore(stage) => self.restore(number, stage).unwrap_or(failed),
             Deed::Recover(stage) => self.recover(number, stage).unwrap_or(failed),
+            Deed::Pausing(stage) => self.pausing(number, stage).unwrap_or(failed),
             Deed::Tell => {
                 self.look_as_a_hook(number);
                 Deed::End { has_succeeded: true }
