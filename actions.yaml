@@ -405,6 +405,28 @@ recover-quorum:
         Units that are lost for good, such as etcd/1,etcd/2, or whose data you give up. They are not compared.
         Required if the units that do not answer could have a quorum among themselves.
   additionalProperties: false
+pause:
+  description: |
+    Hand over raft leadership and stop this unit's member, for work on its machine. It stays stopped through hooks and
+    reboots until resume, and the other members put off restarts and upgrades. Refuses if they would have no quorum.
+  params:
+    force:
+      type: boolean
+      default: false
+      description: Set to true to stop the member even if the cluster then accepts no writes.
+  additionalProperties: false
+resume:
+  description: |
+    Start this unit's member after pause, and return once it has caught up. If the cluster was restored meanwhile, the
+    unit sets its data aside and joins again.
+  params: {}
+  additionalProperties: false
+restart:
+  description: |
+    Restart this unit's member once all others are healthy, and return when it has caught up. Several units take turns.
+    In a cluster of one or two this interrupts writes.
+  params: {}
+  additionalProperties: false
 retry-change:
   description: |
     Try again the configuration or the release (bin-source) that this unit has rolled back, once you have fixed the

@@ -20,6 +20,7 @@ mod install;
 mod list_changes;
 mod maintain;
 mod package_credentials;
+mod pause;
 mod recover_quorum;
 mod redact;
 mod remove_old_data;
@@ -30,6 +31,8 @@ mod retry_change;
 mod snap_upgrade;
 mod snapshot;
 mod upgrade;
+
+pub use pause::{after_series_upgrade, before_series_upgrade};
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use serde::{Deserialize, Serialize};
@@ -66,10 +69,13 @@ pub(crate) enum Action {
     #[strum(serialize = "package-client-credentials", serialize = "package-client-certificates")]
     #[strum(serialize = "generate-client-certificates")]
     PackageClientCredentials(package_credentials::Parameters),
+    Pause(pause::Parameters),
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
+    Restart,
     Restore(restore::Parameters),
     RestoreKeys(restore_keys::Parameters),
+    Resume,
     RetryChange,
     RevokeClient(clients::Revoke),
     SnapUpgrade(snap_upgrade::Parameters),
@@ -94,8 +100,8 @@ impl Action {
         use Action::*;
         match self {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
-            | RevokeClient(_) => Follows::Hook,
-            PackageClientCredentials(_) | Restore(_) | RetryChange => Follows::OwnHook,
+            | RevokeClient(_) | Pause(_) | Resume => Follows::Hook,
+            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart => Follows::OwnHook,
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
@@ -129,7 +135,7 @@ impl Action {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await
             }
-            Action::Health => health::run(call).await,
+            Action::Health => health::run(call, world.ok().map(|seen| seen.world)).await,
             Action::Install => install::run(&world?, tools).await,
             Action::ListBackups => backups::list::run(&machine().await?.host).await,
             Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
@@ -144,10 +150,13 @@ impl Action {
                 }
                 Ok(report)
             }
+            Action::Pause(given) => pause::pause(call, &world?, &given).await,
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
+            Action::Restart => pause::restart(call, &world?).await,
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
+            Action::Resume => pause::resume(call, &world?.world).await,
             Action::RetryChange => retry_change::run(call, &world?.world).await,
             Action::RevokeClient(given) => {
                 clients::revoke(&call.on_leader(world?, "revoke a client", " name=…", false)?, &given, tools)

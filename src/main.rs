@@ -53,6 +53,8 @@ async fn run() -> Result<()> {
             Ok(())
         }
         Event::Action(name) => actions::run(&name, &context, &tools).await,
+        Event::BeforeSeriesUpgrade => actions::before_series_upgrade(&name, &context, &tools).await,
+        Event::AfterSeriesUpgrade => actions::after_series_upgrade(&name, &context, &tools).await,
         event => reconcile::run(&context, event, &tools).await,
     };
     tracing::debug!(event = name, peak_memory = peak_memory(), "end");

@@ -14,7 +14,7 @@ use crate::observe::{self, Local};
 use crate::reconcile::{fast_path, remembered};
 use crate::relations::port_trust::Anchor;
 use crate::world::backups::BackupReport;
-use crate::world::{Etcd, Health, Membership, OwnServer};
+use crate::world::{Etcd, Health, Membership, OwnServer, World};
 use crate::{clock, host};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
@@ -23,7 +23,8 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 /// How a status begins that this action has set.
 const FAILED: &str = "The action health has failed: ";
 
-pub(super) async fn run(call: Call<'_>) -> Result<Report> {
+/// Only the `world` says which members are paused; there is none while Juju does not answer.
+pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> {
     let tools = call.tools;
     let mut look = observe::local().await?;
     if let Membership::Unconfirmed { .. } = look.etcd.membership {
@@ -35,7 +36,11 @@ pub(super) async fn run(call: Call<'_>) -> Result<Report> {
         look = observe::local().await?;
     }
     weigh(&mut look.etcd, &reads);
-    let report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    let mut report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    if let (Some(failure), Some(unit)) = (&mut report.failure, world.as_ref().and_then(World::awaited_pause))
+    {
+        *failure += &format!("; {unit} is paused: juju run {unit} resume");
+    }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
     if let Err(error) = follow(report.failure.as_deref(), call).await {

@@ -45,8 +45,8 @@ pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<R
 fn why_not(world: &World) -> Option<String> {
     let is_kept_down = world.host.server.service == Service::Stopped && world.host.disk.data == Data::Present;
     world
-        .host
-        .why_half_done()
+        .why_paused()
+        .or_else(|| world.host.why_half_done())
         .or_else(|| etcd_users::why_refused(world).map(|refused| refused.to_string()))
         .or_else(|| is_kept_down.then(|| "etcd is stopped on this unit; its status says why".to_owned()))
 }

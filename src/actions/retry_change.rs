@@ -12,6 +12,9 @@ use crate::world::World;
 
 pub(super) async fn run(call: Call<'_>, world: &World) -> Result<Report> {
     let Some((subject, refusal)) = own_refusal(world) else { bail!(why_nothing_to_try(world)) };
+    if let Some(why) = world.why_paused() {
+        bail!(why);
+    }
     act::reopen(subject, world).await?;
     call.tools.progress(&format!("trying the {subject} again: {}", refusal.what)).await;
     call.reconcile().await?;

@@ -44,9 +44,14 @@ const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
 const NO_ROLLBACK: End = Failed("no unit has rolled back a configuration or a release; ");
+const NO_VOTER: End = Failed("this unit has no voting member; see its status");
+const NO_RETURN: End = Failed("etcd may not start again with 0 MiB free on its disk; ");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");
 
 const NOTHING_INSTALLED: Rows = &[
+    (&["pause", "force=true"], NO_VOTER),
+    (&["resume"], NO_VOTER),
+    (&["restart"], NO_VOTER),
     (&["health"], NOT_RUNNING),
     (&["snapshot"], NO_CERTIFICATES),
     (
@@ -122,6 +127,9 @@ const STOPPED: Rows = &[
     (&["maintain"], NOT_RUNNING),
     (&["recover-quorum"], NOT_LOST),
     (&["recover-quorum", "confirm=true"], NOT_LOST),
+    (&["restart"], Failed("etcd is not running on this unit; to start it: juju run etcd/0 resume")),
+    (&["pause"], Well),
+    (&["resume"], Well),
     (&["remove-old-data", "confirm=true"], Well),
     (&["retry-change"], NO_ROLLBACK),
     (&["debug"], Well),
@@ -135,6 +143,9 @@ const UNWRITABLE: End = Failed(
 );
 
 const DISK_FULL: Rows = &[
+    (&["pause"], NO_RETURN),
+    (&["resume"], Well),
+    (&["restart"], NO_RETURN),
     (&["health"], Well),
     (
         &["snapshot"],
@@ -200,6 +211,7 @@ const MAINTAINED_ELSEWHERE: Rows = &[
 const ONE_CUT_OFF: End = Failed("cannot defragment now: etcd1 does not answer: ");
 
 const PEER_CUT_OFF: Rows = &[
+    (&["pause"], Failed("the cluster cannot spare this member: ")),
     (&["health"], Failed("a member is unhealthy; see the results")),
     (&["snapshot"], Well),
     (&["package-client-credentials"], Well),

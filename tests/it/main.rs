@@ -53,6 +53,7 @@ mod owners;
 mod packing;
 mod pages;
 mod patches;
+mod pausing;
 mod quorum;
 mod reference;
 mod rejections;

@@ -23,6 +23,12 @@ pub enum Event {
     /// The unit has left, and this is its last hook: no later one can need its member.
     #[display("remove")]
     Removed,
+    /// The operator is about to upgrade this machine's Ubuntu.
+    #[display("pre-series-upgrade")]
+    BeforeSeriesUpgrade,
+    /// That upgrade is complete.
+    #[display("post-series-upgrade")]
+    AfterSeriesUpgrade,
     /// An operator's action, by name.
     #[display("action {_0}")]
     Action(String),
@@ -70,6 +76,8 @@ impl Event {
             "update-status" => Event::UpdateStatus,
             _ if LeavingHook::from(name) == LeavingHook::Detaching => Event::Detaching(name.to_owned()),
             "upgrade-charm" => Event::Upgraded,
+            "pre-series-upgrade" => Event::BeforeSeriesUpgrade,
+            "post-series-upgrade" => Event::AfterSeriesUpgrade,
             "remove" => Event::Removed,
             "collect-metrics" | "meter-status-changed" | "" => Event::Nothing(name.to_owned()),
             _ => Event::Look(name.to_owned()),

@@ -1,0 +1,176 @@
+//! `pause`, `resume` and `restart`, and the two hooks around an upgrade of Ubuntu, which pause and resume too.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Error, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::call::{Call, Seen};
+use super::cluster::{current_world, own_client};
+use super::report::Report;
+use crate::act::{self, StepError};
+use crate::decide::members::pause_plan::{self, Return};
+use crate::juju::{Context, Tools};
+use crate::reconcile::remembered;
+use crate::step::Step;
+use crate::world::{Health, World};
+use crate::{observe, retry};
+
+/// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
+const TURN_MAX: Duration = Duration::from_secs(90);
+/// How long another member may take to serve a read.
+const READ_MAX: Duration = Duration::from_secs(5);
+const INTERVAL: Duration = Duration::from_secs(1);
+
+const NOT_BACK: &str = "this unit is not paused, but its member does not serve yet";
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    force: bool,
+}
+
+pub(super) async fn pause(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Report> {
+    let world = &seen.world;
+    if !world.is_paused() || !world.host.server.service.is_stopped() {
+        stop(call, seen, given.force).await?;
+    }
+    Ok(output(format!(
+        "{} is paused; to start it again: juju run {} resume",
+        world.member_name(),
+        world.unit
+    )))
+}
+
+async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
+    pause_plan::pause(&seen.world, is_forced).map_err(Error::msg)?;
+    let take = async || act::lock_for_pause(&seen.world).await;
+    let lock = if is_forced {
+        take().await.ok()
+    } else {
+        let refusal =
+            |why| pause_plan::unless_forced(&seen.world, &format!("cannot take the restart lock: {why}"));
+        Some(in_turn(call, take).await.map_err(refusal).map_err(Error::msg)?)
+    };
+    let stopped = async {
+        // The last holder of the lock may have paused its member.
+        let mut world = current_world(&seen.facts, call.tools).await?;
+        discount_lagging(&mut world).await;
+        let plan = pause_plan::pause(&world, is_forced).map_err(Error::msg)?;
+        act::pause(plan.heir, &world).await
+    };
+    let stopped = stopped.await;
+    if let Some(lock) = lock {
+        act::give_back_lock(lock).await;
+    }
+    stopped
+}
+
+/// A member that is still catching up reports a healthy status, but cannot stand in for this one.
+async fn discount_lagging(world: &mut World) {
+    let members = world.members().unwrap_or_default().to_vec();
+    for member in members.iter().filter(|member| !member.learner) {
+        if world.is_healthy(member.id) && !observe::serves_reads(member, &world.host, READ_MAX).await {
+            world.etcd.health.insert(member.id, Health::Unhealthy("serves no reads".to_owned()));
+        }
+    }
+}
+
+pub(super) async fn resume(call: Call<'_>, world: &World) -> Result<Report> {
+    if let Some(why) = pause_plan::why_not_resume(world) {
+        bail!(why);
+    }
+    act::perform(&Step::EndPause, world, call.tools).await?;
+    let deadline = Instant::now() + retry::time_to_copy(world.etcd.largest_database_bytes.unwrap_or(0));
+    loop {
+        // The runbook knows whether the member may start on its data, or has to join again.
+        call.reconcile().await?;
+        if world.event.is_leaving() {
+            return Ok(output("this unit is not paused, and its removal continues".to_owned()));
+        }
+        let now = call.look_again().await?.world;
+        let why = match pause_plan::progress(&now) {
+            // A member answers a linearizable read only once it has applied all earlier writes.
+            Return::Votes => match own_client(&now.host, now.cluster()).await {
+                Ok(_) => return Ok(output(format!("{} has caught up", now.member_name()))),
+                Err(error) => format!("catching up: {error}"),
+            },
+            Return::UnderWay(why) => why,
+            Return::Stuck(reason) => bail!("{NOT_BACK}: {reason}"),
+        };
+        ensure!(Instant::now() < deadline, "{NOT_BACK}: {why}; see its status");
+        tell(call, &why).await;
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+pub(super) async fn restart(call: Call<'_>, seen: &Seen) -> Result<Report> {
+    pause_plan::restart(&seen.world).map_err(Error::msg)?;
+    let restart = async || {
+        let world = current_world(&seen.facts, call.tools).await?;
+        let step = pause_plan::restart(&world).map_err(StepError::Retry)?;
+        act::perform(&step, &world, call.tools).await
+    };
+    let restarted = in_turn(call, restart).await;
+    // After a failure this also releases the lock.
+    call.tell_what_stands_now().await;
+    match restarted {
+        Ok(()) => Ok(output(format!("{} has restarted and caught up", seen.world.member_name()))),
+        Err(StepError::Retry(why)) => {
+            bail!("etcd was not restarted: {why}; try again once all units are active")
+        }
+        Err(StepError::Failed(why)) => bail!("{why}; see the unit's status"),
+    }
+}
+
+/// Repeats an attempt while other members hold it up.
+async fn in_turn<T>(call: Call<'_>, attempt: impl AsyncFn() -> Result<T, StepError>) -> Result<T, StepError> {
+    let deadline = Instant::now() + TURN_MAX;
+    let mut told = String::new();
+    loop {
+        let why = match attempt().await {
+            Err(StepError::Retry(why)) if Instant::now() < deadline => why,
+            outcome => return outcome,
+        };
+        if why != told {
+            tell(call, &format!("waiting: {why}")).await;
+            told = why;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Only an action has a log of its own.
+async fn tell(call: Call<'_>, progress: &str) {
+    match call.context.action_name {
+        Some(_) => call.tools.progress(progress).await,
+        None => tracing::info!("{progress}"),
+    }
+}
+
+fn output(text: String) -> Report {
+    Report::of([("output".to_owned(), text)].into())
+}
+
+/// The hook `pre-series-upgrade`. It fails while the cluster cannot spare the member, which holds the upgrade up.
+pub async fn before_series_upgrade(name: &str, context: &Context, tools: &Tools) -> Result<()> {
+    let call = Call { name, context, tools };
+    remembered::forget()?;
+    let seen = call.look_again().await?;
+    if pause_plan::pauses_for_upgrade(&seen.world) {
+        pause(call, &seen, &Parameters::default()).await?;
+    }
+    call.reconcile().await
+}
+
+/// The hook `post-series-upgrade`. It succeeds even if the member does not return, since that may need other hooks.
+pub async fn after_series_upgrade(name: &str, context: &Context, tools: &Tools) -> Result<()> {
+    let call = Call { name, context, tools };
+    remembered::forget()?;
+    let world = call.look_again().await?.world;
+    if world.is_paused()
+        && let Err(error) = resume(call, &world).await
+    {
+        tracing::warn!("{error:#}");
+    }
+    call.reconcile().await
+}
