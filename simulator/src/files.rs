@@ -1,7 +1,8 @@
 //! Files and directories, with errors that name them.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -31,6 +32,32 @@ pub fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<()> {
     fs::write(&beside, bytes)
         .and_then(|()| fs::rename(&beside, path))
         .with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Replaces a file as snapd does: a power cut leaves the old content or the new, and afterwards only the new.
+pub fn write_durably(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
+    let directory = path.parent().unwrap_or(Path::new("/"));
+    let beside = path.with_added_extension("new");
+    let write = || {
+        fs::write(&beside, bytes)?;
+        fs::set_permissions(&beside, Permissions::from_mode(mode))?;
+        File::open(&beside)?.sync_all()?;
+        fs::rename(&beside, path)?;
+        File::open(directory)?.sync_all()
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// [`write_durably`] for a JSON document.
+pub fn write_json_durably<T: Serialize>(path: &Path, value: &T) -> Result<()> {
+    write_durably(path, &serde_json::to_vec_pretty(value)?, 0o644)
+}
+
+/// Writes out all changes to the file system that has this path.
+pub fn sync_disk(path: &Path) -> Result<()> {
+    let failed = || format!("cannot sync {}", path.display());
+    let opened = File::open(path).with_context(failed)?;
+    rustix::fs::syncfs(opened).with_context(failed)
 }
 
 /// Opens a file to append to it, created if missing.

@@ -1,8 +1,8 @@
 //! Activates and deactivates a revision of a snap: mounts, links, data, wrappers, services. Invariant: every
 //! step is idempotent, so a command that died half-way can be repeated.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use super::meta::Meta;
 use super::state::{Revision, place};
 use super::unpack::content;
 use super::{Done, error, services, units};
-use crate::files::{create_directory, remove};
+use crate::files::{self, create_directory, remove};
 use crate::machine::local::process::run;
 use crate::standin::service::protocol::Verb;
 use crate::standin::units::files::UnitFiles;
@@ -50,7 +50,8 @@ pub fn remove_places(snap: &str) -> Done {
 pub fn copy_data(snap: &str, old: &str, new: &str) -> Done {
     let (from, to) = (data(snap, old), data(snap, new));
     remove(&to)?;
-    run(Command::new("cp").arg("-a").arg(&from).arg(&to), "").map(drop).or_else(|reason| {
+    let copied = run(Command::new("cp").arg("-a").arg(&from).arg(&to), "");
+    copied.and_then(|_| files::sync_disk(&to)).or_else(|reason| {
         remove(&to)?;
         let what = format!("failed to copy \"{}\" to \"{}\": {reason:#}", from.display(), to.display());
         Err(task(&format!("Copy snap \"{snap}\" data"), what))
@@ -129,9 +130,7 @@ fn unit_path(unit: &str) -> PathBuf {
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Done {
-    fs::write(path, text)
-        .and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)))
-        .map_err(|reason| error(format!("cannot write {}: {reason}", path.display())))
+    Ok(files::write_durably(path, text.as_bytes(), mode)?)
 }
 
 fn replace_link(link: &Path, target: &str) -> Done {

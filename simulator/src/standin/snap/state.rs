@@ -189,7 +189,7 @@ impl Store {
     }
 
     fn write(&self, state: &State) -> Done {
-        Ok(files::write_json(&self.directory.join("state.json"), state)?)
+        Ok(files::write_json_durably(&self.directory.join("state.json"), state)?)
     }
 }
 

@@ -53,7 +53,7 @@ impl Records {
     }
 
     pub fn write(&self, record: &Record) -> Done {
-        Ok(files::write_json(&self.path, record)?)
+        Ok(files::write_json_durably(&self.path, record)?)
     }
 
     /// Waits for the lock, which must be held while making a change. Every process that has the file open
