@@ -45,6 +45,7 @@ has() {
         squashfs-tools) in_system mksquashfs unsquashfs ;;
         systemd-container) in_system systemd-nspawn ;;
         util-linux) in_system blkid findmnt nsenter unshare ;;
+        xfsprogs) in_system xfs_io ;;
         *) in_system "$1" ;;
     esac 2>/dev/null
 }
@@ -65,6 +66,7 @@ purpose_of() {
         squashfs-tools) echo "mksquashfs and unsquashfs" ;;
         systemd-container) echo systemd-nspawn ;;
         util-linux) echo "blkid, findmnt, nsenter and unshare" ;;
+        xfsprogs) echo xfs_io ;;
         *) echo "$1" ;;
     esac
 }

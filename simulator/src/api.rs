@@ -220,7 +220,7 @@ pub enum Lab {
     },
     /// Reconnect a unit's machine, and stop delaying or dropping what it sends
     Heal { unit: String },
-    /// Cut the power of a unit's machine; it stays down
+    /// Cut the power of a unit's machine; it stays down. With the model option disks=ext4 it loses unsynced writes
     KillMachine { unit: String },
     /// Power a unit's machine on again
     StartMachine { unit: String },

@@ -22,6 +22,17 @@ pub enum MachineKind {
     Full,
 }
 
+/// What a machine's own disk is made of.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskKind {
+    /// A tmpfs: it is fast, and keeps every write through a power cut.
+    #[default]
+    Memory,
+    /// A file system on a loop device. A power cut loses what was not synced, there and on the machine's storage.
+    Ext4,
+}
+
 /// Specification of a new machine.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MachineSpec {
@@ -34,6 +45,9 @@ pub struct MachineSpec {
     /// Its kind.
     #[serde(default)]
     pub kind: MachineKind,
+    /// The kind of its disk.
+    #[serde(default)]
+    pub disk: DiskKind,
 }
 
 /// What happens to the packets that a machine sends; by default all arrive at once.

@@ -91,6 +91,9 @@ pub fn model(engine: &Engine, set: BTreeMap<String, String>, reset: &[String]) -
     if set.is_empty() && reset.is_empty() {
         return engine.store.read(|model| to_value(&model.config));
     }
+    if let Some(kind) = set.get(settings::DISKS) {
+        settings::parse_disks(kind)?;
+    }
     if let Some(kind) = set.get(settings::MACHINES) {
         engine.check_machines(settings::parse_machines(kind)?)?;
     }

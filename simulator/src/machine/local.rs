@@ -11,6 +11,7 @@ mod block;
 pub mod boot;
 mod disk;
 pub mod enter;
+mod ext4;
 pub mod full;
 pub mod holder;
 mod inside;

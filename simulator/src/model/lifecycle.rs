@@ -26,7 +26,8 @@ impl Model {
         let id = self.sequence.machines.to_string();
         self.sequence.machines += 1;
         let hostname = format!("juju-{}-{id}", self.uuid.get(..6).unwrap_or("000000"));
-        let spec = MachineSpec { id: id.clone(), hostname, address: self.next_address(), kind };
+        let spec =
+            MachineSpec { id: id.clone(), hostname, address: self.next_address(), kind, disk: self.disks() };
         let record = MachineRecord { spec, state: MachineState::Pending, since_ms: self.now_ms() };
         self.machines.insert(id.clone(), record);
         id

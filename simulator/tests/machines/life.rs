@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use juju_sim::machine::{MachineKind, Sending};
+use juju_sim::machine::{DiskKind, MachineKind, MachineSpec, Sending};
 
 use crate::support::*;
 
@@ -24,6 +24,7 @@ macro_rules! on_every_kind {
 on_every_kind!(
     two_machines_have_their_own_files_and_processes_and_reach_each_other,
     a_power_cut_and_a_reboot_keep_the_disk_and_start_what_is_enabled,
+    a_power_cut_loses_what_ext4_has_not_synced,
     a_machine_can_be_disconnected_and_get_another_address,
     a_disk_fills_up_and_a_block_device_keeps_its_content,
     a_machine_with_a_stopped_program_can_still_be_killed,
@@ -90,6 +91,35 @@ async fn a_power_cut_and_a_reboot_keep_the_disk_and_start_what_is_enabled(kind: 
     let adopted = Model::machines(model.place.path()).adopt(spec(0, kind)).unwrap();
     assert_eq!(adopted.init_pid(), machine.init_pid());
     assert_eq!(said(&adopted, "cat /root/file").await, "kept");
+}
+
+async fn a_power_cut_loses_what_ext4_has_not_synced(kind: MachineKind) {
+    let model = Model::of(kind);
+    let with_ext4 = MachineSpec { disk: DiskKind::Ext4, ..spec(0, kind) };
+    let machine = &*model.machines.create(with_ext4).await.unwrap();
+    let neighbour = model.machine(1).await;
+    let device = machine.attach_block("data/0", 32).await.unwrap();
+    let device = device.display();
+    said(machine, &format!("mkfs.ext4 -q {device} && mount {device} /mnt")).await;
+    said(machine, "echo kept | tee /root/synced /mnt/synced && sync /root/synced /mnt/synced").await;
+    // Any `sync` on this host also writes out these disks, so only a write at the last moment is certain to be lost.
+    // Each is counted afterwards in a file that the host keeps.
+    let writing = "i=0; while i=$((i + 1)); do echo $i >>/root/late; echo $i >>/mnt/late; \
+                   echo $i >>/var/lib/juju/late; sleep 0.001; done";
+    said(machine, &format!("setsid --fork sh -c '{writing}' >/dev/null 2>&1")).await;
+    until(machine, "grep -x 50 /var/lib/juju/late", "50").await;
+
+    machine.kill().await.unwrap();
+    machine.start().await.unwrap();
+    said(machine, &format!("mount {device} /mnt")).await;
+    assert_eq!(said(machine, "cat /root/synced /mnt/synced").await, "kept\nkept");
+    let last_write = "grep -sx $(tail -n1 /var/lib/juju/late) /root/late /mnt/late || true";
+    assert_eq!(said(machine, last_write).await, "");
+
+    said(machine, "echo kept >/root/before-reboot").await;
+    machine.reboot().await.unwrap();
+    assert_eq!(said(machine, "cat /root/before-reboot").await, "kept");
+    assert_eq!(said(&neighbour, "hostname").await, "machine-1");
 }
 
 async fn a_machine_can_be_disconnected_and_get_another_address(kind: MachineKind) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use juju_sim::machine::local::LocalOptions;
 use juju_sim::machine::local::full::image::Image;
-use juju_sim::machine::{Machine, MachineKind, MachineSpec, Machines};
+use juju_sim::machine::{DiskKind, Machine, MachineKind, MachineSpec, Machines};
 
 /// A model directory with a snap store. Everything in it ends with the test.
 pub struct Model {
@@ -62,6 +62,7 @@ pub fn spec(number: u8, kind: MachineKind) -> MachineSpec {
         hostname: format!("machine-{number}"),
         address: Ipv4Addr::new(10, 213, 0, 10 + number),
         kind,
+        disk: DiskKind::Memory,
     }
 }
 

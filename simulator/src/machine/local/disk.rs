@@ -1,4 +1,4 @@
-//! A machine's disk: a tmpfs of limited size with the upper layers of its overlays, filled once with what a
+//! A machine's disk: a file system of limited size with the upper layers of its overlays, filled once with what a
 //! fresh machine has. Invariant: it is mounted in the holder's mount namespace, so it outlives the machine's
 //! processes.
 
@@ -11,7 +11,7 @@ use nix::mount::MsFlags;
 use rustix::fs::XattrFlags;
 
 use super::spec::{BootSpec, System};
-use super::{mounts, network};
+use super::{ext4, mounts, network};
 use crate::files;
 
 /// Size of a machine's disk. Memory is used only as it fills up.
@@ -58,6 +58,10 @@ fn layers(spec: &BootSpec) -> Result<Vec<Layer>> {
     };
     let table = fs::read_to_string("/proc/self/mountinfo").context("cannot list the mounts")?;
     for path in system_mounts(&table) {
+        // The disks of this model's machines are no part of the host's system.
+        if Path::new(&path).starts_with(&spec.hide) {
+            continue;
+        }
         let name = path.trim_start_matches('/').replace('/', "-");
         let place = spec.disk.join("mounts").join(name);
         layers.push(Layer { source: path.clone().into(), path: path.into(), place });
@@ -101,18 +105,16 @@ pub fn try_overlay(place: &Path) -> Result<()> {
     network::ip("link add eth0 type veth peer name port0\n")
 }
 
-/// Creates the disk if this machine has none yet.
+/// Mounts the disk, and fills it if it is new.
 pub fn prepare(spec: &BootSpec) -> Result<Vec<Layer>> {
     let layers = layers(spec)?;
-    if spec.disk.join("made").exists() {
+    let mark = spec.disk.join("made");
+    if !mark.exists() {
+        mount(spec)?;
+    }
+    if mark.exists() {
         return Ok(layers);
     }
-    files::create_directory(&spec.disk)?;
-    let mount = |more| {
-        mounts::filesystem("tmpfs", &spec.disk, MsFlags::empty(), &format!("size={DISK_KIB}k,mode=755{more}"))
-    };
-    // Large files are created faster with huge pages, but not every kernel has them.
-    mount(",huge=within_size").or_else(|_| mount(""))?;
     for layer in &layers {
         files::create_directory(&layer.upper())?;
         files::create_directory(&layer.place.join("work"))?;
@@ -124,8 +126,21 @@ pub fn prepare(spec: &BootSpec) -> Result<Vec<Layer>> {
         System::Image { .. } => fresh.fill_full(spec)?,
     }
     // Only a disk with this mark is complete: a boot that died halfway is repeated.
-    fs::write(spec.disk.join("made"), "").context("cannot mark the disk")?;
+    fs::write(&mark, "").context("cannot mark the disk")?;
+    files::sync_disk(&mark)?;
     Ok(layers)
+}
+
+fn mount(spec: &BootSpec) -> Result<()> {
+    files::create_directory(&spec.disk)?;
+    if let Some(device) = &spec.disk_device {
+        return ext4::mount(device, &spec.disk);
+    }
+    let tmpfs = |more| {
+        mounts::filesystem("tmpfs", &spec.disk, MsFlags::empty(), &format!("size={DISK_KIB}k,mode=755{more}"))
+    };
+    // Large files are created faster with huge pages, but not every kernel has them.
+    tmpfs(",huge=within_size").or_else(|_| tmpfs(""))
 }
 
 /// Writes to the upper layers before they are mounted.

@@ -14,13 +14,13 @@ use tokio::process::Command;
 
 use super::boot::boot;
 use super::enter::{self, said};
-use super::process::{DEATH_LIMIT, ProcessId, run, within};
+use super::process::{DEATH_LIMIT, ProcessId, run, stop_all_inside, within};
 use super::record::Record;
 use super::shared::Shared;
 use super::spec::{BootSpec, System};
-use super::{block, disk, full, light, network};
+use super::{block, disk, ext4, full, light, network};
 use crate::files;
-use crate::machine::{MachineKind, MachineSpec, Sending};
+use crate::machine::{DiskKind, MachineKind, MachineSpec, Sending};
 use crate::standin::snap::daemon::CHANGE;
 
 /// Time limit for an orderly shutdown: systemd's own limit for one service is 90 s.
@@ -48,6 +48,7 @@ impl Machine {
             hostname: spec.hostname,
             address: spec.address,
             kind: spec.kind,
+            disk: spec.disk,
             keeper: None,
             port: String::new(),
             connected: true,
@@ -94,7 +95,20 @@ impl Machine {
         full::cgroup_of(&self.shared.dir).join(&self.id)
     }
 
-    fn boot_spec(&self) -> BootSpec {
+    fn disk_file(&self) -> PathBuf {
+        self.dir().join("disk.img")
+    }
+
+    /// The loop device of its disk; `None` for a disk in memory.
+    fn disk_device(&self) -> Result<Option<PathBuf>> {
+        let kind = self.record().disk;
+        match kind {
+            DiskKind::Memory => Ok(None),
+            DiskKind::Ext4 => ext4::attach(&self.disk_file()).map(Some),
+        }
+    }
+
+    fn boot_spec(&self) -> Result<BootSpec> {
         let options = &self.shared.options;
         let directory = self.dir();
         let record = self.record().clone();
@@ -106,18 +120,19 @@ impl Machine {
                 cgroup: self.cgroup(),
             },
         };
-        BootSpec {
+        Ok(BootSpec {
             system,
             record,
             card: self.id.parse().unwrap_or_default(),
             disk: directory.join("disk"),
+            disk_device: self.disk_device()?,
             juju: directory.join("juju"),
             bin: self.shared.dir.join("bin"),
             store: options.snap_store.clone(),
             cache: options.snap_cache.clone(),
             hide: self.shared.dir.clone(),
             log: directory.join("init.log"),
-        }
+        })
     }
 
     async fn power_on(&self) -> Result<()> {
@@ -130,7 +145,7 @@ impl Machine {
         for (name, device) in &mut self.record().blocks {
             *device = block::attach(&block::backing_file(&self.shared.dir, name), 0)?;
         }
-        let keeper = boot(&self.shared.program(), &holder, &self.boot_spec()).await?;
+        let keeper = boot(&self.shared.program(), &holder, &self.boot_spec()?).await?;
         self.record().keeper = Some(keeper.clone());
         self.save()?;
         if self.record().free_kib.is_some() {
@@ -155,12 +170,45 @@ impl Machine {
         light::loop_nodes(&self.host_path(Path::new("/dev"))?)
     }
 
-    /// A power cut.
+    /// Ends the machine, and drops the pages that its disk and its storage have not synced.
+    async fn lose_power(&self, first: u32, disk: &Path) -> Result<()> {
+        let holder =
+            self.shared.running_holder().context("cannot cut the power: the model is not running")?;
+        let storage: Vec<PathBuf> = self.record().blocks.values().cloned().collect();
+        let made_inside = block::made_inside(Some(first))?;
+        // A program that still ran would report errors of the disk, and the end of the last one would sync it.
+        stop_all_inside(&ProcessId::of(first)?)?;
+        ext4::shut_down(disk, holder.pid)?;
+        for device in &storage {
+            ext4::shut_down(device, first)?;
+        }
+        self.kill_processes(made_inside).await?;
+        self.unmount_disk()?;
+        for device in &storage {
+            ext4::wait_until_free(device).await?;
+        }
+        ext4::wait_until_free(disk).await
+    }
+
+    fn unmount_disk(&self) -> Result<()> {
+        let place = self.dir().join("disk");
+        if let Some(holder) = self.shared.running_holder() {
+            let mut umount = within(holder.pid, &["-m"]);
+            // A machine that never got a disk has none to unmount.
+            drop(run(umount.args(["umount", "--lazy"]).arg(&place), ""));
+        }
+        // Machines that were booted later have copies of the mount, which end with its directory.
+        files::remove(&place)
+    }
+
+    /// Ends all its processes at once. What they have written stays.
     async fn end(&self) -> Result<()> {
+        self.kill_processes(block::made_inside(self.init_pid())?).await
+    }
+
+    async fn kill_processes(&self, made_inside: Vec<PathBuf>) -> Result<()> {
         let Some(keeper) = self.keeper() else { return Ok(()) };
-        let first = self.init_pid();
-        let made_inside = block::made_inside(first)?;
-        let first = first.map(ProcessId::of);
+        let first = self.init_pid().map(ProcessId::of);
         // Before any process dies: a machine that loses power closes no connections.
         self.take_off_the_network()?;
         full::kill_cgroup(&self.cgroup())?;
@@ -240,6 +288,7 @@ impl Machine {
             hostname: record.hostname.clone(),
             address: record.address,
             kind: record.kind,
+            disk: record.disk,
         }
     }
 
@@ -277,10 +326,13 @@ impl Machine {
         Ok(PathBuf::from(format!("/proc/{first}/root")).join(inside.strip_prefix("/").unwrap_or(inside)))
     }
 
-    /// A power cut: all processes are gone, the disk stays.
+    /// A power cut: all processes are gone, and the disk keeps what its [`DiskKind`] says.
     pub async fn kill(&self) -> Result<()> {
         let _guard = self.changing.lock().await;
-        self.end().await
+        match (self.init_pid(), self.disk_device()?) {
+            (Some(first), Some(disk)) => self.lose_power(first, &disk).await,
+            _ => self.end().await,
+        }
     }
 
     /// An orderly shutdown: services are stopped, the disk stays.
@@ -341,6 +393,9 @@ impl Machine {
     /// Leaves only `free_kib` KiB free on its disk; `None` removes the limit.
     pub async fn limit_disk(&self, free_kib: Option<u64>) -> Result<()> {
         let _guard = self.changing.lock().await;
+        if self.record().disk == DiskKind::Ext4 {
+            bail!("cannot resize a disk of a model with disks=ext4: fill it with fallocate on the machine");
+        }
         self.record().free_kib = free_kib;
         self.save()?;
         if self.is_running() { self.apply_limit() } else { Ok(()) }
@@ -376,15 +431,11 @@ impl Machine {
     pub async fn destroy(&self) -> Result<()> {
         let _guard = self.changing.lock().await;
         self.end().await?;
-        let directory = self.dir();
-        if let Some(holder) = self.shared.running_holder() {
-            let mut umount = within(holder.pid, &["-m"]);
-            // A machine that never got a disk has none to unmount.
-            drop(run(umount.args(["umount", "--lazy"]).arg(directory.join("disk")), ""));
-        }
+        self.unmount_disk()?;
+        block::detach(&self.disk_file())?;
         for name in self.record().blocks.keys() {
             block::detach(&block::backing_file(&self.shared.dir, name))?;
         }
-        files::remove(&directory)
+        files::remove(&self.dir())
     }
 }

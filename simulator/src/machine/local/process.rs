@@ -88,11 +88,23 @@ impl ProcessId {
     }
 }
 
+/// One of the namespaces of a process, unless that has ended.
+fn namespace(pid: &str, of: &str) -> Option<PathBuf> {
+    std::fs::read_link(Path::new("/proc").join(pid).join("ns").join(of)).ok()
+}
+
+/// Stops a machine's first process, and then all others in its process namespace at once.
+pub fn stop_all_inside(first: &ProcessId) -> Result<()> {
+    first.signal(Signal::SIGSTOP)?;
+    let inside = namespace(&first.pid.to_string(), "pid");
+    ensure!(first.is_alive() && inside != namespace("self", "pid"), "cannot find the machine's processes");
+    // `kill` fails if the first process is the only one.
+    run(within(first.pid, &["-p"]).args(["/bin/sh", "-c", "kill -s STOP -- -1 || true"]), "").map(drop)
+}
+
 /// Wakes every outside process that has entered the process namespace of `first`. Processes that were not
 /// stopped are unaffected.
 fn wake_those_outside(first: u32) {
-    let namespace =
-        |pid: &str, of: &str| std::fs::read_link(Path::new("/proc").join(pid).join("ns").join(of)).ok();
     let Some(inside) = namespace(&first.to_string(), "pid") else { return };
     let is_outside = |of: &Option<PathBuf>| of.as_ref().is_some_and(|own| *own != inside);
     if !is_outside(&namespace("self", "pid")) {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::process::ProcessId;
-use crate::machine::{MachineKind, Sending};
+use crate::machine::{DiskKind, MachineKind, Sending};
 
 /// One machine.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -19,6 +19,9 @@ pub struct Record {
     /// Its kind.
     #[serde(default)]
     pub kind: MachineKind,
+    /// The kind of its disk.
+    #[serde(default)]
+    pub disk: DiskKind,
     /// The process that it lives and dies with while it is on: the first process of a light machine, the
     /// nspawn process of a full one.
     pub keeper: Option<ProcessId>,

@@ -34,6 +34,8 @@ pub(crate) struct BootSpec {
     pub card: u32,
     /// Mount point of the disk, in the holder's mount namespace.
     pub disk: PathBuf,
+    /// The device with the disk's file system; `None` for a disk in memory.
+    pub disk_device: Option<PathBuf>,
     /// Becomes `/var/lib/juju`.
     pub juju: PathBuf,
     /// Directory of the juju-sim program.

@@ -12,7 +12,7 @@ use tokio::process::Command;
 use super::super::LocalOptions;
 use super::image::{BASE, Image, SNAPS, is_complete};
 use crate::files;
-use crate::machine::{MachineKind, MachineSpec, Machines};
+use crate::machine::{DiskKind, MachineKind, MachineSpec, Machines};
 
 /// The programs needed to build an image, and their packages.
 const PROGRAMS: [(&str, &str); 2] = [("debootstrap", "debootstrap"), ("mksquashfs", "squashfs-tools")];
@@ -59,7 +59,13 @@ impl Image {
         let options = LocalOptions { image, ..options.clone() };
         let machines = Machines::new(&model, options)?;
         let (address, kind) = (Ipv4Addr::new(10, 213, 0, 10), MachineKind::Full);
-        let spec = MachineSpec { id: "image".to_owned(), hostname: "image".to_owned(), address, kind };
+        let spec = MachineSpec {
+            id: "image".to_owned(),
+            hostname: "image".to_owned(),
+            address,
+            kind,
+            disk: DiskKind::Memory,
+        };
         let made = async {
             let machine = machines.create(spec).await?;
             let mut shell = machine.command(Path::new("/bin/sh"), Path::new("/"));
