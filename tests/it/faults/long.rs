@@ -1,6 +1,7 @@
 //! The faults that only `make faults` runs.
 
 mod disks;
+mod power;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
