@@ -208,7 +208,8 @@ options:
     default: ""
     description: |
       A directory for backups that exists on every unit: a mounted share, or a second disk, on which each unit then
-      keeps backups of its own. Use either this or the endpoint s3-credentials. With neither, there are no backups.
+      keeps backups of its own. Use only one of this option and the endpoints s3-credentials and
+      azure-storage-credentials. Without any, there are no backups.
   backup_schedule:
     type: string
     default: "0/6:00"

@@ -27,6 +27,10 @@ requires:
     interface: s3
     optional: true
     limit: 1
+  azure-storage-credentials:
+    interface: azure_storage
+    optional: true
+    limit: 1
 
 provides:
   db:

@@ -24,7 +24,8 @@ output "provides" {
 output "requires" {
   description = "The endpoints that the charm requires."
   value = {
-    certificates   = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "certificates" }
-    s3_credentials = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "s3-credentials" }
+    azure_storage_credentials = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "azure-storage-credentials" }
+    certificates              = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "certificates" }
+    s3_credentials            = { kind = "endpoint", name = juju_application.etcd.name, endpoint = "s3-credentials" }
   }
 }

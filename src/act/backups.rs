@@ -12,7 +12,7 @@ use crate::world::backups::{Location, Settings};
 pub(super) async fn start(settings: &Settings) -> Result<()> {
     let share = match &settings.location {
         Location::Directory(path) => Some(path.as_str()),
-        Location::Bucket(_) => None,
+        Location::Bucket(_) | Location::Container(_) => None,
     };
     let prepare = || {
         files::make_dir(WORK, 0o700).with_context(|| format!("cannot create {WORK}"))?;

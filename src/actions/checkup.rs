@@ -18,7 +18,7 @@ pub(super) async fn run(world: &World) -> Report {
     let store = super::backups::settings(&world.host).map(|settings| settings.location.clone());
     let is_shared = move || match store {
         Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
-        Some(Location::Bucket(_)) | None => Ok(false),
+        Some(Location::Bucket(_) | Location::Container(_)) | None => Ok(false),
     };
     let sync = measure(move || sync_time(&data)).await;
     let measured = Measured { sync, is_store_shared: measure(is_shared).await };

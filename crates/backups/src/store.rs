@@ -1,8 +1,10 @@
-//! The store: a bucket or a directory. Every call has a time limit, and every error names its object.
+//! The store: a bucket, a container or a directory. Every call has a time limit, and every error names its object.
 
 #[cfg(test)]
 mod against_a_relay;
+mod azure;
 mod lists;
+mod route;
 mod s3;
 
 use std::fs::File;
@@ -19,6 +21,7 @@ use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
 
+use self::route::Route;
 use crate::room;
 
 /// The time limit for one call, one part of an object, or one page of a listing.
@@ -31,6 +34,9 @@ const PAGE: usize = 1000;
 const OBJECTS_MAX: usize = 2_000_000;
 /// The most entries that are read from one directory.
 const CHILDREN_MAX: usize = 1_000_000;
+
+/// The codes with which a server says that the whole store is missing, and not just one object.
+const NO_STORE: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
 
 /// The error for an object that is not there.
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +51,8 @@ pub struct Store {
     directory: Option<(PathBuf, String)>,
     /// etcd's quota, for which a directory on etcd's own disk must leave room.
     quota_bytes: u64,
-    /// How the bucket is reached, if the store is a bucket.
-    way: Option<s3::Way>,
+    /// How the store is reached, unless it is a directory.
+    route: Option<Route>,
 }
 
 impl Store {
@@ -58,14 +64,17 @@ impl Store {
                 root: Path::from_absolute_path(path)?,
                 directory: Some((path.into(), settings.source.clone())),
                 quota_bytes: settings.quota_bytes,
-                way: None,
+                route: None,
             },
-            Location::Bucket(bucket) => {
-                let (client, way) = s3::client(bucket, &settings.proxies)?;
-                let (objects, root) = (Box::new(client), Path::parse(&bucket.path)?);
-                Store { objects, root, directory: None, quota_bytes: settings.quota_bytes, way: Some(way) }
-            }
+            Location::Bucket(bucket) => s3::open(bucket, &settings.proxies)?,
+            Location::Container(container) => azure::open(container, &settings.proxies)?,
         })
+    }
+
+    /// A folder of an object store.
+    fn remote(client: impl ObjectStore, folder: &str, route: Route) -> Result<Store> {
+        let root = Path::parse(folder)?;
+        Ok(Store { objects: Box::new(client), root, directory: None, quota_bytes: 0, route: Some(route) })
     }
 
     fn path(&self, name: &str) -> Path {
@@ -302,14 +311,14 @@ impl Store {
         let cause = match tokio::time::timeout_at(begun + PATIENCE, call).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(object_store::Error::NotFound { source, .. }))
-                if !source.to_string().contains("NoSuchBucket") =>
+                if !NO_STORE.iter().any(|code| source.to_string().contains(code)) =>
             {
                 return Err(Missing.into());
             }
             Ok(Err(error)) => anyhow::Error::new(error).root_cause().to_string(),
             Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
         };
-        let words = self.way.as_ref().map(|way| way.explain(&cause)).unwrap_or(cause);
+        let words = self.route.as_ref().map(|route| route.explain(&cause)).unwrap_or(cause);
         Err(anyhow::Error::msg(words.chars().filter(|c| !c.is_control()).take(300).collect::<String>()))
     }
 }

@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod authority;
+pub mod azure;
 pub mod ca_trust;
 pub mod certificates;
 pub mod cluster;
@@ -16,6 +17,7 @@ pub mod etcd_client;
 pub mod for_joiners;
 pub mod grafana;
 pub mod nrpe;
+pub mod object_storage;
 pub mod port_trust;
 pub mod prometheus;
 pub mod proxy;
@@ -31,6 +33,7 @@ pub use description::{Description, PairIn, Part, Role};
 
 pub use crate::juju::Changes;
 
+use object_storage::StoreKind;
 use strum::VariantArray;
 
 /// Every endpoint but the peer relation's; each is described in its own file.
@@ -46,6 +49,7 @@ pub enum Endpoint {
     CosAgent,
     Certificates,
     S3,
+    Azure,
 }
 
 impl Endpoint {
@@ -64,7 +68,29 @@ impl Endpoint {
             Endpoint::CosAgent => &cos_agent::ENDPOINT,
             Endpoint::Certificates => &certificates::ENDPOINT,
             Endpoint::S3 => &s3::ENDPOINT,
+            Endpoint::Azure => &azure::ENDPOINT,
         }
+    }
+
+    /// The kind of backup store that the other side offers, if it offers one.
+    pub fn store_kind(self) -> Option<StoreKind> {
+        match self {
+            Endpoint::S3 => Some(StoreKind::S3),
+            Endpoint::Azure => Some(StoreKind::Azure),
+            Endpoint::Db
+            | Endpoint::Proxy
+            | Endpoint::EtcdClient
+            | Endpoint::Nrpe
+            | Endpoint::Prometheus
+            | Endpoint::Grafana
+            | Endpoint::CosAgent
+            | Endpoint::Certificates => None,
+        }
+    }
+
+    /// Whether the other side offers a backup store.
+    pub fn offers_store(self) -> bool {
+        self.store_kind().is_some()
     }
 
     /// The one with this name.

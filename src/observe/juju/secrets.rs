@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::juju::Tools;
 use crate::options::{KeyPlace, Options};
-use crate::relations::{Endpoint, etcd_client, s3};
+use crate::relations::{Endpoint, etcd_client, object_storage};
 use crate::world::{Leadership, Reading, Related, SecretContent};
 
 pub(super) async fn read(
@@ -13,8 +13,8 @@ pub(super) async fn read(
     leadership: Leadership,
     tools: &Tools,
 ) -> BTreeMap<String, SecretContent> {
-    let providers = related.iter().filter(|one| one.endpoint == Endpoint::S3);
-    let for_buckets = providers.filter_map(|one| s3::secret_id(one.said_by_application.known()?));
+    let providers = related.iter().filter(|one| one.endpoint.offers_store());
+    let for_stores = providers.filter_map(|one| object_storage::secret_id(one.said_by_application.known()?));
     let identity = match options.and_then(|options| options.backups.identity.as_ref()) {
         Some(KeyPlace::Secret(id)) => Some(id.as_str()),
         Some(KeyPlace::File(_)) | None => None,
@@ -27,7 +27,7 @@ pub(super) async fn read(
     let theirs: Vec<String> =
         wishes.filter_map(|wish| wish.secret_mtls).filter(|id| id.starts_with("secret:")).collect();
     let mut all = BTreeMap::new();
-    for id in for_buckets.chain(identity).chain(theirs.iter().map(String::as_str)) {
+    for id in for_stores.chain(identity).chain(theirs.iter().map(String::as_str)) {
         let content = match tools.secret_get(id).await {
             Ok(Some(content)) => Reading::Known(content),
             Ok(None) => Reading::Unknown("there is none".to_owned()),

@@ -91,7 +91,7 @@ pub fn read(object: impl BufRead, segment: &Segment, keys: &Keys) -> Result<Vec<
 mod tests {
     use age::secrecy::ExposeSecret as _;
     use etcd_charm_ports::etcd::Change;
-    use etcd_charm_rules::relations::s3::Secret;
+    use etcd_charm_rules::relations::object_storage::Secret;
     use etcd_charm_rules::world::backups::PrivateKeys;
 
     use super::*;

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_ports::juju::Proxies;
+use etcd_charm_rules::relations::azure::Container;
 use etcd_charm_rules::relations::s3::Bucket;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -91,4 +92,30 @@ async fn errors_name_the_address_the_proxy_and_what_to_correct() {
     assert!(told.contains(&format!("http://s3.invalid through the proxy {address} (")), "{told}");
     assert!(told.contains("juju-no-proxy") && !told.contains("hidden"), "{told}");
     assert!(asked.lock().unwrap().last().unwrap().contains("\nproxy-authorization: basic "));
+}
+
+fn container(address: &str) -> Store {
+    let endpoint = format!("http://{address}/shop");
+    let bag = [("endpoint", endpoint.as_str()), ("storage-account", "shop"), ("secret-key", "a2V5")];
+    let bag = bag.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let location = Location::Container(Box::new(Container::read(&bag, &bag, "c").unwrap()));
+    Store::open(&Settings { location, ..settings(ClusterId(1), 0) }).unwrap()
+}
+
+#[tokio::test]
+async fn a_missing_container_is_not_taken_for_a_missing_object() {
+    let error =
+        "<Error><Code>ContainerNotFound</Code><Message>It does not exist.\nRequestId:7</Message></Error>";
+    let (address, asked) = serve(move |_| ("404 Not Found".to_owned(), error)).await;
+    let told = format!("{:#}", container(&address).beginning("a", 1).await.unwrap_err());
+    assert!(told.ends_with("the integrator's container): It does not exist. (ContainerNotFound)"), "{told}");
+    assert!(asked.lock().unwrap()[0].contains("\nauthorization: sharedkey shop:"));
+}
+
+#[tokio::test]
+async fn odd_names_in_a_container_do_not_fail_a_list() {
+    let list = "<EnumerationResults><Blobs><BlobPrefix><Name>//</Name></BlobPrefix>\
+        <BlobPrefix><Name>etcd-1/</Name></BlobPrefix></Blobs></EnumerationResults>";
+    let (address, _) = serve(move |_| ("200 OK".to_owned(), list)).await;
+    assert_eq!(container(&address).children("").await.unwrap().0, ["etcd-1"]);
 }

@@ -5,8 +5,11 @@ use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt as _, Limited};
 use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
 
-/// The most bytes of an answer, which has a thousand names of up to a kilobyte each.
-const ANSWER_MAX: usize = 8 << 20;
+/// The most bytes of an answer, which has up to 5,000 names of up to a kilobyte each, with their properties.
+const ANSWER_MAX: usize = 16 << 20;
+/// The elements for objects and folders in the answers of S3 and of Azure, each with the field that has its name.
+const NAMED: [(&str, &str); 4] =
+    [("Contents", "Key"), ("CommonPrefixes", "Prefix"), ("Blob", "Name"), ("BlobPrefix", "Name")];
 
 /// An HTTP client that takes the names that the library would refuse out of the answers to listings.
 #[derive(Debug)]
@@ -15,7 +18,8 @@ pub(super) struct Sifting(pub reqwest::Client);
 impl HttpService for Sifting {
     fn call<'a: 'b, 'b>(&'a self, request: HttpRequest) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
         Box::pin(async move {
-            let is_list = request.uri().query().is_some_and(|query| query.contains("list-type=2"));
+            let query = request.uri().query().unwrap_or_default();
+            let is_list = query.contains("list-type=2") || query.contains("comp=list");
             let response = self.0.call(request).await?;
             if !is_list || !response.status().is_success() {
                 return Ok(response);
@@ -24,8 +28,10 @@ impl HttpService for Sifting {
             let body = Limited::new(body, ANSWER_MAX).collect().await;
             let body = body
                 .map_err(|error| HttpError::new(HttpErrorKind::Interrupted, std::io::Error::other(error)))?;
-            let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
-            let text = without_odd(&without_odd(&text, "Contents", "Key"), "CommonPrefixes", "Prefix");
+            let mut text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
+            for (element, field) in NAMED {
+                text = without_odd(&text, element, field);
+            }
             Ok(HttpResponse::from_parts(head, text.into()))
         })
     }

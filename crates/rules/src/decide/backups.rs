@@ -10,7 +10,9 @@ use crate::event::{Event, LeavingHook};
 use crate::juju::Databag;
 use crate::options::{KeyPlace, Options};
 use crate::reason::{BackupTrouble, Warning};
-use crate::relations::s3::{self, Bucket, Secret};
+use crate::relations::azure::{self, Container};
+use crate::relations::object_storage::{Secret, StoreKind, secret_id};
+use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::step::{Step, StepKind};
 use crate::times;
@@ -71,13 +73,17 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::Backups { trouble })
 }
 
-/// What the application asks of the provider of a bucket.
-pub(crate) fn request(w: &World) -> Changes {
-    s3::request(wished_bucket(w), w.juju.version.has_secrets())
+/// What the application asks of the provider of a store.
+pub(crate) fn request(w: &World, kind: StoreKind) -> Changes {
+    let has_secrets = w.juju.version.has_secrets();
+    match kind {
+        StoreKind::S3 => s3::request(wished_name(w), has_secrets),
+        StoreKind::Azure => azure::request(wished_name(w), has_secrets),
+    }
 }
 
-/// The name of the bucket to ask for. S3 accepts it, and the model's UUID makes it unique.
-fn wished_bucket(w: &World) -> String {
+/// The name of the bucket or container to ask for. Every store accepts it, and the model's UUID makes it unique.
+fn wished_name(w: &World) -> String {
     format!("etcd-{}", w.model).trim_end_matches('-').to_owned()
 }
 
@@ -142,27 +148,40 @@ fn missing_key(w: &World) -> Option<BackupTrouble> {
 /// The store, if there is one.
 fn location(w: &World) -> Result<Option<Location>, Unsettled> {
     let directory = w.options.as_ref().or(Err(Unsettled::Explained))?.backups.directory.clone();
-    if w.why_unread(Endpoint::S3.name()).is_some() {
+    if Endpoint::ALL.iter().any(|endpoint| endpoint.offers_store() && w.why_unread(endpoint.name()).is_some())
+    {
         return Err(Unsettled::Explained);
     }
-    let Some(one) = w.related.iter().find(|one| one.endpoint == Endpoint::S3) else {
+    let mut providers = w.related.iter().filter_map(|one| Some((one, one.endpoint.store_kind()?)));
+    let Some((one, kind)) = providers.next() else {
         return Ok(directory.map(Location::Directory));
     };
     let provider = one.application.clone();
-    match (directory, bucket(w, one)) {
-        (Some(_), _) => Err(Unsettled::Because(BackupTrouble::TwoStores { provider })),
-        (None, Err(why)) => Err(Unsettled::Because(BackupTrouble::NoBucket { provider, why })),
-        (None, Ok(bucket)) => Ok(Some(Location::Bucket(Box::new(bucket)))),
+    if directory.is_some() {
+        return Err(Unsettled::Because(BackupTrouble::TwoStores { provider }));
+    }
+    if let Some((second, _)) = providers.next() {
+        let other = second.application.clone();
+        return Err(Unsettled::Because(BackupTrouble::TwoProviders { provider, other }));
+    }
+    match offered(w, one, kind) {
+        Ok(location) => Ok(Some(location)),
+        Err(why) => Err(Unsettled::Because(BackupTrouble::NoBucket { provider, why })),
     }
 }
 
-fn bucket(w: &World, provider: &Related) -> Result<Bucket, String> {
+/// The store that a related application offers.
+fn offered(w: &World, provider: &Related, kind: StoreKind) -> Result<Location, String> {
     let bag = match &provider.said_by_application {
         Reading::Known(bag) => bag,
         Reading::Unknown(why) => return Err(format!("its databag cannot be read: {why}")),
     };
-    let keys = s3::secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
-    Bucket::read(bag, keys, &wished_bucket(w))
+    let keys = secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
+    let wished = wished_name(w);
+    Ok(match kind {
+        StoreKind::S3 => Location::Bucket(Box::new(Bucket::read(bag, keys, &wished)?)),
+        StoreKind::Azure => Location::Container(Box::new(Container::read(bag, keys, &wished)?)),
+    })
 }
 
 fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {
@@ -229,6 +248,21 @@ mod tests {
             assert_eq!(next(&w), None);
             assert!(note(&w).unwrap().to_string().contains(why), "{why}");
         }
+    }
+
+    #[test]
+    fn the_service_moves_to_a_second_store_only_once_the_first_is_gone() {
+        let mut w = running();
+        let said_by_application = Reading::Known(bag(&[("storage-account", "shop"), ("secret-key", "a2V5")]));
+        let relation = consumer("azure-storage-credentials:10");
+        let application = "azure".into();
+        w.related.push(Related { endpoint: Endpoint::Azure, application, said_by_application, ..relation });
+        assert_eq!(next(&w), None);
+        assert!(note(&w).unwrap().to_string().contains("remove the relation to s3 or to azure"));
+
+        w.related.retain(|one| one.endpoint != Endpoint::S3);
+        let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
+        assert!(settings.location.to_string().starts_with("https://shop.blob.core.windows.net/etcd"));
     }
 
     #[test]

@@ -19,9 +19,13 @@ reasons! {
         Active: "there are two stores: reset backup_directory, or remove the relation to {provider}",
         meaning: "a service that already runs keeps its backup store; otherwise no backups are taken",
         remedy: "keep one of the two";
+    TwoProviders { provider: String = "s3-integrator", other: String = "azure-storage-integrator" }
+        Active: "two stores are related: remove the relation to {provider} or to {other}",
+        meaning: "a service that already runs keeps its backup store; otherwise no backups are taken",
+        remedy: "keep one of the two";
     NoBucket { provider: String = "s3-integrator", why: String }
         Active: "{provider}: {why}",
-        meaning: "that application names no usable bucket; a service that already runs keeps the one that it has",
+        meaning: "that application names no usable bucket or container; a service that already runs keeps the one that it has",
         remedy: "see that application's status and configuration";
     NoKey { id: String = "secret:…", why: String, application: String = "etcd" }
         Active: "backup_identity: {why}: juju grant-secret {id} {application}",

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::description::{Description, Part, Role};
+use super::object_storage::{Secret, folder, has_only, is_endpoint, key, require, text};
 use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
@@ -14,11 +15,6 @@ pub(super) const ENDPOINT: Description = Description {
     reads: &[Part::TheirApplication, Part::OwnApplication],
     credentials: None,
 };
-
-/// Text that no log may show.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
-#[debug("Secret(…)")]
-pub struct Secret(pub String);
 
 /// A place in a bucket, and how to get there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,21 +48,13 @@ pub fn request(bucket: String, has_secrets: bool) -> Changes {
     ])
 }
 
-/// The id of the Juju secret with the access keys; `None` if they are in the databag itself.
-pub fn secret_id(bag: &Databag) -> Option<&str> {
-    bag.get("secret-extra").map(|id| id.trim()).filter(|id| id.starts_with("secret:"))
-}
-
 impl Bucket {
     /// Reads the provider's databag. `keys` has the access keys, and is either a secret's content or that same databag.
     /// `wished` is the bucket that was asked for, which counts if the provider names none. An error names the
     /// provider's option to correct.
     pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Bucket, String> {
-        let text = |bag: &Databag, key: &str| {
-            bag.get(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-        };
-        let key = |name| text(keys, name).map(Secret).ok_or("it has given no keys yet: see its status");
-        let (access_key, secret_key) = (key("access-key")?, key("secret-key")?);
+        let access_key = key(keys, "access-key")?;
+        let secret_key = key(keys, "secret-key")?;
         let name = text(bag, "bucket").unwrap_or(wished.to_owned());
         let name = name.trim_start_matches("s3://").trim_matches('/').to_owned();
         let endpoint = text(bag, "endpoint").unwrap_or("s3.amazonaws.com".to_owned());
@@ -76,30 +64,11 @@ impl Bucket {
         let (host, region) =
             regional(host.strip_suffix(&format!("/{name}")).unwrap_or(host), text(bag, "region"));
         let host = host.as_str();
-        let path = text(bag, "path").unwrap_or_default();
-        let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-
-        let has_only = |text: &str, more: &str| {
-            !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
-        };
-        let checks = [
-            ("bucket", has_only(&name, "-._:")),
-            ("region", has_only(&region, "-._")),
-            (
-                "endpoint",
-                matches!(scheme.as_str(), "http" | "https")
-                    && has_only(host, "-._:[]/")
-                    && !host.starts_with(['/', ':']),
-            ),
-            ("access-key", access_key.0.chars().all(|c| c.is_ascii_graphic())),
-            (
-                "path",
-                path.iter().all(|part| !matches!(*part, "." | "..") && !part.contains(char::is_control)),
-            ),
-        ];
-        if let Some((option, _)) = checks.iter().find(|(_, is_good)| !is_good) {
-            return Err(format!("its {option} cannot be used: correct it there"));
-        }
+        require("bucket", has_only(&name, "-._:"))?;
+        require("region", has_only(&region, "-._"))?;
+        require("endpoint", is_endpoint(&scheme, host))?;
+        require("access-key", access_key.0.chars().all(|c| c.is_ascii_graphic()))?;
+        let path = folder(bag)?;
         let is_address =
             host.starts_with('[') || host.split(':').next().is_some_and(|it| it.parse::<Ipv4Addr>().is_ok());
         let is_in_host_name = match text(bag, "s3-uri-style") {
@@ -120,7 +89,7 @@ impl Bucket {
             is_in_host_name,
             region,
             name,
-            path: path.join("/"),
+            path,
             authorities: chain.unwrap_or_default().join("\n"),
             access_key,
             secret_key,

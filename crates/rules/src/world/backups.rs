@@ -8,7 +8,9 @@ use crate::etcd::ClusterId;
 use crate::host::DaemonState;
 use crate::juju::Proxies;
 use crate::reason::BackupTrouble;
-use crate::relations::s3::{Bucket, Secret};
+use crate::relations::azure::Container;
+use crate::relations::object_storage::Secret;
+use crate::relations::s3::Bucket;
 use crate::world::limits::BACKUP_SERVICE_SILENT_S;
 
 /// For how many seconds a service that has just been started may go without a report.
@@ -101,6 +103,9 @@ pub enum Location {
     /// A bucket.
     #[display("s3://{}/{} at {}", _0.name, _0.path, _0.endpoint)]
     Bucket(Box<Bucket>),
+    /// A container of Azure Blob Storage.
+    #[display("{}/{}/{}", _0.endpoint, _0.name, _0.path)]
+    Container(Box<Container>),
 }
 
 /// Keys that open encrypted backups.

@@ -131,7 +131,7 @@ fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
         format!("{trouble}: juju run {} health", w.unit)
     });
     let near = match (&settings.location, &measured.is_store_shared) {
-        (Location::Bucket(_), _) | (_, Reading::Known(true)) => None,
+        (Location::Bucket(_) | Location::Container(_), _) | (_, Reading::Known(true)) => None,
         (Location::Directory(path), Reading::Unknown(why)) => Some(format!("unknown: {path}: {why}")),
         (Location::Directory(path), Reading::Known(false)) => Some(format!(
             "{path} is on this machine: mount a share there, or juju config {application} --reset backup_directory and juju integrate {application} s3-integrator"

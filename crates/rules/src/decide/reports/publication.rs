@@ -24,6 +24,7 @@ use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, PAUSED, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
 use crate::relations::csr::{self, CsrReplies};
 use crate::relations::db::{self, ClientData};
+use crate::relations::object_storage::StoreKind;
 use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy, spelling};
 use crate::state::snapd_options;
 use crate::step::StepKind;
@@ -192,7 +193,8 @@ fn wanted(w: &World, one: &Related) -> (Option<Changes>, Option<Changes>) {
         Endpoint::Nrpe => (Some(nrpe::publish(&one.published, nagios_checks::offered(w))), None),
         Endpoint::Prometheus => monitoring::for_prometheus(w, one, client_data(w, one).as_ref()),
         Endpoint::Grafana => (monitoring::for_grafana(w, one), None),
-        Endpoint::S3 => (None, Some(backups::request(w))),
+        Endpoint::S3 => (None, Some(backups::request(w, StoreKind::S3))),
+        Endpoint::Azure => (None, Some(backups::request(w, StoreKind::Azure))),
         Endpoint::CosAgent => (collector::wanted(w), None),
         // See `certificate_request`.
         Endpoint::Certificates => (None, None),

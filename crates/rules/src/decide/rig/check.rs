@@ -141,8 +141,8 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             "no such cluster is agreed",
         ),
         Step::RemoveBackupService => {
-            let has_store = w.related.iter().any(|one| one.endpoint == Endpoint::S3)
-                || w.unread.iter().any(|one| one.endpoint() == Some(Endpoint::S3))
+            let has_store = w.related.iter().any(|one| one.endpoint.offers_store())
+                || w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::offers_store))
                 || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
             demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
         }

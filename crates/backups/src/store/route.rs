@@ -1,0 +1,205 @@
+//! The way to an object store of any kind: its address, the proxy, TLS, and errors that name them.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::juju::Proxies;
+use etcd_charm_ports::network;
+use object_store::client::{HttpClient, HttpConnector};
+use object_store::{ClientOptions, RetryConfig};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::{Proxy, Url, redirect};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{DigitallySignedStruct, Error, SignatureScheme};
+use rustls_platform_verifier::Verifier;
+
+use super::lists::Sifting;
+
+const CONNECTING: Duration = Duration::from_secs(5);
+
+/// What an operator should do about the errors of one kind of store.
+pub(super) struct Advice {
+    /// Parts of errors, each with its remedy. The first that matches counts.
+    pub known: &'static [(&'static str, &'static str)],
+    /// For any other error with which the store has answered.
+    pub refused: &'static str,
+    /// For a store that does not answer.
+    pub unreachable: &'static str,
+}
+
+/// How a store is reached.
+pub(super) struct Route {
+    endpoint: String,
+    proxy: Option<Url>,
+    advice: &'static Advice,
+}
+
+impl Route {
+    pub fn new(endpoint: &str, proxies: &Proxies, advice: &'static Advice) -> Result<Route> {
+        // The library panics on what is not a URL.
+        let (Ok(url), Ok(_)) = (Url::parse(endpoint), endpoint.parse::<http::Uri>()) else {
+            bail!("{endpoint} is not a URL: correct the integrator's endpoint");
+        };
+        Ok(Route { endpoint: endpoint.to_owned(), proxy: proxy(&url, proxies)?, advice })
+    }
+
+    /// The HTTP client for the library. It trusts these CAs, in PEM, beside the machine's.
+    pub fn connector(&self, authorities: &str) -> Result<Sifting> {
+        http(authorities, self.proxy.clone()).map(Sifting)
+    }
+
+    /// Puts the library's deepest cause of an error into words that name the address and the option to correct.
+    pub fn explain(&self, cause: &str) -> String {
+        let mut address = self.endpoint.clone();
+        if let Some(proxy) = &self.proxy {
+            // The whole URL may have a password.
+            let host = proxy.host_str().unwrap_or_default();
+            let port = proxy.port_or_known_default().unwrap_or(0);
+            address += &format!(" through the proxy {host}:{port}");
+        }
+        let what = match (first_line(cause, "Code"), first_line(cause, "Message")) {
+            (Some(code), Some(message)) => format!("{message:.100} ({code})"),
+            _ => cause.to_owned(),
+        };
+        format!("{address} ({}): {what}", self.remedy(cause))
+    }
+
+    fn remedy(&self, cause: &str) -> &'static str {
+        let lowered = cause.to_lowercase();
+        let known = self.advice.known.iter().find(|(part, _)| lowered.contains(&part.to_lowercase()));
+        if cause.contains("InvalidContentType") {
+            "it speaks no TLS, so put http:// before the integrator's endpoint"
+        } else if let Some((_, remedy)) = known {
+            remedy
+        } else if cause.contains("<Code>") {
+            self.advice.refused
+        } else if self.proxy.is_some() {
+            "check the integrator's endpoint, or add its host to juju-no-proxy"
+        } else {
+            self.advice.unreachable
+        }
+    }
+}
+
+/// The first line of an element in a store's error. Azure adds lines that differ with every request.
+fn first_line<'a>(xml: &'a str, element: &str) -> Option<&'a str> {
+    let (_, content) = xml.split_once(&format!("<{element}>"))?;
+    content.split(['<', '\n']).next()
+}
+
+/// The library gives up early, because whoever calls tries again later and says meanwhile what is wrong.
+pub(super) fn few_retries() -> RetryConfig {
+    RetryConfig { max_retries: 2, retry_timeout: 2 * CONNECTING, ..RetryConfig::default() }
+}
+
+/// The model's proxy for this endpoint, as Go programs choose it.
+fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
+    let (host, port) =
+        (endpoint.host_str().unwrap_or_default(), endpoint.port_or_known_default().unwrap_or(0));
+    let is_loopback =
+        host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback());
+    let given = if endpoint.scheme() == "https" { &proxies.https } else { &proxies.http };
+    let parse = |text: &String| {
+        Url::parse(&if text.contains("://") { text.clone() } else { format!("http://{text}") })
+    };
+    let used = given.as_ref().filter(|_| !is_loopback && !proxies.exempts(host, port));
+    used.map(parse)
+        .transpose()
+        .ok()
+        .context("cannot use the model's proxy: correct juju-http-proxy or juju-https-proxy")
+}
+
+fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
+    let provider = Arc::new(etcd_charm_ports::tls::provider());
+    let given = CertificateDer::pem_slice_iter(authorities.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let given = given.context("cannot read tls-ca-chain")?;
+    let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone());
+    let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Trust { given, usual, provider }))
+        .with_no_client_auth();
+    #[expect(clippy::disallowed_methods, reason = "it gets a resolver of its own")]
+    let mut builder = reqwest::Client::builder().dns_resolver(MachinesNames);
+    builder = builder.tls_backend_preconfigured(tls).connect_timeout(CONNECTING);
+    // A signature holds for one address only.
+    builder = builder.redirect(redirect::Policy::none()).no_proxy();
+    if let Some(proxy) = proxy {
+        builder = builder.proxy(Proxy::all(proxy).ok().context("cannot use the model's proxy")?);
+    }
+    Ok(builder.build()?)
+}
+
+/// Finds the store or the proxy without glibc's resolver.
+struct MachinesNames;
+
+impl Resolve for MachinesNames {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let addresses = network::addresses(name.as_str()).await?;
+            // The library puts the URL's port in place of 0.
+            let places: Addrs = Box::new(addresses.into_iter().map(|address| SocketAddr::new(address, 0)));
+            Ok(places)
+        })
+    }
+}
+
+impl HttpConnector for Sifting {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Sifting(self.0.clone())))
+    }
+}
+
+/// Trusts the machine's authorities and those of the relation. A server may also show one of the latter itself, as with
+/// curl: `openssl req -x509` marks its certificate as a CA, which rustls refuses from a server.
+#[derive(Debug)]
+struct Trust {
+    given: Vec<CertificateDer<'static>>,
+    /// The standard verifier. Its error is kept for later, since a machine without authorities can still use plain
+    /// HTTP.
+    usual: Result<Verifier, Error>,
+    provider: Arc<CryptoProvider>,
+}
+
+impl ServerCertVerifier for Trust {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if self.given.iter().any(|given| given == leaf) {
+            return Ok(ServerCertVerified::assertion());
+        }
+        self.usual.as_ref().map_err(Clone::clone)?.verify_server_cert(leaf, intermediates, name, ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.provider.signature_verification_algorithms.supported_schemes()
+    }
+}
