@@ -20,6 +20,7 @@ export TOFU := $(CURDIR)/.cache/tofu/bin/tofu
 export OLDEST_PROTOC := $(CURDIR)/.cache/protoc/bin/protoc
 export MINIO := $(CURDIR)/.cache/minio/bin/minio
 export SEAWEEDFS := $(CURDIR)/.cache/weed/bin/weed
+export AZURITE := $(CURDIR)/.cache/azurite/azurite.tar
 export PROMETHEUS := $(CURDIR)/.cache/prometheus/prometheus
 export PROMTOOL := $(CURDIR)/.cache/prometheus/promtool
 export NEXTEST_PROGRAM := $(CURDIR)/.cache/cargo-nextest/bin/cargo-nextest

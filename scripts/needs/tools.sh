@@ -30,6 +30,8 @@ readonly nextest_package="cargo-nextest ==0.9.132 hb17b654_0"
 readonly nextest_sum=a77214b86490ccf69d3f3fe90cdd25fb537d9b55a717b9ba86cc1b7ade0e45a1
 readonly deny_package="cargo-deny ==0.19.0 hb17b654_0"
 readonly deny_sum=2fde7b941f0dbffabd1bbf73bd28bc7f68b122b3aa096fb8da26feca76000ce8
+# Microsoft's emulator of Azure Storage. The day pins its dependencies.
+readonly azurite_version=3.35.0 azurite_day=2026-12-28
 # The version of PyPI's client for conda channels, so that the machine needs no conda.
 readonly rattler_version=0.28.0
 
@@ -186,5 +188,26 @@ need_prometheus() {
         plan "Prometheus in .cache/prometheus, unpacked from a package of $distribution" install_prometheus
     else
         lacks "Prometheus: put the programs prometheus and promtool into .cache/prometheus"
+    fi
+}
+
+# One archive, with the Node.js that runs it: tests copy it to a machine, which sees no user's own programs.
+install_azurite() {
+    local home="$cache/azurite"
+    npm install --prefix "$scratch/azurite" --before "$azurite_day" --ignore-scripts --no-audit --no-fund --loglevel error \
+        "azurite@$azurite_version" || die "cannot install Azurite $azurite_version from npm: see the message above"
+    cp "$(node --print process.execPath)" "$scratch/azurite/node"
+    mkdir -p "$home"
+    tar -C "$scratch/azurite" -cf "$home/azurite.tar" node node_modules
+    echo "$azurite_version" >"$home/.version"
+}
+
+need_azurite() {
+    if [ "$(cat "$cache/azurite/.version" 2>/dev/null)" = "$azurite_version" ]; then
+        return 0
+    elif hash node npm 2>/dev/null && is_at_least "$(node --print process.versions.node)" 20; then
+        plan "Azurite $azurite_version in .cache/azurite, from npm" install_azurite
+    else
+        lacks "Node.js 20 or later with npm (https://nodejs.org), for Azurite"
     fi
 }

@@ -1,6 +1,7 @@
 //! Backups in real S3 servers: the day on which a model is lost, and the day on which somebody deletes too much.
 //! The pages about backups cover a directory as the store.
 
+mod azure;
 mod format_1;
 mod single_keys;
 mod truth;

@@ -1,0 +1,92 @@
+//! Backups in Azure Blob Storage, as Microsoft's Azurite serves it on the unit's own loopback interface.
+
+mod long {
+    use std::path::Path;
+
+    use crate::backups::{cluster, put, text};
+    use crate::sim::{Model, given, wait_until};
+    use crate::{COMING, PRESENT};
+
+    const UNIT: &str = "etcd/0";
+    const INTEGRATOR: &str = "azure-storage-integrator";
+    const KEY: &str = "dGhlIGFjY291bnQncyBrZXkh";
+    /// Random values make a full backup that is too large for one request.
+    const FILL: &str = ". /etc/profile.d/etcd.sh; for n in $(seq 7); do head -c 1000000 /dev/urandom | etcdctl put large-$n; done";
+    const LARGE_VALUES: &str = ". /etc/profile.d/etcd.sh; etcdctl get --prefix large- | cksum";
+
+    fn azurite(model: &Model, verb: &str) {
+        model.shell(UNIT, &format!("bash -s {verb} {KEY} <<'SCRIPT'\n{}SCRIPT", include_str!("azurite.sh")));
+    }
+
+    fn copy_to_unit(model: &Model, file: &Path) {
+        let target = format!("{UNIT}:/tmp/{}", file.file_name().unwrap().display());
+        model.run(&["scp", &file.display().to_string(), &target]);
+    }
+
+    /// Starts Azurite, and relates an integrator that has no key yet.
+    fn relate_store(model: &Model) {
+        copy_to_unit(model, &given("AZURITE"));
+        azurite(model, "start");
+        model.deploy_charm(INTEGRATOR, INTEGRATOR);
+        let endpoint = "endpoint=http://127.0.0.1:10000/shop";
+        model.run(&[
+            "config",
+            INTEGRATOR,
+            endpoint,
+            "storage-account=shop",
+            "container=backups",
+            "path=prod",
+        ]);
+        model.integrate("etcd", INTEGRATOR);
+    }
+
+    fn give_key(model: &Model, key: &str) {
+        model.run(&["config", INTEGRATOR, &format!("secret-key={key}")]);
+    }
+
+    fn await_complaint(model: &Model, words: &str) {
+        wait_until(words, || model.check(UNIT).shown(UNIT).contains(words));
+    }
+
+    #[test]
+    fn a_new_model_restores_a_lost_cluster_by_time_from_azure() {
+        let old = cluster(PRESENT, 1, &[]);
+        old.settle(1);
+        old.shell(UNIT, FILL);
+        let large_values = old.shell(UNIT, LARGE_VALUES);
+        relate_store(&old);
+        await_complaint(&old, "it has given no keys yet");
+        give_key(&old, "d3Jvbmch");
+        await_complaint(&old, "check the integrator's key");
+        give_key(&old, KEY);
+        await_complaint(&old, "create the container");
+        azurite(&old, "create-container");
+        old.await_backups(UNIT, "last drill passed");
+
+        let wanted = put(&old, "state wanted");
+        old.await_backups(UNIT, &format!("to {wanted},"));
+        let time = format!("time={}", old.shell(UNIT, "date --rfc-3339=ns").trim());
+        let mistake = put(&old, "state mistaken");
+        old.await_backups(UNIT, &format!("to {mistake},"));
+        let source = format!("source={}", text(&old.run_action(UNIT, &["list-backups"])["source"]));
+        old.assert_no_hook_failed();
+        let home = tempfile::tempdir().unwrap();
+        let blobs = home.path().join("blobs.tar");
+        old.shell(UNIT, "systemctl stop azurite && tar -C /srv -cf /tmp/blobs.tar blobs");
+        old.run(&["scp", &format!("{UNIT}:/tmp/blobs.tar"), &blobs.display().to_string()]);
+        drop(old);
+
+        let new = cluster(COMING, 1, &[]);
+        new.settle(1);
+        copy_to_unit(&new, &blobs);
+        new.shell(UNIT, "tar -C /srv -xf /tmp/blobs.tar");
+        relate_store(&new);
+        give_key(&new, KEY);
+        new.await_backups(UNIT, "(this application)");
+        let restored = new.run_action(UNIT, &["restore", &time, &source]);
+        assert_eq!(restored["restore"]["source-revision"], wanted);
+        assert_eq!(new.get(UNIT, "state"), "wanted");
+        assert_eq!(new.shell(UNIT, LARGE_VALUES), large_values);
+        new.assert_no_hook_failed();
+    }
+}

@@ -1,0 +1,30 @@
+#!/bin/bash
+# Controls Microsoft's Azurite on this machine's loopback interface. It has the account `shop`, and its data in /srv/blobs.
+# usage: azurite.sh start KEY | create-container KEY    KEY: the account's, in base64
+set -euo pipefail
+readonly key=$2
+
+start() {
+    mkdir -p /srv/azurite /srv/blobs
+    tar -C /srv/azurite -xf /tmp/azurite.tar
+    cat >/etc/systemd/system/azurite.service <<END
+[Service]
+Environment=AZURITE_ACCOUNTS=shop:$key
+ExecStart=/srv/azurite/node /srv/azurite/node_modules/.bin/azurite-blob --disableTelemetry --blobHost 127.0.0.1 --location /srv/blobs
+END
+    systemctl daemon-reload
+    systemctl start azurite
+    curl --silent --noproxy '*' --retry 120 --retry-delay 1 --retry-connrefused http://127.0.0.1:10000
+}
+
+create-container() {
+    local date version=x-ms-version:2023-11-03 hex signature
+    date=x-ms-date:$(LC_ALL=C date -u '+%a, %d %b %Y %T GMT')
+    hex=$(base64 --decode <<<"$key" | od -An -v -tx1 | tr -d ' \n')
+    signature=$(printf 'PUT\n\n\n\n\n\n\n\n\n\n\n\n%s\n%s\n/shop/shop/backups\nrestype:container' "$date" "$version" |
+        openssl dgst -sha256 -mac HMAC -macopt "hexkey:$hex" -binary | base64)
+    curl --silent --fail-with-body --max-time 60 --noproxy '*' --request PUT --header "$date" --header "$version" \
+        --header "Authorization: SharedKey shop:$signature" 'http://127.0.0.1:10000/shop/backups?restype=container'
+}
+
+"$1"
