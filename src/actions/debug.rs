@@ -197,8 +197,8 @@ fn listing(roots: &[&str]) -> String {
         if roots[..place].contains(root) {
             continue;
         }
-        text += &match disk::free_bytes(root) {
-            Ok(free) => format!("{root} ({} MiB free)\n", free >> 20),
+        text += &match disk::free(root) {
+            Ok(free) => format!("{root} ({} MiB free)\n", free.bytes >> 20),
             Err(error) => format!("{root}: {error}\n"),
         };
         walk(Path::new(root), &mut text, &mut left);

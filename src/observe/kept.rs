@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
 
-use crate::host::{directory, files};
+use crate::host::{directory, disk, files};
 use crate::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 use crate::{paths, state};
 
@@ -29,7 +29,7 @@ pub(super) fn kept(place: &Place) -> Kept {
     let mut copies = Vec::new();
     for path in all.into_iter().filter(|path| !is_in_use(path, place)) {
         let (Some(disk), Ok(bytes)) = (device(&path), directory::size(&path)) else { continue };
-        let total = files::total_bytes(&path).unwrap_or(u64::MAX);
+        let total = disk::free(&path).map_or(u64::MAX, |free| free.total_bytes);
         disks.entry(disk).or_insert((0, total)).0 += bytes;
         // The next restore or move looks for what a killed one has left, and operators look for the snapshots, so
         // these stay in their places.

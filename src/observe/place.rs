@@ -114,8 +114,8 @@ fn log(place: &Place) -> PathBuf {
 pub(super) fn room(place: &Place) -> Room {
     let is_usual_disk = |path: &Path| disk::is_same(path, paths::DATA).unwrap_or(false);
     Room {
-        free: disk::free_bytes(&place.data).into(),
-        usual_free: disk::free_bytes(disk::nearest(Path::new(paths::DATA))).into(),
+        free: disk::free(&place.data).into(),
+        usual_free: disk::free(disk::nearest(Path::new(paths::DATA))).into(),
         is_apart: !is_usual_disk(Path::new(&place.data)) || !is_usual_disk(&log(place)),
         log_bytes: directory::size(log(place)).unwrap_or(0),
     }

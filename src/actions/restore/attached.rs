@@ -77,13 +77,15 @@ impl Attached {
         tools: &Tools,
     ) -> Result<Attached> {
         let home = Path::new(&world.host.disk.place.data).join(swap::SCRATCH_DIR);
+        // The bytes that are needed show only while the database arrives, but a lack of inodes shows now.
+        disk::check(&home, 0, "delete files on that disk")?;
         let scratch_dir =
             ScratchDir::open(&home).with_context(|| format!("cannot create {}", home.display()))?;
         let (content, rebuilt) = match origin {
             Origin::File { path, may_lack_digest } => {
                 // The disk must hold the database twice: as received and as restored.
-                let free = disk::free_bytes(&home).context("cannot read the free disk space")?;
-                let limit = free.saturating_sub(SPARE_BYTES) / 2;
+                let free = disk::free(&home).context("cannot read the free disk space")?;
+                let limit = free.bytes.saturating_sub(SPARE_BYTES) / 2;
                 let extracting = move || archive::extract(&path, &home, limit, may_lack_digest);
                 (tokio::task::spawn_blocking(extracting).await??, None)
             }

@@ -12,28 +12,58 @@ use rustix::io::Errno;
 
 /// A name that no file has.
 const ABSENT: &str = ".etcd-charm.absent";
+/// Inodes that any work needs: a member's data has a few dozen files, and so has a copy of it.
+pub const NEEDED_INODES: u64 = 100;
+
+/// What is left on a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Free {
+    /// Bytes that can still be written.
+    pub bytes: u64,
+    /// The size of the file system.
+    pub total_bytes: u64,
+    /// `None` if it has no fixed number of them, like Btrfs.
+    pub inodes: Option<Inodes>,
+}
+
+/// The inodes of a file system. Each file takes one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Inodes {
+    /// Those that are not in use.
+    pub free: u64,
+    /// All of them.
+    pub total: u64,
+}
 
 /// The directory, or its nearest parent that exists.
 pub fn nearest(directory: &Path) -> &Path {
     directory.ancestors().find(|path| path.exists()).unwrap_or(directory)
 }
 
-/// Bytes that can still be written in a directory, which must exist.
-pub fn free_bytes(directory: impl AsRef<Path>) -> Result<u64> {
+/// What is left in a directory, which must exist.
+pub fn free(directory: impl AsRef<Path>) -> Result<Free> {
     let system = rustix::fs::statvfs(directory.as_ref())?;
-    Ok(system.f_bavail.saturating_mul(system.f_frsize))
+    Ok(Free {
+        bytes: system.f_bavail.saturating_mul(system.f_frsize),
+        total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
+        inodes: (system.f_files > 0).then_some(Inodes { free: system.f_favail, total: system.f_files }),
+    })
 }
 
-/// What is missing in this place, if anything.
-pub fn shortage(place: impl fmt::Display, needed_bytes: u64, free_bytes: u64) -> Option<String> {
-    let (needed, free) = (needed_bytes.div_ceil(1 << 20), free_bytes >> 20);
-    (free_bytes < needed_bytes).then(|| format!("{needed} MiB are needed in {place}, {free} MiB are free"))
+/// What is missing in this place, if anything: bytes or inodes.
+pub fn shortage(place: impl fmt::Display, needed_bytes: u64, free: Free) -> Option<String> {
+    if free.bytes < needed_bytes {
+        let needed_mib = needed_bytes.div_ceil(1 << 20);
+        return Some(format!("{needed_mib} MiB are needed in {place}, {} MiB are free", free.bytes >> 20));
+    }
+    let inodes = free.inodes.filter(|inodes| inodes.free < NEEDED_INODES)?;
+    Some(format!("{NEEDED_INODES} inodes are needed in {place}, {} are free", inodes.free))
 }
 
-/// Fails unless this many bytes are free in a directory. The error says what is missing, and ends with the `remedy`.
+/// Fails unless a directory has room for this many bytes. The error says what is missing, and ends with the `remedy`.
 pub fn check(directory: impl AsRef<Path>, needed_bytes: u64, remedy: &str) -> anyhow::Result<()> {
     let place = directory.as_ref().display();
-    let free = free_bytes(nearest(directory.as_ref()))
+    let free = free(nearest(directory.as_ref()))
         .with_context(|| format!("cannot read the free space of {place}"))?;
     shortage(place, needed_bytes, free).map_or(Ok(()), |shortage| bail!("{shortage}; {remedy}"))
 }
@@ -95,7 +125,7 @@ mod tests {
     fn a_missing_directory_is_on_the_disk_of_its_parent() {
         let home = tempfile::tempdir().unwrap();
         let missing = home.path().join("not/yet");
-        assert!(free_bytes(nearest(&missing)).unwrap() > 0 && free_bytes(&missing).is_err());
+        assert!(free(nearest(&missing)).unwrap().bytes > 0 && free(&missing).is_err());
         assert!(check(&missing, 1, "").is_ok());
         let refusal = check(&missing, u64::MAX, "buy a disk").unwrap_err().to_string();
         assert!(
@@ -105,5 +135,16 @@ mod tests {
         assert!(is_one_mount(home.path(), &missing).unwrap());
         assert!(!is_same("/proc", &missing).unwrap() && !is_one_mount("/proc", &missing).unwrap());
         assert!(files::list(home.path()).unwrap().is_empty());
+    }
+
+    #[test]
+    fn room_means_bytes_and_inodes() {
+        let with = |inodes| shortage("/srv", 1, Free { bytes: 1 << 30, total_bytes: 2 << 30, inodes });
+        assert_eq!(with(Some(Inodes { free: 100, total: 400 })), None);
+        assert_eq!(
+            with(Some(Inodes { free: 99, total: 400 })).unwrap(),
+            "100 inodes are needed in /srv, 99 are free"
+        );
+        assert_eq!(with(free("/proc").unwrap().inodes), None, "it does not count its inodes");
     }
 }

@@ -204,12 +204,6 @@ pub fn remove_for_good(path: impl AsRef<Path>) -> Result<()> {
     absent_is_none(fs::remove_file(&path))?.map_or(Ok(()), |()| sync_directory(directory))
 }
 
-/// Size of the file system of `path`, which must exist.
-pub fn total_bytes(path: impl AsRef<Path>) -> Result<u64> {
-    let system = rustix::fs::statvfs(path.as_ref())?;
-    Ok(system.f_blocks.saturating_mul(system.f_frsize))
-}
-
 /// Changes a file's owner to the user who should fetch it; does nothing if this machine has no such user.
 pub fn give_to(user: &str, path: impl AsRef<Path>) -> Result<()> {
     ids_of(user)?.map_or(Ok(()), |(user, group)| std::os::unix::fs::lchown(path, Some(user), Some(group)))

@@ -2,7 +2,7 @@
 //! checks the room that it and etcd will need afterwards.
 
 use super::Reading;
-pub use crate::host::disk::shortage;
+pub use crate::host::disk::{Free, shortage};
 
 /// Bytes to leave free on a disk with etcd's data: etcd allocates its next log file, 64 MB, in advance.
 pub const SPARE_BYTES: u64 = 128 << 20;
@@ -14,10 +14,10 @@ const LOG_BYTES: u64 = 5 * 64_000_000;
 /// The disks that this unit's data is on, or could be moved to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Room {
-    /// Free bytes in the data directory; unknown if that does not exist.
-    pub free: Reading<u64>,
-    /// Free bytes in the usual place on the machine's own disk.
-    pub usual_free: Reading<u64>,
+    /// What is left in the data directory; unknown if that does not exist.
+    pub free: Reading<Free>,
+    /// What is left in the usual place on the machine's own disk.
+    pub usual_free: Reading<Free>,
     /// The data or its log is on another disk than the usual place.
     pub is_apart: bool,
     /// The size of the member's log.
@@ -43,10 +43,11 @@ pub fn log_growth(log_bytes: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decide::rig::worlds::disk_with;
 
     #[test]
     fn a_log_counts_with_the_size_that_it_will_have() {
-        let told = |needed| shortage("/srv", needed, 400 << 20);
+        let told = |needed| shortage("/srv", needed, disk_with(400 << 20));
         assert_eq!(told(400 << 20), None);
         assert_eq!(told(for_member(0, 64_000_000)).unwrap(), "434 MiB are needed in /srv, 400 MiB are free");
         assert_eq!(for_member(1 << 30, 2 << 30), (3 << 30) + SPARE_BYTES);

@@ -6,6 +6,7 @@ use crate::decide::*;
 use crate::etcd::{ClusterId, Member, MemberId, MemberStatus};
 use crate::event::Event;
 use crate::host::Installed;
+use crate::host::disk::{Free, Inodes};
 use crate::juju::{Databag, Status};
 use crate::options::{CertificateAuthority, Options};
 use crate::paths::DATA;
@@ -145,12 +146,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
             usual_is_newer: false,
             volume: Volume::default(),
             kept: Kept::default(),
-            room: Room {
-                free: Reading::Known(50 << 30),
-                usual_free: Reading::Known(50 << 30),
-                is_apart: false,
-                log_bytes: 0,
-            },
+            room: Room { free: free(50 << 30), usual_free: free(50 << 30), is_apart: false, log_bytes: 0 },
             owner: Some(Owner {
                 unit: unit.to_string(),
                 model: "m".into(),
@@ -172,6 +168,16 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
         inherited: Inherited::default(),
         checks: Checks::default(),
     }
+}
+
+/// A disk that is half full, with this many bytes left.
+pub fn disk_with(bytes: u64) -> Free {
+    Free { bytes, total_bytes: 2 * bytes, inodes: Some(Inodes { free: 500_000, total: 1_000_000 }) }
+}
+
+/// Such a disk as it was read.
+pub fn free(bytes: u64) -> Reading<Free> {
+    Reading::Known(disk_with(bytes))
 }
 
 pub fn credentials() -> Credentials {

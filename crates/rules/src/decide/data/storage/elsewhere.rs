@@ -107,7 +107,7 @@ pub(crate) fn move_home_blocker(w: &World) -> Option<Reason> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decide::rig::worlds::{converge_files, done, settled, three};
+    use crate::decide::rig::worlds::{converge_files, done, free, settled, three};
     use crate::decide::{Next, next};
     use crate::juju::StatusKind;
     use crate::paths;
@@ -183,14 +183,14 @@ mod tests {
     #[test]
     fn data_stays_on_another_disk_until_the_usual_one_has_room_for_good() {
         let mut w = settled_in(moved(), Data::Present);
-        (w.host.disk.room.is_apart, w.host.disk.room.usual_free) = (true, Reading::Known(4 << 30));
+        (w.host.disk.room.is_apart, w.host.disk.room.usual_free) = (true, free(4 << 30));
         assert_eq!(next(&w), aside(SetAside::ElsewhereNow, DATA), "so that it can be removed");
         w.host.disk.root_data = Data::Empty;
         let told = "active Healthy with 3 known peers (etcd's data stays in /srv/etcd: 4835 MiB are needed in /var/snap/etcd/current, 4096 MiB are free)";
         assert_eq!(done(next(&w)).to_string(), told);
         w.host.disk.room.usual_free = Reading::Unknown("I/O error".into());
         assert!(done(next(&w)).message.ends_with("I/O error)"));
-        w.host.disk.room.usual_free = Reading::Known(5 << 30);
+        w.host.disk.room.usual_free = free(5 << 30);
         assert!(matches!(next(&w), Next::Do(Step::MoveData { to: DATA, .. })));
     }
 

@@ -16,7 +16,7 @@ pub(crate) fn why_no_room_to_join(w: &World) -> Option<Next> {
 mod tests {
     use super::*;
     use crate::decide::next;
-    use crate::decide::rig::worlds::{done, settled, three};
+    use crate::decide::rig::worlds::{done, free, settled, three};
     use crate::step::Step;
     use crate::world::{Data, Membership, OwnServer, Place, Reading, Service};
 
@@ -36,7 +36,7 @@ mod tests {
     #[test]
     fn a_unit_joins_only_with_room_for_the_database() {
         let mut w = removed();
-        w.host.disk.room.free = Reading::Known(1 << 30);
+        w.host.disk.room.free = free(1 << 30);
         assert!(joins(&w));
         w.etcd.largest_database_bytes = Some(1 << 30);
         let told = "blocked No room to join the cluster: 1458 MiB are needed in /var/snap/etcd/current, 1024 MiB are free; free some space, or run the action remove-old-data";

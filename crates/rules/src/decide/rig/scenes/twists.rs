@@ -4,7 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::decide::rig::worlds::{CLUSTER, consumer, credentials};
+use crate::decide::rig::worlds::{CLUSTER, consumer, credentials, free};
 use crate::decide::server::service;
 use crate::etcd::{
     Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
@@ -233,7 +233,7 @@ pub(super) const FOUND: [Twist; 48] = [
     }),
     twist("the disks are nearly full", |w| {
         let room = &mut w.host.disk.room;
-        (room.free, room.usual_free) = (Reading::Known(200 << 20), Reading::Known(200 << 20));
+        (room.free, room.usual_free) = (free(200 << 20), free(200 << 20));
         room.is_apart = !w.host.disk.place.is_in_snap();
     }),
     twist("the file of a stopped server was emptied", |w| {
