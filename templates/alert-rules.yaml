@@ -160,6 +160,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ or $labels.juju_unit $labels.instance }} reports the alarm {{ $labels.alarm_type }}."
+      - alert: EtcdDiskFilling
+        expr: |-
+          etcd_charm_disk_free_bytes{juju_application="etcd"} < etcd_charm_disk_reserve_bytes{juju_application="etcd"}
+          or etcd_charm_disk_free_inodes{juju_application="etcd"} < etcd_charm_disk_reserve_inodes{juju_application="etcd"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.disk }} disk of {{ or $labels.juju_unit $labels.instance }} is short of bytes or inodes."
+      - alert: EtcdDiskNearlyFull
+        expr: |-
+          etcd_charm_disk_free_bytes{juju_application="etcd"} < 134217728
+          or etcd_charm_disk_free_inodes{juju_application="etcd"} < 100
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.disk }} disk of {{ or $labels.juju_unit $labels.instance }} is about to stop etcd."
       - alert: EtcdManyOpenFiles
         expr: process_open_fds{juju_application="etcd"} / process_max_fds{juju_application="etcd"} > 0.8
         for: 10m

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use super::call::Call;
 use super::report::{Report, Results, grouped};
 use super::{alarms, cluster};
+use crate::decide::reports::status;
 use crate::etcd::{self, Member, MemberId};
 use crate::juju::Status;
 use crate::observe::{self, Local};
@@ -120,6 +121,7 @@ async fn report(look: &Local) -> Result<Report> {
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
+    results.extend(room(look));
     results.extend(grouped("backups", backups(look)));
     results.extend(grouped("access", access(look)));
     let alarms = alarms::told(&look.etcd.alarms);
@@ -140,6 +142,21 @@ async fn report(look: &Local) -> Result<Report> {
     results.insert("alarms".to_owned(), alarms);
     results.insert("output".to_owned(), lines.join("\n"));
     Ok(Report { results, failure })
+}
+
+/// What is left on this unit's disks. A shortage does not fail the action, since the member still serves.
+fn room(look: &Local) -> Results {
+    let mut results = Results::new();
+    for disk in look.host.disk.room.disks() {
+        results.insert(format!("room.{}.free-mib", disk.role), (disk.free.bytes >> 20).to_string());
+        if let Some(inodes) = disk.free_inodes() {
+            results.insert(format!("room.{}.free-inodes", disk.role), inodes.to_string());
+        }
+    }
+    if let Some(warning) = status::disk_filling(&look.host) {
+        results.insert("room.warning".to_owned(), warning.to_string());
+    }
+    results
 }
 
 /// Their trouble does not fail the action, which is about the cluster.

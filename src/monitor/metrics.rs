@@ -2,13 +2,14 @@
 //! when the backup service has stopped reporting. What is unknown has no series.
 
 use super::health;
-use crate::clock;
 use crate::host::record;
 use crate::paths::COMMON;
 use crate::paths::backups::{REPORT, REPORTS};
 use crate::tls::{self, Certificate};
 use crate::world::InstalledCertificates;
 use crate::world::backups::BackupReport;
+use crate::world::reserve::MemberDisk;
+use crate::{clock, observe};
 
 /// What the metrics are made of.
 struct Facts {
@@ -36,6 +37,7 @@ pub(super) fn now(has_store: bool) -> String {
     let healthy =
         gauge("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from));
     healthy.unwrap_or_default()
+        + &observe::configured_room().map(|room| disks(&room.disks())).unwrap_or_default()
         + &backups(&facts, clock::now_s())
         + &certificates(&facts, tls::seconds(clock::now_s()))
 }
@@ -47,6 +49,19 @@ fn head(name: &str, help: &str) -> String {
 /// The text of one gauge; `None` if its value is unknown.
 fn gauge(name: &str, help: &str, value: Option<u64>) -> Option<String> {
     Some(format!("{}etcd_charm_{name} {}\n", head(name, help), value?))
+}
+
+fn disks(disks: &[MemberDisk]) -> String {
+    let gauge = |name: &str, help: &str, value: fn(&MemberDisk) -> Option<u64>| {
+        let series = |disk: &MemberDisk| {
+            Some(format!("etcd_charm_{name}{{disk=\"{}\"}} {}\n", disk.role, value(disk)?))
+        };
+        head(name, help) + &disks.iter().filter_map(series).collect::<String>()
+    };
+    gauge("disk_free_bytes", "Free bytes on a disk of etcd.", |disk| Some(disk.free.bytes))
+        + &gauge("disk_reserve_bytes", "Bytes that should stay free.", |disk| Some(disk.reserve_bytes()))
+        + &gauge("disk_free_inodes", "Free inodes on a disk of etcd.", MemberDisk::free_inodes)
+        + &gauge("disk_reserve_inodes", "Inodes that should stay free.", MemberDisk::reserve_inodes)
 }
 
 fn backups(facts: &Facts, now_s: u64) -> String {
@@ -100,6 +115,7 @@ fn certificates(facts: &Facts, now_s: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decide::rig::worlds::first_hook;
     use crate::world::backups::Figures;
 
     fn series(text: &str) -> Vec<&str> {
@@ -136,5 +152,16 @@ mod tests {
             "certificate_life_left_ratio{certificate=\"server\"} 0.2000",
         ];
         assert_eq!(series(&certificates(&facts, 8 * 86_400)), expected);
+    }
+
+    #[test]
+    fn a_disk_shows_what_is_free_and_what_should_be() {
+        let expected = [
+            "disk_free_bytes{disk=\"data\"} 53687091200",
+            "disk_reserve_bytes{disk=\"data\"} 5368709120",
+            "disk_free_inodes{disk=\"data\"} 500000",
+            "disk_reserve_inodes{disk=\"data\"} 50000",
+        ];
+        assert_eq!(series(&disks(&first_hook(0).host.disk.room.disks())), expected);
     }
 }

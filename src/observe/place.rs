@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, Result};
 
 use crate::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
-use crate::host::{directory, disk, files};
+use crate::host::{directory, disk, files, record};
 use crate::paths;
 use crate::world::{ConfigFile, Data, Place, Reading, Room, Volume, World};
 
@@ -113,12 +113,21 @@ fn log(place: &Place) -> PathBuf {
 /// The room there and in the usual place. A disk that cannot be inspected counts as another one.
 pub(super) fn room(place: &Place) -> Room {
     let is_usual_disk = |path: &Path| disk::is_same(path, paths::DATA).unwrap_or(false);
+    let is_log_beside = disk::is_same(&place.data, log(place)).unwrap_or(false);
     Room {
         free: disk::free(&place.data).into(),
+        log_free: (!is_log_beside).then(|| disk::free(log(place)).into()),
         usual_free: disk::free(disk::nearest(Path::new(paths::DATA))).into(),
         is_apart: !is_usual_disk(Path::new(&place.data)) || !is_usual_disk(&log(place)),
         log_bytes: directory::size(log(place)).unwrap_or(0),
+        database_bytes: fs::metadata(place.database()).map_or(0, |meta| meta.len()),
     }
+}
+
+/// The room in the place that etcd's configuration names, for a service that can ask neither Juju nor systemd.
+pub fn configured_room() -> Option<Room> {
+    let text = record::text(format!("{}/etcd.conf.yml", paths::COMMON)).ok()??;
+    Some(room(&named(&ConfigFile::new(text).legible(), paths::DATA)))
 }
 
 /// Whose data it is. Anything unreadable proves nothing.

@@ -48,6 +48,7 @@ impl LastCheck {
             matches!(
                 warning,
                 Warning::Filling { .. }
+                    | Warning::DiskFilling { .. }
                     | Warning::RelationUnread { .. }
                     | Warning::DataStays { .. }
                     | Warning::Backups { .. }
@@ -174,6 +175,7 @@ mod tests {
         };
         assert!(after(Warning::PlainHttp).is_some());
         assert_eq!(after(Warning::Filling { percent: 85 }), None);
+        assert_eq!(after(Warning::DiskFilling { left: "10 MiB".into(), role: "data" }), None);
         let unread = crate::world::Unread { relation: "db:7".parse().unwrap(), why: "denied".into() };
         assert_eq!(after(Warning::RelationUnread { unread }), None);
     }

@@ -58,6 +58,8 @@ const UNUSED: &[&str] =
 const HISTORY: &[&str] =
     &["etcd_debugging_mvcc_current_revision{} 0+9000x60", "etcd_debugging_mvcc_compact_revision{} ?"];
 const ALARM: &[&str] = &["etcd_debugging_server_alarms{alarm_type='NOSPACE'} 1x9", "etcd_mvcc_put_total{} ?"];
+const BYTES: &[&str] = &["etcd_charm_disk_free_bytes{} ?x20", "etcd_charm_disk_reserve_bytes{} 500000000x20"];
+const INODES: &[&str] = &["etcd_charm_disk_free_inodes{} ?x20", "etcd_charm_disk_reserve_inodes{} 5000x20"];
 
 /// One that lives for a few days is always close to its end.
 const CERTIFICATE: &[&str] =
@@ -94,6 +96,10 @@ const CASES: &[Case] = &[
     ("EtcdDatabaseFragmented", 20, UNUSED, "110000000", "100000000"),
     ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
     ("EtcdAlarm", 9, ALARM, "7x9", "7+1x9"),
+    ("EtcdDiskFilling", 11, BYTES, "499999999", "500000000"),
+    ("EtcdDiskFilling", 11, INODES, "4999", "5000"),
+    ("EtcdDiskNearlyFull", 2, BYTES, "134217727", "134217728"),
+    ("EtcdDiskNearlyFull", 2, INODES, "99", "100"),
     ("EtcdManyOpenFiles", 20, &["process_open_fds{} ?x20", "process_max_fds{} 100x20"], "81", "79"),
     ("EtcdBackupsStopped", 6, &["etcd_charm_backup_service_up{} ?"], "0x6", "1 1 0x4"),
     ("EtcdBackupsFailing", 11, &["etcd_charm_backups_failing{} ?"], "1x11", "0 0 1x9"),

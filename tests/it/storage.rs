@@ -8,6 +8,7 @@ use crate::{PRESENT, on_kinds};
 
 on_kinds!(data_lives_and_moves_with_its_storage: NEXT; OLD, PRESENT, COMING_ETCD);
 
+const HEALTHY: &str = "active Healthy with 1 known peer";
 const ON_STORAGE: &str = "data-dir: /media/etcd/data";
 /// For the cluster a move is a restart; copying a small database takes no time.
 const GAP_MS: u64 = 6000;
@@ -56,6 +57,7 @@ fn data_lives_and_moves_with_its_storage(kind: Kind) {
     model.wait_idle("etcd");
     settle_there(&model, "etcd/0");
     assert_eq!(model.get("etcd/0", "kept"), "yes");
+    a_filling_disk_is_reported_until_it_has_room(&model);
 
     // After a power cut the device is missing and another one is in its place.
     let device = device(&model, "data/0");
@@ -93,6 +95,24 @@ fn data_lives_and_moves_with_its_storage(kind: Kind) {
     assert_eq!(model.get("etcd/2", "kept"), "yes");
     model.note_keys(1);
     model.assert_no_hook_failed();
+}
+
+/// The status after a regular check.
+fn checked(model: &Model) -> String {
+    model.check("etcd/0").wait_idle("etcd");
+    model.shown("etcd/0")
+}
+
+fn a_filling_disk_is_reported_until_it_has_room(model: &Model) {
+    assert_eq!(checked(model), HEALTHY);
+    model.shell("etcd/0", "fallocate -l 500M /media/etcd/filler");
+    let warning = " MiB free on etcd's data disk: ";
+    let status = checked(model);
+    assert!(status.starts_with(HEALTHY) && status.contains(warning), "{status}");
+    let results = model.run_action("etcd/0", &["health"]);
+    assert!(results["room"]["warning"].to_string().contains(warning), "{results}");
+    model.shell("etcd/0", "rm /media/etcd/filler");
+    wait_until("the warning to end", || checked(model) == HEALTHY);
 }
 
 /// A snapshot replaces the data on the storage, which keeps the earlier data.

@@ -33,6 +33,7 @@ pub mod quota_restart;
 mod reading;
 pub mod recoveries;
 pub mod renewal;
+pub mod reserve;
 pub mod restart_safety;
 pub mod room;
 mod secret;

@@ -20,6 +20,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || status::certificates_need_a_look(host, now_s)
+        || status::disk_filling(host).is_some()
         || status::filling(host, etcd).is_some();
     (is_well && !has_work).then_some(members)
 }
@@ -27,10 +28,11 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
 #[cfg(test)]
 mod tests {
     use crate::decide::reports::publication::publication;
-    use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::decide::rig::worlds::{consumer, disk_with, done, free, settled, three};
     use crate::decide::{look_again_s, next};
+    use crate::host::disk::{Free, Inodes};
     use crate::state::store_check::StoreCheck;
-    use crate::world::World;
+    use crate::world::{Reading, World};
 
     /// Otherwise the fast path would sleep through it: a rule that reads the clock needs a line in `TIMED`.
     #[test]
@@ -46,5 +48,26 @@ mod tests {
                 assert!(due_s <= w.now_s || decided(&w) == before, "{:?}", decided(&w));
             }
         }
+    }
+
+    #[test]
+    fn a_disk_that_runs_out_of_bytes_or_inodes_ends_the_fast_path_and_is_reported() {
+        let assert_warns = |w: &World, words: &str| {
+            assert_eq!(super::voters(&w.host, &w.etcd, w.now_s), None);
+            let expected =
+                format!("active Healthy with 3 known peers ({words}: delete files there, or enlarge it)");
+            assert_eq!(done(next(w)).to_string(), expected);
+        };
+        let mut w = settled(0, &three());
+        w.host.disk.room.free = free(434 << 20);
+        assert!(super::voters(&w.host, &w.etcd, w.now_s).is_some());
+        w.host.disk.room.log_free = Some(free(10 << 20));
+        assert_warns(&w, "only 10 MiB free on etcd's wal disk");
+        w.host.disk.room.log_free = None;
+        w.host.disk.room.free = free(433 << 20);
+        assert_warns(&w, "only 433 MiB free on etcd's data disk");
+        let inodes = Some(Inodes { free: 49_999, total: 1_000_000 });
+        w.host.disk.room.free = Reading::Known(Free { inodes, ..disk_with(50 << 30) });
+        assert_warns(&w, "only 49999 inodes free on etcd's data disk");
     }
 }

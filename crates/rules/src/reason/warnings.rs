@@ -21,6 +21,11 @@ reasons! {
             quota_backend_bytes",
         meaning: "healthy; at 100% etcd accepts no more writes",
         remedy: "[free space or raise the quota](../how-to/full-database.md)";
+    DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
+        Active: "only {left} free on etcd's {role} disk: delete files there, or enlarge it",
+        meaning: "healthy, but the disk has less than [its reserve](alerts.md#etcddiskfilling) of bytes or inodes; \
+            etcd exits when it cannot create its next log file",
+        remedy: "delete what else fills the disk, run the action `remove-old-data`, or enlarge the disk";
     Expiring { days: i64 = "12" }
         Active: "certificates expire in {days} days",
         meaning: "this unit's certificates are not being renewed, or their CA expires soon",

@@ -3,6 +3,12 @@
 
 /// A database is filling from this percentage of its quota on.
 pub const FILLING_PERCENT: u64 = 80;
+/// A disk is filling once less than this percentage of its bytes or inodes is free.
+pub const DISK_RESERVE_PERCENT: u64 = 5;
+/// On a large disk this many free bytes make up for that percentage.
+pub const DISK_RESERVE_BYTES_MAX: u64 = 5 << 30;
+/// So do this many free inodes.
+pub const DISK_RESERVE_INODES_MAX: u64 = 100_000;
 /// An overdue certificate gets a warning once fewer days than this are left.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 /// An overdue certificate blocks its unit once fewer days than this are left. Nagios and the alerts wake somebody only
@@ -18,6 +24,8 @@ pub const BACKUP_SERVICE_SILENT_S: u64 = 120;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::disk::NEEDED_INODES;
+    use crate::world::room::SPARE_BYTES;
 
     #[test]
     fn the_templates_have_the_same_limits() {
@@ -38,6 +46,8 @@ mod tests {
                 "alert-rules.yaml",
                 format!("days_left < {last} and etcd_charm_certificate_life_left_ratio < 0.1\n"),
             ),
+            ("alert-rules.yaml", format!("disk_free_bytes < {SPARE_BYTES}\n")),
+            ("alert-rules.yaml", format!("disk_free_inodes < {NEEDED_INODES}\n")),
             ("alert-rules.yaml", format!("overdue_seconds) > {overdue}\n")),
             ("alert-rules.yaml", format!("lag_seconds) > {behind}\n")),
             ("grafana-dashboard.json", format!("overdue_seconds) > {overdue})")),

@@ -16,12 +16,16 @@ const LOG_BYTES: u64 = 5 * 64_000_000;
 pub struct Room {
     /// What is left in the data directory; unknown if that does not exist.
     pub free: Reading<Free>,
+    /// What is left for the log, if that is on another disk than the data directory.
+    pub log_free: Option<Reading<Free>>,
     /// What is left in the usual place on the machine's own disk.
     pub usual_free: Reading<Free>,
     /// The data or its log is on another disk than the usual place.
     pub is_apart: bool,
     /// The size of the member's log.
     pub log_bytes: u64,
+    /// The size of its database file.
+    pub database_bytes: u64,
 }
 
 /// What a member needs with a database and a log of these sizes.

@@ -161,6 +161,7 @@ fn healthy(w: &World) -> Reason {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
     let notes = [
         paused::note(w),
+        disk_filling(&w.host),
         plain_http.then_some(Warning::PlainHttp),
         access::note(w),
         backups::note(w),
@@ -205,6 +206,12 @@ pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
     let quota = quota_bytes(config.quota_backend_bytes);
     let percent = u64::try_from(status.db_size_bytes).ok()?.saturating_mul(100) / quota;
     (percent >= FILLING_PERCENT).then_some(percent)
+}
+
+/// The warning about the first of the member's disks that has less than its reserve.
+pub fn disk_filling(host: &Host) -> Option<Warning> {
+    let disks = host.disk.room.disks();
+    disks.iter().find_map(|disk| Some(Warning::DiskFilling { left: disk.remainder()?, role: disk.role }))
 }
 
 /// An early warning: certificates that are being renewed never get this close.

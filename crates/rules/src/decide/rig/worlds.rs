@@ -146,7 +146,14 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
             usual_is_newer: false,
             volume: Volume::default(),
             kept: Kept::default(),
-            room: Room { free: free(50 << 30), usual_free: free(50 << 30), is_apart: false, log_bytes: 0 },
+            room: Room {
+                free: free(50 << 30),
+                usual_free: free(50 << 30),
+                is_apart: false,
+                log_bytes: 0,
+                database_bytes: 0,
+                log_free: None,
+            },
             owner: Some(Owner {
                 unit: unit.to_string(),
                 model: "m".into(),
