@@ -98,6 +98,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::ReplaceDamaged { member, place, .. } => Ok(files::replace_damaged(*member, place).await?),
         Step::FormatStorage { id, device } => Ok(storage::format(id, device, world).await?),
         Step::MountStorage { unit, rules } => Ok(storage::mount(unit, rules, world).await?),
+        Step::GrowStorage(device) => Ok(host::volume::grow(device).await?),
         Step::PutAway(paths) => Ok(files::put_away(paths)?),
         Step::RemoveLeftovers(leftovers) => Ok(files::remove_leftovers(leftovers).await?),
         Step::AdoptStorage { device, uuid, label } => Ok(storage::adopt(device, uuid, *label).await?),

@@ -23,13 +23,13 @@ pub(super) async fn attached(known: Option<&(String, Reading<PathBuf>)>) -> Opti
 }
 
 pub(super) fn volume() -> Result<Volume> {
-    let mounted = volume::mounted_at(STORAGE)?.map(|mount| Mounted {
-        number: mount.number,
-        source: mount.source,
-        inside: inside().into(),
-    });
+    let mounted = volume::mounted_at(STORAGE)?;
+    let unused_bytes = mounted.as_ref().and_then(volume::unused_bytes);
+    let mounted =
+        mounted.map(|mount| Mounted { number: mount.number, source: mount.source, inside: inside().into() });
     Ok(Volume {
         mounted,
+        unused_bytes,
         unit: text(MountUnit::new(STORAGE).service().path())?,
         rules: text(etcd_service().dropin_path(STORAGE_RULES))?,
         adopted: StateFile::AdoptedVolumes.lines()?,

@@ -58,6 +58,7 @@ fn data_lives_and_moves_with_its_storage(kind: Kind) {
     settle_there(&model, "etcd/0");
     assert_eq!(model.get("etcd/0", "kept"), "yes");
     a_filling_disk_is_reported_until_it_has_room(&model);
+    the_file_system_follows_an_enlarged_device(&model);
 
     // After a power cut the device is missing and another one is in its place.
     let device = device(&model, "data/0");
@@ -113,6 +114,24 @@ fn a_filling_disk_is_reported_until_it_has_room(model: &Model) {
     assert!(results["room"]["warning"].to_string().contains(warning), "{results}");
     model.shell("etcd/0", "rm /media/etcd/filler");
     wait_until("the warning to end", || checked(model) == HEALTHY);
+}
+
+/// The kernel grows a mounted file system only with `CAP_SYS_RESOURCE`. Where the tests lack that, the status must say
+/// so until the file system has been grown from outside.
+fn the_file_system_follows_an_enlarged_device(model: &Model) {
+    const CAP_SYS_RESOURCE: u64 = 1 << 24;
+    let device = device(model, "data/0");
+    on_host(&format!("truncate -c -s 2G \"$(losetup -n -O BACK-FILE {device})\"; losetup -c {device}"));
+    let capabilities = model.shell("etcd/0", "sed -n 's/^CapEff://p' /proc/self/status");
+    if u64::from_str_radix(capabilities.trim(), 16).unwrap() & CAP_SYS_RESOURCE == 0 {
+        let status = checked(model);
+        assert!(status.contains("data/0 is unused: ") && status.contains("Permission denied"), "{status}");
+        model.kill_machines(["etcd/0"]);
+        on_host(&format!("e2fsck -pf {device} >&2 || [ $? -le 1 ]; resize2fs {device}"));
+        model.start_machines(["etcd/0"]).settle(1);
+    }
+    wait_until("a status without a warning", || checked(model) == HEALTHY);
+    assert_eq!(model.shell("etcd/0", "df -BG --output=size /media/etcd | tail -n 1").trim(), "2G");
 }
 
 /// A snapshot replaces the data on the storage, which keeps the earlier data.

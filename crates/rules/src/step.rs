@@ -163,6 +163,9 @@ pub enum Step {
     /// Remove what the earlier charm has left on this machine.
     #[display("Removing the earlier charm's {}", Leftover::paths(_0))]
     RemoveLeftovers(Vec<Leftover>),
+    /// Grow the mounted file system to the size of this device, which has been enlarged.
+    #[display("Growing the file system on {}", _0.display())]
+    GrowStorage(PathBuf),
     /// Adopt a file system that was mounted here before this charm took over, and remember it.
     #[display("Marking the file system on {} as this charm's", device.display())]
     AdoptStorage {

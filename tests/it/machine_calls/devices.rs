@@ -1,4 +1,4 @@
-//! `blkid`, `mkfs.ext4` and `e2label` on a block device. On a light machine the programs and
+//! `blkid`, `mkfs.ext4`, `e2label` and `resize2fs` on a block device. On a light machine the programs and
 //! devices are this computer's own.
 
 use super::machines::Machines;
@@ -30,6 +30,7 @@ const CALLS: &[Call] = &[
         reads: Reads::Refusal,
         effect: "shown",
     },
+    Call { words: &["resize2fs", "--", "/root/$U"], reads: Reads::Refusal, effect: "shown" },
     Call { words: &["e2label", "/root/$U", "etcd-data"], reads: Reads::Refusal, effect: "shown" },
 ];
 

@@ -2,7 +2,10 @@
 //! content and its first and last bytes are zero, or if it shows nothing but random bytes; it is never
 //! formatted with force.
 
+mod growth;
 mod noise;
+
+pub use growth::{grow, unused_bytes};
 
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};

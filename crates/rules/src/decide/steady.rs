@@ -2,6 +2,7 @@
 //! work is due, the regular check need not ask Juju for the rest of the world.
 
 use super::backups;
+use super::data::storage::growth;
 use super::reports::status;
 use super::server::ports;
 use crate::etcd::{Member, Permission};
@@ -20,6 +21,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
         || status::certificates_need_a_look(host, now_s)
+        || growth::is_due(host)
         || status::disk_filling(host).is_some()
         || status::filling(host, etcd).is_some();
     (is_well && !has_work).then_some(members)

@@ -26,6 +26,10 @@ reasons! {
         meaning: "healthy, but the disk has less than [its reserve](alerts.md#etcddiskfilling) of bytes or inodes; \
             etcd exits when it cannot create its next log file",
         remedy: "delete what else fills the disk, run the action `remove-old-data`, or enlarge the disk";
+    NotGrown { id: String = "data/0", why: String = "cannot grow the file system: …" }
+        Active: "the added space of {id} is unused: {why}",
+        meaning: "healthy; the storage was enlarged, but `resize2fs` has failed, as it does in most containers",
+        remedy: "fix the cause, or grow the file system from the container's host; every check retries";
     Expiring { days: i64 = "12" }
         Active: "certificates expire in {days} days",
         meaning: "this unit's certificates are not being renewed, or their CA expires soon",

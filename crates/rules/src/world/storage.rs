@@ -37,6 +37,8 @@ pub struct Volume {
     pub used: BTreeSet<String>,
     /// The mark of the instance that was found empty and is being formatted.
     pub formatting: Option<String>,
+    /// The bytes of the device beyond the end of the mounted file system, if that is of a kind that the charm can grow.
+    pub unused_bytes: Option<u64>,
 }
 
 /// What is mounted at [`STORAGE`](crate::paths::STORAGE).

@@ -13,6 +13,7 @@ mod data;
 mod detaching;
 mod elsewhere;
 mod formatting;
+pub(crate) mod growth;
 mod joining;
 
 pub(crate) use detaching::{is_in_use, keeps};
@@ -38,13 +39,13 @@ const UNIT: &str = include_str!("../../../../../templates/media-etcd.mount");
 /// What is left to do before the attached device can be used; or why it cannot be used, and what to do.
 type Use = Result<Option<Step>, DataReason>;
 
-/// Formats, mounts and guards the device. A running member does not wait for it.
+/// Formats, mounts, guards and grows the device. A running member does not wait for it.
 pub(crate) fn next(w: &World) -> Option<Next> {
     if let Event::Detaching(_) = w.event {
         return detaching::give_back(w);
     }
     match device(w) {
-        Ok(step) => step.map(Next::Do),
+        Ok(step) => step.map(Next::Do).or_else(|| growth::next(w)),
         Err(why) if needs_it(w) => Some(Next::done(why)),
         // A member whose data was never moved there must not depend on unusable storage.
         Err(_)

@@ -170,6 +170,7 @@ fn healthy(w: &World) -> Reason {
         defragmentation::note(w),
         healing::note(w),
         kept::note(w),
+        storage::growth::note(w),
         storage::stays_note(w),
         inherited::note(w),
         ending(&w.host, w.now_s),

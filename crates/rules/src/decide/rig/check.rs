@@ -105,6 +105,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             data::check_damaged(w, *member, place)?;
             members::check_given_up(w, *member)
         }
+        Step::GrowStorage(device) => data::check_growth(w, device),
         Step::AdoptStorage { device, uuid, .. } => data::check_adopt(w, device, uuid),
         Step::ClaimMachine(owner) => data::check_machine(w, owner),
         Step::ClearMachine(new) => {

@@ -358,6 +358,7 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
             host.server.change = None;
             host.server.restart_due.take_if(|_| *cancels_restart);
         }
+        Step::GrowStorage(_) => host.disk.volume.unused_bytes = Some(0),
         Step::ForgetDraft => host.tls.draft = None,
         Step::ForgetRefusedUpgrade => host.software.upgrade_refused = None,
         _ => return false,

@@ -300,6 +300,14 @@ pub(super) fn check_adopt(w: &World, device: &Path, uuid: &str) -> Verdict {
     demand(found.path == device && is_it && w.host.disk.volume.mounted.is_some(), "this is another device")
 }
 
+/// Only a mounted file system survives a power cut while it grows.
+pub(super) fn check_growth(w: &World, device: &Path) -> Verdict {
+    let attached = w.storage.as_ref().ok_or("the storage is not attached")?;
+    let found = attached.device.known().ok_or("the device cannot be read")?;
+    let mounted = w.host.disk.volume.mounted.as_ref().ok_or("the storage is not mounted")?;
+    demand(found.path == device && found.number == mounted.number, "this is another device")
+}
+
 /// The machine's record names this unit.
 pub(super) fn check_machine(w: &World, owner: &Owner) -> Verdict {
     demand(owner.is(&w.unit, &w.model), "the record names another unit")

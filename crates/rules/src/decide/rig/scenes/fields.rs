@@ -60,7 +60,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.host.daemons => Daemons {
             backups, waiting_log_s, monitor,
         }),
-        texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting }),
+        texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting, unused_bytes }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
             fragmented, users,

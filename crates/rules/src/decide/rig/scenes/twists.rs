@@ -183,7 +183,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 48] = [
+pub(super) const FOUND: [Twist; 49] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("the other units say that they are paused", |w| {
         w.peers.units.values_mut().for_each(|peer| peer.record.is_paused = true);
@@ -230,6 +230,10 @@ pub(super) const FOUND: [Twist; 48] = [
     twist("an operator has moved the data back by hand", |w| {
         keep_data_in(w, Place::whole("/srv/etcd"));
         w.host.disk.usual_is_newer = w.host.disk.place.is_elsewhere();
+    }),
+    twist("the storage was enlarged", |w| {
+        let volume = &mut w.host.disk.volume;
+        volume.unused_bytes = volume.mounted.as_ref().map(|_| 7 << 30);
     }),
     twist("the disks are nearly full", |w| {
         let room = &mut w.host.disk.room;
