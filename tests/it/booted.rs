@@ -103,6 +103,19 @@ fn assert_confined(model: &Model, unit: &str) {
 mod full {
     use super::*;
 
+    /// The CIS benchmark advises this. The server would exit within 30 s, and no hook runs.
+    fn data_that_is_given_to_another_user_is_served_again(model: &Model, unit: &str) {
+        let data = "/var/snap/etcd/current/";
+        model.shell(unit, &format!("touch /srv/other; chown nobody /srv/other; ln -s /srv/other {data}link"));
+        model.harm(
+            unit,
+            &format!("chmod 700 {data}; chown -R nobody:nogroup {data}; systemctl restart etcd-release"),
+        );
+        let read = ["ssh", unit, ". /etc/profile.d/etcd.sh; etcdctl get kept"];
+        wait_until("the member to serve", || model.attempt(&read).status.success());
+        assert_eq!(model.shell(unit, &format!("rm {data}link; stat -c %U /srv/other")).trim(), "nobody");
+    }
+
     /// The charm creates the service of a release, and so has to confine it. Units of an earlier charm are
     /// confined later, one at a time.
     #[test]
@@ -122,6 +135,7 @@ mod full {
             assert_confined(&model, &unit);
         }
         model.etcdctl("etcd/0", "put kept here");
+        data_that_is_given_to_another_user_is_served_again(&model, "etcd/0");
         for words in [&["snapshot"][..], &["maintain"], &["health"]] {
             model.run_action("etcd/1", words);
         }

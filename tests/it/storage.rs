@@ -53,9 +53,11 @@ fn data_lives_and_moves_with_its_storage(kind: Kind) {
     assert!(
         model.shell("etcd/0", "snap connections etcd").contains("etcd:removable-media  :removable-media")
     );
+    model.shell("etcd/0", "chown -R nobody /media/etcd/data");
     model.reboot("etcd/0");
     model.wait_idle("etcd");
     settle_there(&model, "etcd/0");
+    assert_eq!(model.shell("etcd/0", "find /media/etcd/data -user nobody"), "", "etcd runs as root");
     assert_eq!(model.get("etcd/0", "kept"), "yes");
     a_filling_disk_is_reported_until_it_has_room(&model);
     the_file_system_follows_an_enlarged_device(&model);

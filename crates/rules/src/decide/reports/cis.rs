@@ -99,7 +99,10 @@ fn is_private(DataDirectory { path, mode, .. }: &DataDirectory) -> Outcome {
 
 fn has_own_user(data: &DataDirectory) -> Outcome {
     match data.owner {
-        DataOwner::Etcd => Outcome::Pass,
+        DataOwner::Etcd => Outcome::Warn(format!(
+            "it does, but etcd runs as root in its snap or sandbox and cannot use it; run chown -R root:root {}",
+            data.path
+        )),
         DataOwner::Root => Outcome::Warn(
             "it belongs to root, as which etcd runs in its snap or sandbox; do not change the owner"
                 .to_owned(),
