@@ -3,6 +3,7 @@ health:
     Show the health of each member: id, name, URLs, healthy or why not, raft leader, learner, size and version of
     the database, known problems of its etcd version (advice), alarms, days until the first certificate or CA in use
     expires, copies of earlier data kept on this unit, and what its machine does not allow of a release's sandbox.
+    Also shows how long each member's syncs take and the room on this unit's disk, with a warning if either is poor.
     Fails if the cluster is unhealthy.
   params: {}
   additionalProperties: false

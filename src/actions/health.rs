@@ -1,5 +1,7 @@
 //! `health`: how every member answers when asked directly, and whether there is a quorum.
 
+mod syncs;
+
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -44,6 +46,9 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
+    for (_, warning) in report.results.iter().filter(|(key, _)| key.ends_with(".warning")) {
+        tools.progress(&format!("warning: {warning}")).await;
+    }
     if let Err(error) = follow(report.failure.as_deref(), call).await {
         tracing::warn!(error = format!("{error:#}"), "could not update the status; the next check will");
     }
@@ -121,6 +126,7 @@ async fn report(look: &Local) -> Result<Report> {
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
+    results.extend(syncs::results(look).await);
     results.extend(room(look));
     results.extend(grouped("backups", backups(look)));
     results.extend(grouped("access", access(look)));

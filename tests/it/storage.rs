@@ -114,6 +114,7 @@ fn a_filling_disk_is_reported_until_it_has_room(model: &Model) {
     assert!(status.starts_with(HEALTHY) && status.contains(warning), "{status}");
     let results = model.run_action("etcd/0", &["health"]);
     assert!(results["room"]["warning"].to_string().contains(warning), "{results}");
+    assert!(results["members"]["etcd0"]["sync-ms"].as_str().unwrap().parse::<f64>().is_ok(), "{results}");
     model.shell("etcd/0", "rm /media/etcd/filler");
     wait_until("the warning to end", || checked(model) == HEALTHY);
 }

@@ -30,6 +30,7 @@ mod reach;
 mod records;
 mod snapshot;
 mod support;
+mod syncs;
 #[cfg(any(test, feature = "testing"))]
 pub mod test_server;
 mod transport;
@@ -68,6 +69,7 @@ pub use own::own_urls;
 pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
 pub use support::{concern, leaks_prefixes, successor};
+pub use syncs::SyncTime;
 pub use transport::{PortSecurity, Transport};
 pub use url::{host_of, port_of, tls_listener, url};
 pub use users::{ROOT, UserChange, Users, is_root};

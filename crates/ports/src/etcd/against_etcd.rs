@@ -206,6 +206,20 @@ async fn a_rejected_read_proves_a_quorum() {
 }
 
 #[test]
+fn the_syncs_of_an_idle_server_are_timed_without_a_write() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let Server { client, .. } = &Server::alone(&binaries, &pki).await;
+        let revision = client.status().await.unwrap().revision;
+        // The first measurement may still see the syncs of the server's start.
+        for _ in 0..2 {
+            assert!(matches!(client.sync_time(PATIENCE).await.unwrap(), super::SyncTime::Mean(_)));
+        }
+        assert_eq!(client.status().await.unwrap().revision, revision);
+    });
+}
+
+#[test]
 fn a_lock_keeps_others_out_while_its_holder_lives() {
     on_every_version(async |binaries| {
         let pki = Pki::new();

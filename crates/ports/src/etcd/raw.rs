@@ -1,4 +1,5 @@
-//! Calls that the client library cannot make: a watch whose messages are read piece by piece, and the server's time.
+//! Calls that the client library cannot make: a watch whose messages are read piece by piece, the server's time
+//! and its metrics.
 //!
 //! One message of a watch may have a thousand revisions, or all keys of one deletion, and the library would hold it
 //! whole. etcd can cut messages into fragments, but takes minutes for a large one.
@@ -6,7 +7,7 @@
 use std::time::UNIX_EPOCH;
 
 use etcd_client::proto::PbWatchResponse;
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::{BodyExt as _, Full, Limited};
 use prost::Message as _;
 use prost::bytes::Bytes;
 use tonic::Status;
@@ -19,6 +20,8 @@ use super::tuning::REQUEST_BYTES_MAX;
 
 /// Bytes; more than etcd accepts in one request, and so in one event.
 const FIELD_MAX: usize = REQUEST_BYTES_MAX + (1 << 20);
+/// Bytes; a server's metrics take a few hundred kilobytes.
+const METRICS_MAX: usize = 16 << 20;
 /// Each message of gRPC follows a flag and its length.
 const PREFIX: usize = 5;
 
@@ -66,6 +69,15 @@ impl Client {
             date.and_then(|date| httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok());
         let found = since.map(|since| since.as_secs() * 1000 + 500);
         self.call(call, async |_| Ok(found.ok_or_else(|| Status::unknown("the answer has no date"))?)).await
+    }
+
+    /// The server's metrics, in Prometheus' text format.
+    pub(super) async fn metrics(&self) -> Result<String, Error> {
+        let call = "the metrics";
+        let answer = self.request(call, http::Request::get("/metrics"), Vec::new()).await?;
+        let body = Limited::new(answer.into_body(), METRICS_MAX);
+        let whole = self.call(call, async |_| Ok(body.collect().await.map_err(Status::from_error)?)).await?;
+        Ok(String::from_utf8_lossy(&whole.to_bytes()).into_owned())
     }
 
     /// A watch on all keys, on a connection of its own.

@@ -9,6 +9,9 @@ pub const DISK_RESERVE_PERCENT: u64 = 5;
 pub const DISK_RESERVE_BYTES_MAX: u64 = 5 << 30;
 /// So do this many free inodes.
 pub const DISK_RESERVE_INODES_MAX: u64 = 100_000;
+/// A member is slow if its syncs take this many milliseconds on average: ten times what etcd wants, and as long as
+/// its default heartbeat.
+pub const SLOW_SYNC_MS: u128 = 100;
 /// An overdue certificate gets a warning once fewer days than this are left.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 /// An overdue certificate blocks its unit once fewer days than this are left. Nagios and the alerts wake somebody only
