@@ -206,3 +206,20 @@ fn revocations_and_grants_outlast_the_loss_of_the_keys() {
     assert!(w.peers.access.authorities.is_none() && w.peers.access.grants.keys().eq(before.grants.keys()));
     assert!(people::revoke(w, "client").is_err());
 }
+
+#[test]
+fn a_change_of_the_server_ca_ends_all_connections_once_the_clients_have_had_their_time() {
+    let mut cluster = Cluster::own(3);
+    // etcd 3.4 restarts for every new server certificate anyway.
+    let snap = crate::host::Installed { revision: "x2".into(), version: "3.5.21".into() };
+    for unit in &mut cluster.units {
+        unit.world.host.software.snap = Reading::Known(Some(snap.clone()));
+    }
+    cluster.wait(0);
+    cluster.restarts = 0;
+    cluster.change_server_ca();
+    cluster.wait(0);
+    assert_eq!(cluster.restarts, 0);
+    cluster.wait(600);
+    assert_eq!(cluster.restarts, 3);
+}

@@ -215,8 +215,11 @@ fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {
 
 fn trust(w: &World, authorities: &Bundle) -> Option<Next> {
     // Once both ports have left the server CA, only clients read this file.
-    let restart = !w.host.server.service.is_stopped()
-        && Anchor::SERVER_CA.iter().any(|it| w.host.tls.port_trust.admits(it));
+    let is_read = Anchor::SERVER_CA.iter().any(|it| w.host.tls.port_trust.admits(it));
+    // A client that has missed the change lives on its open connections. Ending them shows that now, while the
+    // operator watches, and not at some unrelated restart months later.
+    let ends_change = !authorities.contains_all(&w.host.tls.certificates.as_ref()?.trusted);
+    let restart = !w.host.server.service.is_stopped() && (is_read || ends_change);
     Some(Next::Do(Step::WriteTrusted { authorities: authorities.to_pem(), restart }))
 }
 

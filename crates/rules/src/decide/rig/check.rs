@@ -161,6 +161,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::DistrustAuthority => {
             demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
         }
+        Step::WriteTrusted { authorities, restart } => access::check_trusted(w, authorities, *restart),
         Step::WritePortTrust(change) => access::check_port_trust(w, change),
         Step::ChangeUsers(changes) => access::check_users(w, &changes.concat()),
         // None of these touches data or membership, nor starts, stops or restarts a server.
@@ -175,7 +176,6 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::SignOwn
         | Step::ForgetDraft
         | Step::WriteCredentials(_)
-        | Step::WriteTrusted { .. }
         | Step::TrustAuthority(_)
         | Step::WriteShellProfile(_)
         | Step::MountStorage { .. }

@@ -5,7 +5,18 @@ use crate::etcd::UserChange;
 use crate::relations::access::{AccessList, Holder};
 use crate::relations::port_trust::Anchor;
 use crate::step::LastStep;
+use crate::tls::Bundle;
 use crate::world::{PortTrustChange, World};
+
+/// No connection outlives the server CA under which it was made.
+pub(super) fn check_trusted(w: &World, authorities: &str, restart: bool) -> Verdict {
+    let new = Bundle::parse(authorities).unwrap_or_default();
+    let keeps_all = w.host.tls.certificates.as_ref().is_none_or(|old| new.contains_all(&old.trusted));
+    demand(
+        keeps_all || restart || w.host.server.service.is_stopped(),
+        "a client with the old CA would fail later",
+    )
+}
 
 pub(super) fn check_port_trust(w: &World, change: &PortTrustChange) -> Verdict {
     let trust = &change.record.trust;
