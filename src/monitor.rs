@@ -6,6 +6,7 @@
 //! - `local=ADDRESS` serves the metrics without TLS, and `remote=ADDRESS` with TLS.
 //! - `etcd=URL` follows the health that etcd reports there.
 //! - `backups` says that the operator has asked for backups.
+//! - `ca-change=SECONDS` says when the charm will replace one of its CAs, in Unix time.
 //! - `log` copies etcd's log from the journal to a file.
 
 mod health;
@@ -21,11 +22,18 @@ pub const ARGUMENT: &str = "monitor";
 
 /// Runs the tasks that the arguments name, until systemd stops the service.
 pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
-    let (flags, tasks): (Vec<_>, Vec<_>) = arguments.partition(|argument| argument == "backups");
-    let has_store = !flags.is_empty();
+    let mut settings = metrics::Settings::default();
+    let mut tasks = Vec::new();
+    for argument in arguments {
+        match argument.split_once('=') {
+            Some(("ca-change", at_s)) => settings.ca_change_s = Some(at_s.parse()?),
+            None if argument == "backups" => settings.has_store = true,
+            _ => tasks.push(argument),
+        }
+    }
     let task = async |argument: String| match argument.split_once('=') {
-        Some(("local", address)) => server::serve(address.parse()?, false, has_store).await,
-        Some(("remote", address)) => server::serve(address.parse()?, true, has_store).await,
+        Some(("local", address)) => server::serve(address.parse()?, false, settings).await,
+        Some(("remote", address)) => server::serve(address.parse()?, true, settings).await,
         Some(("etcd", url)) => health::follow(url).await,
         None if argument == "log" => log::copy().await,
         _ => bail!("cannot use the argument {argument:?}"),

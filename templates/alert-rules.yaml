@@ -234,6 +234,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ or $labels.juju_unit $labels.instance }} is about to expire."
+      - alert: EtcdCaChangeComing
+        expr: min(etcd_charm_ca_change_days_left{juju_application="etcd"}) < 90
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The charm replaces a CA in {{ $value }} days, and clients then need new files."
       # Without the charm's metrics the rules about backups and certificates are silent.
       - alert: EtcdCharmMetricsMissing
         expr: |-

@@ -5,11 +5,12 @@ use serde::{Deserialize, Serialize};
 
 use super::report::{Report, Results};
 use crate::decide::access::people;
+use crate::decide::ca_schedule;
 use crate::juju::Tools;
 use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::port_trust::Anchor;
 use crate::world::World;
-use crate::{sealing, tls};
+use crate::{sealing, times, tls};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Revoke {
@@ -35,17 +36,12 @@ fn line(world: &World, handle: &str, grant: &Grant) -> String {
         Some((_, prefixes)) if prefixes.is_empty() => "no keys".to_owned(),
         Some((_, prefixes)) => format!("only {}", Vec::from_iter(prefixes.iter().cloned()).join(" ")),
     };
-    let end = grant.leaf().and_then(|leaf| {
+    let end = grant.leaf().map(|leaf| {
         let word = if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" };
-        Some(format!(", {word} {}", last_day(&leaf)?))
+        format!(", {word} {}", times::day(ca_schedule::admitted_until(world, &leaf, grant.holder).at_s))
     });
     let user = if handle == grant.name { String::new() } else { format!(", as the user {}", grant.name) };
     format!("{handle}: {}, {rights}{}{user}", grant.holder, end.unwrap_or_default())
-}
-
-/// The date on which this certificate expires, in UTC.
-pub(super) fn last_day(leaf: &tls::Certificate) -> Option<String> {
-    Some(time::OffsetDateTime::from_unix_timestamp(leaf.not_after_s).ok()?.date().to_string())
 }
 
 pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Result<Report> {

@@ -9,12 +9,13 @@ use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 use crate::decide::access::people;
+use crate::decide::ca_schedule;
 use crate::digest::{hex, sha256};
-use crate::issuing;
 use crate::juju::Tools;
+use crate::relations::access::Holder;
 use crate::relations::certificates::Pair;
-use crate::tls::Certificate;
 use crate::world::{Membership, World};
+use crate::{issuing, times};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
 const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";
@@ -68,9 +69,11 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     ])
     .context("cannot pack the credentials")?;
     hand_out(ARCHIVE, &packed)?;
-    let leaf = Certificate::leaf(&pair.certificate);
+    let holder = if given.name.is_empty() { Holder::Shared } else { Holder::Person };
+    let end = ca_schedule::packed_until(world, &pair.certificate, holder);
     Ok(Report::of(Results::from([
-        ("expires".to_owned(), leaf.as_ref().and_then(clients::last_day).unwrap_or_default()),
+        ("expires".to_owned(), end.map(|end| times::day(end.at_s)).unwrap_or_default()),
+        ("expires-because".to_owned(), end.map(|end| end.cause.to_string()).unwrap_or_default()),
         ("path".to_owned(), ARCHIVE.to_owned()),
         ("sha256".to_owned(), hex(sha256(&packed))),
         ("endpoints".to_owned(), endpoints.join(",")),

@@ -19,9 +19,17 @@ struct Facts {
     certificates: Vec<(&'static str, Certificate)>,
 }
 
-/// The text of all metrics at this moment. `has_store` says that the operator has asked for backups, whether or not
-/// their service could be set up.
-pub(super) fn now(has_store: bool) -> String {
+/// What only hooks know, and pass to the service in its arguments.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Settings {
+    /// The operator has asked for backups, whether or not their service could be set up.
+    pub has_store: bool,
+    /// When the charm next replaces one of its CAs (Unix time, in seconds).
+    pub ca_change_s: Option<u64>,
+}
+
+/// The text of all metrics at this moment.
+pub(super) fn now(Settings { has_store, ca_change_s }: Settings) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
     // Of the CAs only those in use count: an earlier one stays in the file for a while.
@@ -36,7 +44,10 @@ pub(super) fn now(has_store: bool) -> String {
     };
     let healthy =
         gauge("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from));
+    let days = ca_change_s.map(|at_s| at_s.saturating_sub(clock::now_s()) / 86_400);
+    let ca_change = gauge("ca_change_days_left", "Whole days until the charm replaces a CA.", days);
     healthy.unwrap_or_default()
+        + &ca_change.unwrap_or_default()
         + &observe::configured_room().map(|room| disks(&room.disks())).unwrap_or_default()
         + &backups(&facts, clock::now_s())
         + &certificates(&facts, tls::seconds(clock::now_s()))

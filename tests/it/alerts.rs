@@ -109,6 +109,7 @@ const CASES: &[Case] = &[
     ("EtcdDrillFailed", 2, &["etcd_charm_drill_passed{} ?x2"], "0", "1"),
     ("EtcdCertificateExpiring", 20, CERTIFICATE, "0.16", "0.17"),
     ("EtcdCertificateNearlyExpired", 20, CERTIFICATE, "0.09", "0.11"),
+    ("EtcdCaChangeComing", 11, &["etcd_charm_ca_change_days_left{} ?x11"], "89", "90"),
     ("EtcdCharmMetricsMissing", 20, WATCHED, "90 stale", "90x20"),
 ];
 

@@ -24,6 +24,11 @@ pub fn deadline(at_s: u64) -> String {
     date_and_time(at_s, ':').map_or("further notice".to_owned(), |(date, time)| format!("{date} {time} UTC"))
 }
 
+/// The day of a time in seconds since 1970, in UTC, as `2026-12-26`.
+pub fn day(at_s: u64) -> String {
+    date_and_time(at_s, ':').map_or(time::Date::MAX, |(date, _)| date).to_string()
+}
+
 /// A time in seconds since 1970 as `2026-12-26-05.00.00`, as the Python charm named its archives.
 pub fn in_file_name(at_s: u64) -> String {
     date_and_time(at_s, '.').map_or_else(|| in_file_name(0), |(date, time)| format!("{date}-{time}"))

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub(crate) mod backups;
+pub mod ca_schedule;
 pub mod certificates;
 mod daemon;
 pub mod data;
@@ -61,6 +62,7 @@ pub fn why_hook_fails(w: &World, why: &Reason) -> Option<String> {
 const TIMED: &[fn(&World) -> Option<u64>] = &[
     backups::drop_s,
     ca_rotation::continues_s,
+    ca_schedule::note_changes_s,
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
     defragmentation::opens_s,

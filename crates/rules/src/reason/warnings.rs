@@ -34,6 +34,12 @@ reasons! {
         Active: "certificates expire in {days} days",
         meaning: "this unit's certificates are not being renewed, or their CA expires soon",
         remedy: "check the authority, or [change it](../how-to/certificates.md#change-the-authority)";
+    CaChanges { changes: String = "the server CA is replaced on 2033-08-27" }
+        Active: "{changes}: plan to restart clients and to pack their credentials again",
+        meaning: "healthy; the charm replaces its own CAs after six years and eight months, and says so 90 days \
+            ahead. Related applications then get `ca_change_delay` to load their new files; packed credentials \
+            get no time",
+        remedy: "[prepare for that day](alerts.md#etcdcachangecoming)";
     RequestRejected { who: String = "prometheus", endpoint: &'static str = "prometheus", reason: String }
         Active: "{who} rejected the {endpoint} request: {reason}",
         meaning: "healthy; Prometheus did not accept the scrape job, or Grafana the dashboard, and its charm \

@@ -12,6 +12,8 @@ pub const DISK_RESERVE_INODES_MAX: u64 = 100_000;
 /// A member is slow if its syncs take this many milliseconds on average: ten times what etcd wants, and as long as
 /// its default heartbeat.
 pub const SLOW_SYNC_MS: u128 = 100;
+/// The charm announces this many days ahead that it will replace one of its own CAs.
+pub const CA_NOTICE_DAYS: u64 = 90;
 /// An overdue certificate gets a warning once fewer days than this are left.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 /// An overdue certificate blocks its unit once fewer days than this are left. Nagios and the alerts wake somebody only
@@ -52,6 +54,7 @@ mod tests {
             ("alert-rules.yaml", format!("disk_free_bytes < {SPARE_BYTES}\n")),
             ("alert-rules.yaml", format!("disk_free_inodes < {NEEDED_INODES}\n")),
             ("alert-rules.yaml", format!("overdue_seconds) > {overdue}\n")),
+            ("alert-rules.yaml", format!("ca_change_days_left) < {CA_NOTICE_DAYS}\n")),
             ("alert-rules.yaml", format!("lag_seconds) > {behind}\n")),
             ("grafana-dashboard.json", format!("overdue_seconds) > {overdue})")),
             ("grafana-dashboard.json", format!(r#""orange", "value": {behind}}}"#)),

@@ -1,5 +1,6 @@
 //! Single stories on the cluster of `rig::access`, whose oracle judges every step of them.
 
+mod ca_schedule;
 mod clients;
 
 use std::collections::BTreeSet;

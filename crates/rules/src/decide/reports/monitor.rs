@@ -5,7 +5,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 
 use crate::decide::daemon::Wanted;
 use crate::decide::server::{addresses, metrics};
-use crate::decide::{Next, backups};
+use crate::decide::{Next, backups, ca_schedule};
 use crate::reason::Warning;
 use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
@@ -57,6 +57,9 @@ fn unit(w: &World) -> Option<String> {
     let mut arguments = format!("local=127.0.0.1:{local} etcd={}", metrics::url(w)?);
     if backups::are_expected(w) {
         arguments += " backups";
+    }
+    if let Some(change) = ca_schedule::coming(w).first() {
+        arguments += &format!(" ca-change={}", change.at_s);
     }
     if is_related(w, Endpoint::Prometheus) {
         arguments += &format!(" remote={}", listener(w, remote)?);

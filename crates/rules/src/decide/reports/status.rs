@@ -12,7 +12,7 @@ use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, voters, wrong_options,
 };
-use crate::decide::{Next, Waiting, access, backups, certificates};
+use crate::decide::{Next, Waiting, access, backups, ca_schedule, certificates};
 use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
@@ -174,6 +174,7 @@ fn healthy(w: &World) -> Reason {
         storage::stays_note(w),
         inherited::note(w),
         ending(&w.host, w.now_s),
+        ca_schedule::note(w),
         filling(&w.host, &w.etcd).map(|percent| Warning::Filling { percent }),
         monitoring::refused(w),
         client_certificates::refused(w),

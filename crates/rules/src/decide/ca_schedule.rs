@@ -1,0 +1,123 @@
+//! When the charm will replace its own CAs, and what that means for credentials that it has handed out. The clock
+//! begins these changes, years after the deployment, so they are announced. All times are Unix time, in seconds.
+
+use crate::reason::Warning;
+use crate::relations::access::Holder;
+use crate::relations::port_trust::generation;
+use crate::times;
+use crate::tls::{self, Bundle, Certificate};
+use crate::world::limits::CA_NOTICE_DAYS;
+use crate::world::{AuthorityReply, World};
+
+const NOTICE_S: u64 = CA_NOTICE_DAYS * 86_400;
+
+/// Why credentials stop working.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+pub enum Cause {
+    /// Their own lifetime is over.
+    #[display("the certificate expires")]
+    Lifetime,
+    /// The members no longer admit them.
+    #[display("the client CA is replaced")]
+    ClientCaChange,
+    /// Their holder no longer recognizes the members.
+    #[display("the server CA is replaced")]
+    ServerCaChange,
+    /// A related authority's CA ends, unless that authority replaces it earlier.
+    #[display("the server CA expires")]
+    ServerCaLifetime,
+}
+
+/// The time from which credentials cannot be relied on. The earlier of two is the smaller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct End {
+    /// When.
+    pub at_s: u64,
+    /// Why.
+    pub cause: Cause,
+}
+
+impl End {
+    fn new(at_s: i64, cause: Cause) -> End {
+        End { at_s: u64::try_from(at_s).unwrap_or(0), cause }
+    }
+}
+
+fn internal_ca(w: &World) -> Option<Certificate> {
+    Certificate::leaf(w.peers.authority.certificate.as_ref().filter(|_| w.authority.is_internal())?)
+}
+
+/// The member CA is replaced together with the client CA.
+fn client_ca_change(w: &World) -> Option<End> {
+    let ca = Certificate::leaf(&w.peers.access.authorities.as_ref()?.members.certificate)?;
+    Some(End::new(ca.due_s(), Cause::ClientCaChange))
+}
+
+/// The changes that are still to begin, the earliest first.
+pub(crate) fn coming(w: &World) -> Vec<End> {
+    let server = internal_ca(w).map(|ca| End::new(ca.due_s(), Cause::ServerCaChange));
+    let mut all: Vec<End> = server.into_iter().chain(client_ca_change(w)).collect();
+    all.retain(|change| change.at_s > w.now_s);
+    all.sort();
+    all
+}
+
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let words = |change: &End| format!("{} on {}", change.cause, times::day(change.at_s));
+    let is_near = |change: &&End| change.at_s - w.now_s <= NOTICE_S;
+    let changes: Vec<String> = coming(w).iter().filter(is_near).map(words).collect();
+    (!changes.is_empty()).then(|| Warning::CaChanges { changes: changes.join(", and ") })
+}
+
+/// When the next announcement begins or ends.
+pub(crate) fn note_changes_s(w: &World) -> Option<u64> {
+    let all = coming(w).into_iter().flat_map(|change| [change.at_s.saturating_sub(NOTICE_S), change.at_s]);
+    all.filter(|at_s| *at_s > w.now_s).min()
+}
+
+/// Until when the members admit this certificate. They keep an earlier client CA only for the sake of people.
+pub fn admitted_until(w: &World, leaf: &Certificate, holder: Holder) -> End {
+    let own = End::new(leaf.not_after_s, Cause::Lifetime);
+    if matches!(holder, Holder::Person | Holder::EtcdClient) || generation(leaf).is_none() {
+        return own;
+    }
+    let Some(change) = client_ca_change(w) else { return own };
+    let is_current = w.peers.access.authorities.as_ref().is_some_and(|cas| cas.anchor().has_issued(leaf));
+    own.min(if is_current { change } else { End { at_s: w.now_s, ..change } })
+}
+
+/// Until when this certificate (PEM) works together with a copy of this unit's `ca.crt`; `None` if one of them cannot
+/// be read.
+pub fn packed_until(w: &World, certificate: &str, holder: Holder) -> Option<End> {
+    let leaf = Certificate::leaf(certificate)?;
+    let goal = server_cas(w)?;
+    let lacks_ca = !w.host.tls.certificates.as_ref()?.trusted.contains_all(&goal);
+    let is_of_old_ca = generation(&leaf).is_none() && is_superseded(w, certificate);
+    if lacks_ca || is_of_old_ca {
+        return Some(End { at_s: w.now_s, cause: Cause::ServerCaChange });
+    }
+    let end = |ca: &Certificate| match w.authority.is_internal() {
+        true => End::new(ca.due_s(), Cause::ServerCaChange),
+        false => End::new(ca.not_after_s, Cause::ServerCaLifetime),
+    };
+    goal.certificates().iter().map(end).chain([admitted_until(w, &leaf, holder)]).min()
+}
+
+/// The CAs by which clients recognize the members once any change that is under way is over.
+fn server_cas(w: &World) -> Option<Bundle> {
+    if let Some(ca) = internal_ca(w) {
+        return Bundle::parse(&ca.to_pem()).ok();
+    }
+    match &w.authority.answer {
+        AuthorityReply::Usable(new) => {
+            Some(tls::issuers(&new.server_certificate, &Bundle::parse(&new.ca).ok()?))
+        }
+        _ => Some(w.host.tls.certificates.as_ref()?.issuers.clone()),
+    }
+}
+
+/// Whether the authority no longer hands out the CA that has signed this certificate.
+fn is_superseded(w: &World, certificate: &str) -> bool {
+    let AuthorityReply::Usable(new) = &w.authority.answer else { return false };
+    Bundle::parse(&new.ca).is_ok_and(|cas| tls::issuers(certificate, &cas) == Bundle::default())
+}
