@@ -45,7 +45,8 @@ const NOT_LOST: End =
     Failed("a quorum of the 3 members answers, so there is nothing to recover; run the health action");
 const NO_ROLLBACK: End = Failed("no unit has rolled back a configuration or a release; ");
 const NO_VOTER: End = Failed("this unit has no voting member; see its status");
-const NO_RETURN: End = Failed("etcd may not start again with 0 MiB free on its disk; ");
+const NO_RETURN: End =
+    Failed("etcd may not start again: 128 MiB are needed in its data directory, 0 MiB are free; ");
 const V2_OFF: End = Failed("keys-version: v2 cannot be saved: the v2 store is off; ");
 
 const NOTHING_INSTALLED: Rows = &[

@@ -8,8 +8,9 @@ use crate::decide::{self, Next};
 use crate::etcd::MemberId;
 use crate::reason::{PauseReason, Reason};
 use crate::step::Step;
+use crate::world::reserve::MemberDisk;
 use crate::world::restart_safety::{Dependents, RestartKind, dependents};
-use crate::world::room::SPARE_BYTES;
+use crate::world::room::{SPARE_BYTES, shortage};
 use crate::world::{Data, Service, World, history, quorum};
 
 const NO_VOTER: &str = "this unit has no voting member; see its status";
@@ -79,8 +80,9 @@ fn why_needed(w: &World) -> Option<String> {
 
 /// A server keeps running on a disk on which it could not start.
 fn why_no_return(w: &World) -> Option<String> {
-    let free = w.host.disk.room.free.known().filter(|free| **free < SPARE_BYTES)?;
-    Some(format!("etcd may not start again with {} MiB free on its disk; free some space first", free >> 20))
+    let short = |disk: &MemberDisk| shortage(format!("its {} directory", disk.role), SPARE_BYTES, disk.free);
+    let why = w.host.disk.room.disks().iter().find_map(short)?;
+    Some(format!("etcd may not start again: {why}; free some space first"))
 }
 
 fn heir(w: &World) -> Option<MemberId> {

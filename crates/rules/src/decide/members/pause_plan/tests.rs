@@ -3,12 +3,12 @@
 use super::*;
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::reports::status::alarm_first;
-use crate::decide::rig::worlds::{done, member, settled, three};
+use crate::decide::rig::worlds::{done, free, member, settled, three};
 use crate::decide::{next, why_hook_fails};
 use crate::etcd::Member;
 use crate::event::{Event, LeavingHook};
 use crate::step::Removal;
-use crate::world::{Health, Heard, Leadership, Membership, OwnServer, Reading, RestartDue};
+use crate::world::{Health, Heard, Leadership, Membership, OwnServer, RestartDue};
 
 const PAUSED: &str = "etcd/0 is paused; to start its member again: juju run etcd/0 resume";
 
@@ -49,7 +49,7 @@ fn lose_quorum(w: &mut World) {
 #[test]
 fn only_force_pauses_a_member_that_is_needed_or_could_not_return() {
     let mut full = cluster(3);
-    full.host.disk.room.free = Reading::Known(1 << 20);
+    full.host.disk.room.free = free(1 << 20);
     let mut lost = cluster(3);
     lose_quorum(&mut lost);
     for (w, cause) in [
@@ -57,7 +57,7 @@ fn only_force_pauses_a_member_that_is_needed_or_could_not_return() {
         (cluster(2), "fewer than three voters"),
         (beside_a_pause(3), "a quorum needs 2; resume etcd/1 first"),
         (lost, "no quorum answers"),
-        (full, "1 MiB free"),
+        (full, "1 MiB are free"),
     ] {
         let why = pause(&w, false).unwrap_err();
         assert!(why.contains(cause) && why.ends_with("juju run etcd/0 pause force=true"), "{why}");
