@@ -227,7 +227,7 @@ impl<'a> Run<'a> {
         }
         let tools = self.tools;
         let show = async || tell(&Status::maintenance(step.to_string()), tools).await;
-        match watched(act::perform(step, world, tools), TELL_STEP_AFTER, show).await {
+        match watched(Box::pin(act::perform(step, world, tools)), TELL_STEP_AFTER, show).await {
             Ok(()) => {
                 self.steps.add(step);
                 self.attempts.done.insert(step.kind());

@@ -59,7 +59,8 @@ impl Call<'_> {
 
     /// Does what a hook would do now.
     pub async fn reconcile(self) -> Result<()> {
-        reconcile::run(self.context, Event::Look(self.name.to_owned()), self.tools).await
+        // Without optimization, every caller would keep several copies of this large future on its stack.
+        Box::pin(reconcile::run(self.context, Event::Look(self.name.to_owned()), self.tools)).await
     }
 
     /// The same, if only the status depends on it: an operator who has just fixed something should not wait for

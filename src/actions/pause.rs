@@ -79,7 +79,7 @@ pub(super) async fn resume(call: Call<'_>, world: &World) -> Result<Report> {
     if let Some(why) = pause_plan::why_not_resume(world) {
         bail!(why);
     }
-    act::perform(&Step::EndPause, world, call.tools).await?;
+    Box::pin(act::perform(&Step::EndPause, world, call.tools)).await?;
     let deadline = Instant::now() + retry::time_to_copy(world.etcd.largest_database_bytes.unwrap_or(0));
     loop {
         // The runbook knows whether the member may start on its data, or has to join again.
@@ -108,7 +108,7 @@ pub(super) async fn restart(call: Call<'_>, seen: &Seen) -> Result<Report> {
     let restart = async || {
         let world = current_world(&seen.facts, call.tools).await?;
         let step = pause_plan::restart(&world).map_err(StepError::Retry)?;
-        act::perform(&step, &world, call.tools).await
+        Box::pin(act::perform(&step, &world, call.tools)).await
     };
     let restarted = in_turn(call, restart).await;
     // After a failure this also releases the lock.
