@@ -26,6 +26,22 @@ pub(super) async fn start(settings: &Settings) -> Result<()> {
     host::BACKUPS.start(&unit(share), &unit(None), prepare).await
 }
 
+/// Stops the backup service, if there is one, so that not even a boot starts it with its present settings.
+pub(super) async fn suspend() -> Result<()> {
+    if record::exists(SETTINGS)? {
+        host::BACKUPS.service().disable_now().await?;
+    }
+    Ok(())
+}
+
+/// Undoes [`suspend`].
+pub(super) async fn resume() -> Result<()> {
+    if record::exists(SETTINGS)? {
+        host::BACKUPS.service().bring_up().await?;
+    }
+    Ok(())
+}
+
 /// The text of the service's systemd unit file, which lets it write to this directory if that is the store.
 fn unit(directory: Option<&str>) -> String {
     let lines = |path| (format!("RequiresMountsFor=\"{path}\"\n"), format!("ReadWritePaths=\"-{path}\"\n"));

@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_backups::snapshot::restoring::swap::{self, start, stop};
 use etcd_charm_backups::snapshot::{self, recovering};
 
+use super::backups;
 use super::files::write_settings;
 use super::first_answer::first_answer;
 use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
@@ -135,7 +136,11 @@ impl<'a> Rebuild<'a> {
         }
         write_settings(&self.usual.config)?;
         Recovery::end()?;
-        start().await
+        let started = start().await;
+        if let Err(error) = backups::resume().await {
+            self.tell(&format!("cannot start the backup service; the next hook will retry: {error:#}")).await;
+        }
+        started
     }
 
     fn check_space(&self) -> Result<()> {
@@ -150,6 +155,11 @@ impl<'a> Rebuild<'a> {
     /// enabled only when both are done.
     async fn prove_alone(&self, recovery: &mut Recovery, revision: i64) -> Result<()> {
         host::etcd_service().disable_now().await.context("cannot stop etcd")?;
+        // The recovered cluster keeps its id, so the service would file its writes under the era of the old majority.
+        // The rules start the service again with the new era. Serving clients matters more than this.
+        if let Err(error) = backups::suspend().await {
+            self.tell(&format!("cannot stop the backup service: {error:#}")).await;
+        }
         recovery.reach(Phase::Alone)?;
         write_settings(&self.alone.config)?;
         self.keep_log().await;

@@ -115,6 +115,17 @@ impl Opened<'_> {
     }
 }
 
+/// Fails while the service's settings may have the era from before a recovery of this unit's member.
+fn check_era(host: &Host) -> Result<()> {
+    let Some(recovery) = &host.member.recovery else { return Ok(()) };
+    let is_restarted = host.daemons.backups.as_ref().is_none_or(|service| service.state.is_set_up);
+    ensure!(
+        !recovery.is_half_done() && is_restarted,
+        "a recovery of the quorum is unfinished on this unit: see its status, and try again after its next hook"
+    );
+    Ok(())
+}
+
 pub(super) fn scratch_dir() -> Result<ScratchDir> {
     let path = Path::new(backups::WORK).join("action");
     ScratchDir::open(&path).with_context(|| format!("cannot create {}", path.display()))
@@ -156,6 +167,7 @@ pub(crate) struct Create {
 }
 
 pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
+    check_era(host)?;
     let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
     let source = listing::source(&opened.store, &opened.settings.source, Depth::SinceLastFull).await?;
     let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
@@ -186,6 +198,7 @@ pub(crate) struct Verify {
 }
 
 pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
+    check_era(host)?;
     let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
     let keys = opened.keys(&parameters.identity, tools).await?;
     let client = opened.client().await?;

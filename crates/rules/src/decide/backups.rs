@@ -1,7 +1,8 @@
 //! Whether this unit runs the backup service, and with which settings. What the service does is decided in the
 //! crate `backups`.
 //!
-//! While anything that the settings need is unreadable or invalid, the service keeps those that it has.
+//! While anything that the settings need is unreadable or invalid, the service keeps those that it has. Only its
+//! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
 use crate::decide::Next;
 use crate::decide::daemon::Wanted;
@@ -14,6 +15,7 @@ use crate::relations::azure::{self, Container};
 use crate::relations::object_storage::{Secret, StoreKind, secret_id};
 use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
+use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
 use crate::times;
 use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
@@ -30,13 +32,37 @@ enum Unsettled {
 /// Starts the backup service, gives it new settings, or removes it. Without a service, deletes log that has waited too
 /// long for the next store.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let (have, wanted) = (w.host.daemons.backups.as_ref(), wanted(w).unwrap_or(Wanted::Unchanged));
+    let have = w.host.daemons.backups.as_ref();
+    let wanted = match wanted(w) {
+        Ok(Wanted::Nothing) => Wanted::Nothing,
+        // The member's era is open until its recovery is finished or undone.
+        _ if w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done) => return None,
+        Ok(Wanted::With(settings)) => Wanted::With(settings),
+        Ok(Wanted::Unchanged) | Err(_) => in_present_era(w).map_or(Wanted::Unchanged, Wanted::With),
+    };
     if have.is_none() && matches!(wanted, Wanted::Nothing) && drop_s(w)? <= w.now_s {
         return Next::unless_failed(w, Step::DropWaitingLog);
     }
     let start = |settings| Step::StartBackupService(Box::new(settings));
     let settings = have.and_then(|have| have.settings.as_ref());
     wanted.next(w, have.map(|have| &have.state), settings, start, Step::RemoveBackupService)
+}
+
+/// The service's settings with the era of this unit's member, which must follow a recovery whatever else is unknown.
+fn in_present_era(w: &World) -> Option<Settings> {
+    let settings = w.host.daemons.backups.as_ref()?.settings.as_ref()?;
+    let is_agreed = w.peers.cluster.cluster == Some(settings.cluster);
+    if !is_agreed || recoveries::may_predate_recovery(&w.peers, &w.host) {
+        return None;
+    }
+    Some(Settings { era: era(w).max(settings.era), ..settings.clone() })
+}
+
+/// How many restores and recoveries the application has been through.
+fn era(w: &World) -> u32 {
+    let recovered = recoveries::newest(&w.peers, &w.host).first().map_or(0, |mark| mark.number);
+    let restored = w.peers.cluster.replaced.len() as u64;
+    u32::try_from(recovered.saturating_add(restored)).unwrap_or(u32::MAX)
 }
 
 /// When the log that waits for the next store is deleted (Unix time, in seconds); `None` if no log waits.
@@ -105,7 +131,6 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         return Err(Unsettled::Explained);
     }
     let agreed = &w.peers.cluster;
-    let recovered = recoveries::newest(&w.peers, &w.host).first().map_or(0, |mark| mark.number);
     let inherits = options.recipients.is_empty() && !options.wants_plain;
     let model: String = w.model.chars().take(8).collect();
     let keys = match &options.identity {
@@ -119,7 +144,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
     Ok(Wanted::With(Settings {
         source: format!("{}-{model}-{}", w.unit.application(), relation.number()),
         cluster,
-        era: u32::try_from(recovered.saturating_add(agreed.replaced.len() as u64)).unwrap_or(u32::MAX),
+        era: era(w),
         salt: Secret(agreed.token.clone().unwrap_or_default()),
         location,
         quota_bytes: quota_bytes(*quota_backend_bytes),
@@ -194,6 +219,7 @@ fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{consumer, settled, three};
+    use crate::state::recovery::Phase;
     use crate::world::SecretContent;
 
     type Change = fn(&mut World);
@@ -263,6 +289,22 @@ mod tests {
         w.related.retain(|one| one.endpoint != Endpoint::S3);
         let Next::Do(Step::StartBackupService(settings)) = crate::decide::next(&w) else { panic!() };
         assert!(settings.location.to_string().starts_with("https://shop.blob.core.windows.net/etcd"));
+    }
+
+    #[test]
+    fn the_service_waits_for_a_recovery_and_then_gets_its_era_even_without_other_settings() {
+        let changes: [Change; 2] = [|_| {}, |w| w.juju.secrets.clear()];
+        for change in changes {
+            let mut w = running();
+            change(&mut w);
+            w.host.daemons.backups.as_mut().unwrap().state.is_set_up = false;
+            let recovery = Recovery::of("member.before-recovery-1".as_ref(), "1 etcd/0".parse().unwrap());
+            w.host.member.recovery = Some(Recovery { phase: Phase::Alone, ..recovery.clone() });
+            assert_eq!(next(&w), None);
+            w.host.member.recovery = Some(Recovery { phase: Phase::Recovered, ..recovery });
+            let Some(Next::Do(Step::StartBackupService(settings))) = next(&w) else { panic!() };
+            assert_eq!(settings.era, 1);
+        }
     }
 
     #[test]

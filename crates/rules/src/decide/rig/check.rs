@@ -137,10 +137,12 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(leftovers.iter().all(is_left), "this is not the earlier charm's")
         }
         Step::WriteChecks { remove, .. } => data::check_removed_files(remove),
-        Step::StartBackupService(settings) => demand(
-            w.peers.cluster.cluster == Some(settings.cluster) || w.host.daemons.backups.is_some(),
-            "no such cluster is agreed",
-        ),
+        Step::StartBackupService(settings) => {
+            let is_recovering = w.host.member.recovery.as_ref().is_some_and(|one| one.is_half_done());
+            demand(!is_recovering, "the service would take a recovered member for one of the old majority")?;
+            let is_agreed = w.peers.cluster.cluster == Some(settings.cluster);
+            demand(is_agreed || w.host.daemons.backups.is_some(), "no such cluster is agreed")
+        }
         Step::RemoveBackupService => {
             let has_store = w.related.iter().any(|one| one.endpoint.offers_store())
                 || w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::offers_store))
