@@ -148,13 +148,14 @@ impl Cluster {
         let are_same = (has("bob"), has("carol")) == (Some(vec!["root"]), Some(vec![]));
         self.demand(are_same, || "the operator's users change".to_owned());
         let is_current = self.units.iter().all(|it| it.hook.is_none() || it.options_seen == self.options_set);
-        // A server that starts on files with the server CA admits the shared pair again.
-        let is_closed =
-            !self.units.iter().any(|it| it.world.host.tls.port_trust.admits(&Anchor::ServerCaForClients));
+        let trusts_server_ca =
+            self.units.iter().any(|it| it.world.host.tls.port_trust.admits(&Anchor::ServerCaForClients));
         let of_shop = self.find("shop").map(|at| self.widest(&self.clients[at], None)).unwrap_or_default();
         for at in 0..self.clients.len() {
             let client = &self.clients[at];
             let (name, widest, meant) = (client.name.clone(), self.widest(client, None), self.meant(client));
+            // A server that starts on files with the server CA admits that CA's pairs again.
+            let may_return = trusts_server_ca && client.pairs.iter().any(|it| generation(&it.leaf).is_none());
             let limit = match (&client.kind, name.as_str()) {
                 (Kind::Asks(_), "shop") => Some(["/shop/".to_owned()].into()),
                 (Kind::Asks(_), _) if of_shop.is_empty() => {
@@ -166,7 +167,7 @@ impl Cluster {
             self.demand(limit.as_ref().is_none_or(|limit| covers(limit, &widest)), || {
                 format!("a confined client is wider: {name} has {widest:?}, not {limit:?}")
             });
-            if is_current && is_closed && self.users.is_on && widest == meant && !self.is_stuck {
+            if is_current && !may_return && self.users.is_on && widest == meant && !self.is_stuck {
                 self.clients[at].limit = Some(meant);
             }
         }

@@ -13,7 +13,7 @@ use crate::paths;
 use crate::relations::nrpe::is_own_file;
 use crate::state::healed::Healed;
 use crate::state::recovery::{self, Recovery};
-use crate::state::restore::Phase;
+use crate::state::restore::{Journal, Phase};
 use crate::step::StepKind;
 use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, SetAside, World};
 
@@ -41,8 +41,10 @@ pub(super) fn check_start(w: &World) -> Verdict {
     match w.host.disk.data {
         Data::Present => {
             let removed = confirmed(w).is_ok_and(|members| members.iter().all(|one| !is_own(w, one)));
-            // Only this unit knows a cluster that it is restoring, so no other server's list is about that data.
-            demand(!removed || w.host.member.restore.is_some(), "the cluster has removed this member")
+            // Until the application agrees on a restored cluster, no other server's list is about that data.
+            let restored = w.host.member.restore.as_ref().and_then(Journal::cluster);
+            let is_unannounced = restored.is_some() && restored != w.peers.cluster.cluster;
+            demand(!removed || is_unannounced, "the cluster has removed this member")
         }
         Data::Unreadable(_) => Err("the data cannot be read".into()),
         Data::Empty | Data::Partial(_) if is_first => check_bootstrap(w),
