@@ -35,7 +35,7 @@ fn scenarios_for_booted_machines_exist() {
     );
 }
 
-/// `make test-all` asserts no duration, so a long target must run every scenario that states one.
+/// `make test-all` asserts durations only loosely, so a long target must run every scenario that states one.
 #[test]
 fn modules_that_make_faults_leaves_out_have_no_limit_on_time() {
     let left_out =

@@ -11,6 +11,8 @@ use super::failure::take_last_seen;
 const SETTLE: Duration = Duration::from_secs(300);
 /// The same with `TEST_ROTATION=all`: hooks are killed at every call, so they run once for each.
 const SETTLE_KILLED: Duration = Duration::from_secs(900);
+/// The shortest limit on an overloaded machine, where a few elections and timeouts of requests may follow each other.
+const LOADED_MIN: Duration = Duration::from_secs(45);
 
 /// How long a model may take to settle.
 fn patience() -> Duration {
@@ -39,14 +41,13 @@ pub fn wait_within(what: &str, patience: Duration, mut holds: impl FnMut() -> bo
     }
 }
 
-/// Asserts a duration in the long targets, which set `TEST_TIMED` and run few models at once. In the other targets the
-/// load decides how long anything takes.
+/// Asserts a duration. The long targets set `TEST_TIMED`, run few models at once, and get the limit as it is. The other
+/// targets overload the machine, and get ten times as much, or [`LOADED_MIN`].
 #[track_caller]
 pub fn assert_at_most(limit: Duration, took: Duration, what: &str) {
-    assert!(
-        took <= limit || std::env::var_os("TEST_TIMED").is_none(),
-        "{what}: {took:?}, allowed: {limit:?}"
-    );
+    let is_timed = std::env::var_os("TEST_TIMED").is_some();
+    let limit = if is_timed { limit } else { LOADED_MIN.max(10 * limit) };
+    assert!(took <= limit, "{what}: {took:?}, allowed: {limit:?}");
 }
 
 /// Bash: `within CONDITION` looks every 5 ms, for at most 200 s, and starts no process for the pauses. Its priority

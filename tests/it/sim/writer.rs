@@ -61,7 +61,7 @@ impl<'a> Writer<'a> {
 
     /// Stops writing and compares every acknowledged write with what etcd has now.
     ///
-    /// Fails the test if one is missing. The long targets also fail it if writes paused for longer than `gap_ms`
+    /// Fails the test if one is missing, or if writes paused for longer than [`assert_at_most`] allows for `gap_ms`,
     /// plus the time for which the machine itself was stalled: it is shared, and its disk may stall for seconds.
     pub fn stop(self, gap_ms: u64) {
         let written = self.pause();
