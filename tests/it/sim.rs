@@ -19,6 +19,7 @@ mod kills;
 #[cfg(target_arch = "x86_64")]
 mod kubernetes;
 mod ledger;
+mod refusals;
 mod wait;
 mod writer;
 

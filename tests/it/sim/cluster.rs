@@ -286,7 +286,8 @@ impl Model {
     /// with their machine.
     #[track_caller]
     pub fn assert_no_hook_failed(&self) {
-        let failed = self.unwanted_failures();
+        let unwanted = self.unwanted_failures();
+        let failed = [unwanted.defects, unwanted.refusals].concat();
         if failed.is_empty() {
             return;
         }

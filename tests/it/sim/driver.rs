@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::failure::{self, excerpt};
 use super::ledger::Ledger;
+use super::refusals::{FailedHooks, is_failure};
 use super::{Kind, given};
 
 /// No command of a test takes longer.
@@ -162,24 +163,12 @@ impl Model {
 
     /// The log's lines about failed hooks, and panics of the charm.
     pub(super) fn failed_hooks(&self) -> Vec<String> {
-        let log = self.log();
-        let is_failure = |line: &&str| {
-            (line.contains(" hook \"") && line.contains("\" failed: ")) || line.contains("panicked")
-        };
-        log.lines().filter(is_failure).map(str::to_owned).collect()
+        self.log().lines().filter(|line| is_failure(line)).map(str::to_owned).collect()
     }
 
     /// Those that the test has not killed, directly or with their machine.
-    pub(super) fn unwanted_failures(&self) -> Vec<String> {
-        let on_purpose = ["failed: signal: killed", "failed: the machine went down"];
-        let mut failed = self.failed_hooks();
-        failed.retain(|line| !on_purpose.iter().any(|end| line.ends_with(end)));
-        failed
-    }
-
-    /// How many of those have failed by design, so that Juju keeps a machine whose member is still needed.
-    pub(super) fn refusals_to_leave(&self) -> usize {
-        self.log().matches("cannot leave yet: ").count()
+    pub(super) fn unwanted_failures(&self) -> FailedHooks {
+        FailedHooks::of(&self.log())
     }
 }
 
@@ -188,9 +177,7 @@ impl Drop for Model {
         if std::thread::panicking() {
             eprintln!("{}", self.story());
         }
-        let refusals =
-            || self.refusals_to_leave() + self.log().matches("cannot detach the storage at ").count();
-        self.ledger.write_row(|| (self.unwanted_failures().len(), refusals()));
+        self.ledger.write_row(|| self.unwanted_failures());
         let output = self.attempt(&["destroy-model", "--no-prompt"]);
         if !output.status.success() && !std::thread::panicking() {
             panic!("destroy-model: {}", String::from_utf8_lossy(&output.stderr));

@@ -63,9 +63,9 @@ impl Model {
         eprintln!("{killed} hooks were killed");
     }
 
-    /// No hook has failed, except to keep the machine of a member that was still needed.
+    /// No hook has failed, except to keep the machine or the disk of a member that was still needed.
     pub fn assert_hooks_only_refused_to_leave(&self) {
-        if self.unwanted_failures().len() != self.refusals_to_leave() {
+        if !self.unwanted_failures().defects.is_empty() {
             self.assert_no_hook_failed();
         }
     }

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::add_to_table;
+use super::refusals::FailedHooks;
 
 /// Commands that only look or wait, from which a model does not have to recover.
 const LOOKS: [&str; 7] = ["status", "debug-log", "show-unit", "ssh", "scp", "exec", "show-task"];
@@ -73,19 +74,18 @@ impl Ledger {
     }
 
     /// Adds a row to the table of a long run, if there is one. The row of a failed test says so.
-    /// `failed_hooks`: all of them, and how many were refusals to leave.
-    pub fn write_row(&self, failed_hooks: impl FnOnce() -> (usize, usize)) {
+    pub fn write_row(&self, failed_hooks: impl FnOnce() -> FailedHooks) {
         let Some(path) = std::env::var_os("TEST_RESULTS") else { return };
         let name = std::thread::current().name().unwrap_or_default().to_owned();
         let row = if std::thread::panicking() {
             format!("{name}\tFAILED")
         } else {
-            [name].into_iter().chain(self.cells(failed_hooks())).collect::<Vec<_>>().join("\t")
+            [name].into_iter().chain(self.cells(&failed_hooks())).collect::<Vec<_>>().join("\t")
         };
         add_to_table(path.as_ref(), &format!("{row}\n"));
     }
 
-    fn cells(&self, (failed, refusals): (usize, usize)) -> [String; 7] {
+    fn cells(&self, failed: &FailedHooks) -> [String; 7] {
         let or_dash = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
         let writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         let sum = |of: fn(&Writes) -> u64| {
@@ -97,8 +97,8 @@ impl Ledger {
             sum(|writes| writes.lost),
             or_dash(gap.map(|gap| gap.to_string())),
             or_dash(self.times().longest.map(|time| format!("{:.1}", time.as_secs_f64()))),
-            failed.saturating_sub(refusals).to_string(),
-            refusals.to_string(),
+            failed.defects.len().to_string(),
+            failed.refusals.len().to_string(),
             self.hands.load(Ordering::Relaxed).to_string(),
         ]
     }
