@@ -76,6 +76,12 @@ impl Source {
         self.timelines.iter().flat_map(|timeline| &timeline.fulls).filter(|full| full.is_whole())
     }
 
+    /// The last drill of this backup, if it has failed.
+    pub fn failed_drill(&self, full: &Full) -> Option<&Drill> {
+        let last = self.drills.iter().filter(|drill| drill.backup == full.id).max();
+        last.filter(|drill| !drill.has_passed)
+    }
+
     /// Drops the empty timelines and sorts the others. Those of format 1 have nothing but their times to go by.
     pub fn sort(&mut self) {
         self.timelines

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use etcd_charm_backups::catalog::listing::{self, Depth};
-use etcd_charm_backups::catalog::overview::{backup, spans};
+use etcd_charm_backups::catalog::overview::{backup, ranges};
 use etcd_charm_backups::catalog::{Source, history};
 use etcd_charm_backups::store::Store;
 
@@ -54,7 +54,6 @@ async fn describe(store: &Store, source: &Source, is_own: bool) -> Vec<String> {
     let Some(newest) = histories.first() else { return Vec::new() };
     let mut lines =
         vec![format!("source {}{}", source.name, if is_own { " (this application)" } else { "" })];
-    let has_encrypted = source.fulls().any(|full| full.is_encrypted);
     for (place, history) in histories.iter().enumerate().rev() {
         let parent = history.parts[0].0.origin.and_then(|origin| origin.parent);
         let mut head = format!("  timeline {}", history.id());
@@ -70,8 +69,8 @@ async fn describe(store: &Store, source: &Source, is_own: bool) -> Vec<String> {
         // Two histories may have begun as one.
         let own =
             history.fulls.iter().filter(|full| !histories[..place].iter().any(|it| it.fulls.contains(full)));
-        lines.extend(own.map(|full| backup(full, has_encrypted)));
-        lines.extend(spans(history));
+        lines.extend(own.map(|full| backup(history, full)));
+        lines.extend(ranges(history, &histories).iter().map(ToString::to_string));
     }
     lines.push(newest.drills().last().map_or("  no drill".to_owned(), |drill| {
         format!("  last drill {} at {}, from {}", drill.outcome(), times::text(drill.at_ms), drill.backup)

@@ -17,6 +17,7 @@ use etcd_charm_backups::restore::plan::Plan;
 use etcd_charm_backups::restore::rebuild::Rebuild;
 use etcd_charm_backups::restore::target::{self, Living, Until};
 use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
+use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::selection::Selection;
 use etcd_charm_backups::undo::tally::Tally;
 use serde::{Deserialize, Serialize};
@@ -364,7 +365,7 @@ async fn living(
 async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Until) -> Result<Read> {
     let mut read = Read::new();
     if let (Until::Time(at_ms), Some(history)) = (until, histories.first()) {
-        for segment in by_time::to_read(histories, at_ms) {
+        for segment in by_time::to_read(histories, Timestamp::from_millis(at_ms)) {
             read.insert(segment, rebuild.reader().times(&history.source.name, &segment).await?);
         }
     }

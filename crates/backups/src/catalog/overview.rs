@@ -1,60 +1,148 @@
 //! The lines with which `list-backups` describes a history. Pure.
 
+use std::fmt;
+
 use etcd_charm_ports::host::disk::human;
-use etcd_charm_ports::times;
 
 use super::history::{History, Span};
 use crate::format::names::{Full, Point};
+use crate::time::Timestamp;
 
-/// The line for one full backup. `has_encrypted` says that other backups are encrypted, so a plain one stands out.
-pub fn backup(full: &Full, has_encrypted: bool) -> String {
+/// What a restore makes of some revisions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub enum Kind {
+    Restorable,
+    /// The store has the revisions, but they are rebuilt from a backup that has failed its drill.
+    Doubtful,
+    Hole,
+}
+
+/// Revisions of one kind. A hole ends before it begins if a full backup has the only revision that the log lacks.
+#[derive(Debug, Clone, Copy)]
+pub struct Range {
+    pub kind: Kind,
+    pub from: Point,
+    pub to: Point,
+}
+
+impl Range {
+    fn hole(after: Point, to: Point) -> Range {
+        Range { kind: Kind::Hole, from: Point { revision: after.revision + 1, ..after }, to }
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Range { kind, from, to } = self;
+        let since = Timestamp::from_millis(from.at_ms);
+        let until = Timestamp::from_millis(to.at_ms).max(since);
+        let revisions = if from.revision <= to.revision {
+            format!("revisions {} to {}", from.revision, to.revision)
+        } else {
+            format!("only in the log, at revision {}", from.revision)
+        };
+        write!(f, "    {kind:10} {revisions}, {since} to {until}")
+    }
+}
+
+/// The line for one full backup of this history.
+pub fn backup(history: &History<'_>, full: &Full) -> String {
     let state = match full.bytes {
         None => return format!("    backup {}  its object is missing", full.id),
         Some(_) if full.is_damaged => "its object is damaged".to_owned(),
         Some(bytes) => human(bytes),
     };
-    let plain = if has_encrypted { "  PLAIN TEXT" } else { "" };
-    format!("    backup {}  {state}{}", full.id, if full.is_encrypted { "  encrypted" } else { plain })
+    let mut line = format!("    backup {}  {state}", full.id);
+    if full.is_encrypted {
+        line += "  encrypted";
+    } else if history.source.fulls().any(|other| other.is_encrypted) {
+        line += "  PLAIN TEXT";
+    }
+    if history.source.failed_drill(full).is_some() {
+        line += "  DRILL FAILED";
+    }
+    line
 }
 
-/// The lines for the ranges that can be restored, and for the holes between and after them.
-pub fn spans(history: &History<'_>) -> Vec<String> {
-    let hole = |after: Point, to: i64, until_ms: u64| {
-        let (since, until) = (times::text(after.at_ms), times::text(until_ms.max(after.at_ms)));
-        let first = after.revision + 1;
-        match after.revision < to {
-            true => format!("    hole       revisions {first} to {to}, {since} to {until}"),
-            false => format!("    hole       only in the log, at revision {first}, {since} to {until}"),
+/// The ranges that can be restored, and the holes before, between and after them. `all` has the source's histories.
+pub fn ranges(history: &History<'_>, all: &[History<'_>]) -> Vec<Range> {
+    let mut ranges = Vec::new();
+    let mut end = end_before(history, all);
+    for span in history.spans() {
+        if let Some(end) = end {
+            ranges.push(Range::hole(end, before(span.from)));
         }
-    };
-    let (mut lines, mut end) = (Vec::new(), None);
-    for Span { from, to } in history.spans() {
-        lines.extend(end.replace(to).map(|end| hole(end, from.revision - 1, from.at_ms)));
-        let (since, until) = (times::text(from.at_ms), times::text(to.at_ms.max(from.at_ms)));
-        lines.push(format!(
-            "    restorable revisions {} to {}, {since} to {until}",
-            from.revision, to.revision
-        ));
+        ranges.extend(split_by_drills(history, span));
+        end = Some(span.to);
     }
-    let last = history.timeline.segments.iter().map(|segment| segment.last).max();
-    if let Some((end, last)) = end.zip(last).filter(|(end, last)| end.revision < last.revision) {
-        lines.push(hole(end, last.revision, last.at_ms));
+    let logged = history.timeline.segments.iter().map(|segment| segment.last).max();
+    if let Some((end, logged)) = end.zip(logged)
+        && end.revision < logged.revision
+    {
+        ranges.push(Range::hole(end, logged));
     }
-    lines
+    ranges
+}
+
+/// The last revision that earlier histories of the same cluster and era have before this one begins, unless they reach
+/// its beginning. Nobody has recorded the revisions in between.
+fn end_before(history: &History<'_>, all: &[History<'_>]) -> Option<Point> {
+    let own = history.id();
+    let first = history.whole_fulls().next()?.id.revision;
+    let kin = all.iter().filter(|other| other.id().cluster == own.cluster && other.id().era == own.era);
+    let spans = kin.filter(|other| other.id() < own).flat_map(History::spans);
+    let end = spans.filter(|span| span.from.revision < first).map(|span| span.to).max()?;
+    (end.revision < first).then_some(end)
+}
+
+/// A restore starts from the last full backup that is not after its revision, so that backup's drill decides.
+fn split_by_drills(history: &History<'_>, span: Span) -> Vec<Range> {
+    let mut ranges: Vec<Range> = Vec::new();
+    let revisions = span.from.revision..=span.to.revision;
+    for full in history.whole_fulls().filter(|full| revisions.contains(&full.id.revision)) {
+        let kind =
+            if history.source.failed_drill(full).is_some() { Kind::Doubtful } else { Kind::Restorable };
+        match ranges.last_mut() {
+            Some(last) if last.kind == kind => continue,
+            Some(last) => last.to = before(full.id),
+            None => {}
+        }
+        ranges.push(Range { kind, from: full.id, to: span.to });
+    }
+    ranges.retain(|range| range.from.revision <= range.to.revision);
+    ranges
+}
+
+fn before(point: Point) -> Point {
+    Point { revision: point.revision - 1, ..point }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::history;
-    use crate::catalog::tests::{id, source, timeline};
+    use crate::catalog::tests::{id, point, source, timeline};
+    use crate::catalog::{Source, history};
+    use crate::format::names::{Drill, TimelineId};
+
+    /// The ranges of the newest history, with short times.
+    fn shown(source: &Source) -> Vec<String> {
+        let all = history::all(source);
+        let lines = ranges(&all[0], &all).into_iter().map(|range| range.to_string());
+        lines.map(|line| line.replace("1970-01-01T00:", "").replace(".000Z", "")).collect()
+    }
+
+    fn backups(source: &Source) -> Vec<String> {
+        let newest = history::newest(source).unwrap();
+        newest.fulls.iter().map(|full| backup(&newest, full)).collect()
+    }
 
     #[test]
     fn spans_the_holes_between_and_after_them_and_plain_backups_are_shown() {
-        let mut line = timeline(id(1), &[5, 25, 31], &[(6, 15), (20, 30), (40, 41)]);
-        line.fulls[1..].iter_mut().for_each(|full| full.is_encrypted = true);
-        let plain = Vec::from_iter(line.fulls.iter().map(|full| backup(full, true)));
-        assert!(plain[0].ends_with("  PLAIN TEXT") && plain[1].ends_with("  encrypted"), "{plain:?}");
+        let mut source = source([timeline(id(1), &[5, 25, 31], &[(6, 15), (20, 30), (40, 41)])]);
+        source.timelines[0].fulls[1].is_encrypted = true;
+        let lines = backups(&source);
+        assert!(lines[0].ends_with("  PLAIN TEXT") && lines[1].ends_with("  encrypted"), "{lines:?}");
         let wanted = [
             "    restorable revisions 5 to 15, 00:05 to 00:15",
             "    hole       revisions 16 to 24, 00:15 to 00:25",
@@ -63,7 +151,29 @@ mod tests {
             "    restorable revisions 31 to 31, 00:31 to 00:31",
             "    hole       revisions 32 to 41, 00:31 to 00:41",
         ];
-        let shown = spans(&history::all(&source([line]))[0]).join("\n");
-        assert_eq!(shown.replace("1970-01-01T00:", "").replace(".000Z", ""), wanted.join("\n"));
+        assert_eq!(shown(&source), wanted);
+    }
+
+    #[test]
+    fn revisions_between_two_timelines_are_a_hole_unless_a_recovery_has_skipped_them() {
+        let followed_by = |next| source([timeline(id(1), &[5], &[(6, 15)]), timeline(next, &[25], &[])]);
+        assert_eq!(shown(&followed_by(id(2)))[0], "    hole       revisions 16 to 24, 00:15 to 00:25");
+        assert_eq!(shown(&followed_by(TimelineId { era: Some(1), ..id(2) })).len(), 1);
+    }
+
+    #[test]
+    fn what_rests_on_a_failed_drill_is_doubtful_until_one_passes() {
+        let mut source = source([timeline(id(1), &[5, 10, 20], &[(6, 30)])]);
+        let failed = Drill { backup: point(10), at_ms: 1, scope: None, has_passed: false };
+        source.drills.push(failed);
+        let wanted = [
+            "    restorable revisions 5 to 9, 00:05 to 00:10",
+            "    doubtful   revisions 10 to 19, 00:10 to 00:20",
+            "    restorable revisions 20 to 30, 00:20 to 00:30",
+        ];
+        assert_eq!(shown(&source), wanted);
+        assert!(backups(&source)[1].ends_with("  DRILL FAILED"));
+        source.drills.push(Drill { at_ms: 2, has_passed: true, ..failed });
+        assert_eq!(shown(&source), ["    restorable revisions 5 to 30, 00:05 to 00:30"]);
     }
 }

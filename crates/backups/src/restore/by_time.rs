@@ -1,22 +1,23 @@
 //! Which revision the cluster had at a time. Pure.
 //!
 //! etcd records no times, so the change log says for each revision between which two times it happened. Invariant: the
-//! answer had happened by the wanted time, and was still the last revision [`DOUBT_MS`] before that time. Otherwise,
+//! answer had happened by the wanted time, and was still the last revision [`DOUBT`] before that time. Otherwise,
 //! and wherever the times contradict the order of the revisions, the time is refused. There is one exception: if no
 //! member answers, the last state of a timeline in the store's format 1 stands for all later times, with a warning.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
-
-use etcd_charm_ports::times;
+use std::time::Duration;
 
 use super::plan::{self, Plan, SEE_LIST};
 use crate::catalog::history::History;
 use crate::format::names::{Link, Point, Segment, TimelineId};
+use crate::time::Timestamp;
 
-/// The answer must still have been the last revision this many milliseconds before the wanted time.
-const DOUBT_MS: u64 = 10_000;
-/// Clocks that are right differ by less than this many milliseconds.
-const SLACK_MS: u64 = 3000;
+/// The answer must still have been the last revision this long before the wanted time.
+const DOUBT: Duration = Duration::from_secs(10);
+/// Clocks that are right differ by less than this.
+const SLACK: Duration = Duration::from_secs(3);
 /// The most segments of a history that are read. After a long lag, very many span the same time.
 const READ_MAX: usize = 3;
 
@@ -40,7 +41,7 @@ pub type Read = BTreeMap<Segment, Vec<Stretch>>;
 /// A revision with the time by which it had happened, and until when it is known to have been the last.
 struct Held {
     since: Point,
-    until_ms: u64,
+    until: Timestamp,
 }
 
 /// Why a history names no revision for a time.
@@ -52,148 +53,227 @@ enum Refusal {
 }
 
 /// The segments whose names do not tell which of their revisions had happened by this time.
-pub fn to_read(histories: &[History<'_>], at_ms: u64) -> Vec<Segment> {
-    let spans_it = |it: &Segment| {
-        (it.first.at_ms..it.last.at_ms).contains(&at_ms) && it.first.revision < it.last.revision
-    };
-    let mut all: Vec<Segment> =
-        histories.iter().flat_map(|history| history.segments().filter(spans_it).take(READ_MAX)).collect();
+pub fn to_read(histories: &[History<'_>], at: Timestamp) -> Vec<Segment> {
+    let mut all = Vec::new();
+    for history in histories {
+        let around = history.segments().filter(|segment| {
+            (Timestamp::from_millis(segment.first.at_ms)..Timestamp::from_millis(segment.last.at_ms))
+                .contains(&at)
+        });
+        all.extend(around.filter(|segment| segment.first.revision < segment.last.revision).take(READ_MAX));
+    }
     all.sort();
     all.dedup();
     all
 }
 
-/// The plan for the revision that the cluster had at `at_ms`, or why that time is refused. `base` is the full
-/// backup to start from, if one was named.
+/// The plan for the revision that the cluster had at this time, or why the time is refused. `base` is the full backup
+/// to start from, if one was named.
 pub fn plan(
     histories: &[History<'_>],
-    at_ms: u64,
+    at: Timestamp,
     read: &Read,
     present: Option<Present>,
     base: Option<Point>,
 ) -> Result<Plan, String> {
-    let answer = |history| held_at(history, at_ms, read, present);
-    let last = histories.iter().find_map(|history| Some((history, answer(history)?)));
-    let (last, outcome) =
-        last.ok_or(format!("no backup is as early as {}; {SEE_LIST}", times::text(at_ms)))?;
-    let why_not = match outcome {
+    let mut all = histories.iter().map(|history| Evidence::of(history, at, read));
+    let last =
+        all.find(Evidence::may_have_begun).ok_or(format!("no backup is as early as {at}; {SEE_LIST}"))?;
+    let why_not = match last.held(present) {
         Err(Refusal::Contradiction(why)) => return Err(why),
         Err(Refusal::Unknown(why)) => why,
-        Ok(_) => {
-            format!("two timelines differ about {}: give revision= instead; {SEE_LIST}", times::text(at_ms))
-        }
+        Ok(_) => format!("two timelines differ about {at}: give revision= instead; {SEE_LIST}"),
     };
     // Two units may have recorded at once, of which one has seen more.
-    let is_kin = |other: &&History<'_>| {
-        let (id, own) = (other.id(), last.id());
-        id.cluster == own.cluster && (id.era == own.era || id.era.is_none() && own.era.is_some())
-    };
-    // An answer does not count if a segment of the same cluster contradicts it, as after a set-back. Such a segment has
-    // a higher revision while the answer is said to have been the last, or has no higher one clearly after the answer
-    // had happened.
-    let is_overtaken = |Held { since, until_ms }: &Held| {
-        let is_between = |it: Segment| match it.last.revision > since.revision {
-            true if it.last.at_ms > at_ms => it.first.at_ms < at_ms && it.last.at_ms + SLACK_MS < *until_ms,
-            true => it.last.at_ms > since.at_ms,
-            false => {
-                it.timeline.is_proved() && it.last.at_ms <= at_ms && it.first.at_ms > since.at_ms + SLACK_MS
-            }
-        };
-        histories.iter().filter(is_kin).flat_map(History::segments).any(is_between)
-    };
-    let answers = histories.iter().filter(is_kin).filter_map(|it| Some((answer(it)?.ok()?, it)));
-    let plans = answers.filter(|(held, _)| !is_overtaken(held)).map(|(held, history)| {
+    let kin = histories.iter().filter(|other| is_kin(other.id(), last.history.id()));
+    let mut plans = Vec::new();
+    for history in kin.clone().rev() {
+        let Ok(held) = Evidence::of(history, at, read).held(present) else { continue };
+        if kin.clone().flat_map(History::segments).any(|segment| held.is_contradicted_by(segment, at)) {
+            continue;
+        }
         let revision = held.since.revision;
         // A later full backup may have the same revision, but other users.
-        let by_then =
-            history.whole_fulls().rfind(|full| full.id.at_ms <= at_ms && full.id.revision <= revision);
-        (revision, plan::to_revision(history, revision, base.or(by_then.map(|full| full.id))))
-    });
-    plans
-        .rev()
-        .max_by_key(|(revision, plan)| (*revision, plan.is_ok()))
-        .map_or(Err(why_not), |(_, plan)| plan)
+        let by_then = history
+            .whole_fulls()
+            .rfind(|full| Timestamp::from_millis(full.id.at_ms) <= at && full.id.revision <= revision);
+        let base = base.or(by_then.map(|full| full.id));
+        plans.push((revision, plan::to_revision(history, revision, base)));
+    }
+    let best = plans.into_iter().max_by_key(|(revision, plan)| (*revision, plan.is_ok()));
+    best.map_or(Err(why_not), |(_, plan)| plan)
 }
 
-/// The last revision of this history by `at_ms`, or why it cannot be told; `None` if the history had not begun.
-fn held_at(
-    history: &History<'_>,
-    at_ms: u64,
-    read: &Read,
-    present: Option<Present>,
-) -> Option<Result<Held, Refusal>> {
-    let whole = |segment: Segment| vec![Stretch { first: segment.first, last: segment.last }];
-    let log: Vec<Stretch> =
-        history.segments().flat_map(|it| read.get(&it).cloned().unwrap_or_else(|| whole(it))).collect();
-    let origin = history.parts[0].0.origin;
-    let founded = origin.filter(|origin| origin.link != Link::Continues).map(|origin| origin.point());
-    let fulls = history.fulls.iter().map(|full| full.id);
-    let points: Vec<Point> = log.iter().map(|stretch| stretch.last).chain(fulls).chain(founded).collect();
-    let time = times::text(at_ms);
-    let timely = points.iter().filter(|point| point.at_ms <= at_ms);
-    let Some(&known) = timely.max_by_key(|point| (point.revision, std::cmp::Reverse(point.at_ms))) else {
-        let may_have_begun = log.iter().any(|stretch| (1..=at_ms).contains(&stretch.first.at_ms));
-        let id = history.id();
-        let why =
-            || format!("the timeline {id} may have begun by {time}: give revision= instead; {SEE_LIST}");
-        return may_have_begun.then(|| Err(Refusal::Unknown(why())));
-    };
-    let revision = known.revision;
-
-    let has =
-        |stretch: &Stretch, revision| (stretch.first.revision..=stretch.last.revision).contains(&revision);
-    let next = log.iter().filter(|stretch| has(stretch, revision + 1)).map(|stretch| stretch.first).min();
-    // In format 1 two units may have recorded the same revision, one of them late.
-    let is_timely = |first| log.iter().any(|other| has(other, first) && other.last.at_ms <= at_ms);
-    let late = log.iter().map(|stretch| stretch.first).filter(|first| first.at_ms > known.at_ms + SLACK_MS);
-    let is_misdated =
-        late.take_while(|first| first.revision <= revision).any(|first| !is_timely(first.revision))
-            || founded.is_some_and(|founded| founded.at_ms > at_ms + SLACK_MS)
-            || next.is_some_and(|next| {
-                points.iter().any(|it| it.revision > revision && it.at_ms + SLACK_MS < next.at_ms)
-            });
-    if is_misdated {
-        return Some(Err(Refusal::Contradiction(format!(
-            "the times around {time} contradict the order of the revisions, so a clock was wrong: give revision= instead; {SEE_LIST}"
-        ))));
-    }
-
-    let later = points.iter().map(|point| point.revision).filter(|later| *later > revision).min();
-    let is_present = present.is_some_and(|it| it.timeline == history.id() && revision >= it.revision);
-    let lasted_ms = next.map(|next| next.at_ms).max(unproved_until_ms(history, revision, at_ms));
-    if let Some(until_ms) = lasted_ms.filter(|it| it + DOUBT_MS >= at_ms).or(is_present.then_some(u64::MAX)) {
-        return Some(Ok(Held { since: known, until_ms }));
-    }
-    let possible =
-        log.iter().filter(|stretch| stretch.first.at_ms < at_ms).map(|stretch| stretch.last.revision);
-    Some(Err(Refusal::Unknown(match (next, later) {
-        (Some(_), _) => format!(
-            "the log was recorded late around {time}: revision={revision} had happened by then, and revision={} may have; choose one; {SEE_LIST}",
-            possible.max().unwrap_or(revision)
-        ),
-        (None, Some(_)) => format!(
-            "{time} is in a hole of the log: revision={revision} is the last before it{}; {SEE_LIST}",
-            history.whole_fulls().find(|full| full.id.revision > revision).map_or(String::new(), |full| {
-                format!(", and revision={} the first after it", full.id.revision)
-            })
-        ),
-        (None, None) => format!(
-            "nothing shows that the data had not changed by {time}: revision={revision} of {} is the last that the store has before then; {SEE_LIST}",
-            times::text(known.at_ms)
-        ),
-    })))
+/// Whether `other` is of the same cluster and era as `own`. Format 1 does not tell the era.
+fn is_kin(other: TimelineId, own: TimelineId) -> bool {
+    other.cluster == own.cluster && (other.era == own.era || other.era.is_none())
 }
 
-/// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1 by
-/// the timeline that took over there. Outside format 1, a full backup without a change log answers only for exactly the
-/// time in its id. That time may be later than the snapshot, so it does not show how long the revision lasted.
-fn unproved_until_ms(history: &History<'_>, revision: i64, at_ms: u64) -> Option<u64> {
-    let id = Some(history.id()).filter(|id| !id.is_proved())?;
-    let origins = history.source.timelines.iter().filter_map(|timeline| timeline.origin);
-    let heirs = origins.filter(|it| it.timeline.cluster == id.cluster).map(|it| it.point());
-    let points = history.fulls.iter().map(|full| full.id).chain(heirs.filter(|_| id.era.is_none()));
-    let counts = |point: &Point| point.revision == revision && (id.era.is_none() || point.at_ms == at_ms);
-    points.filter(counts).map(|point| point.at_ms).max()
+impl Stretch {
+    fn has(&self, revision: i64) -> bool {
+        (self.first.revision..=self.last.revision).contains(&revision)
+    }
+}
+
+impl Held {
+    /// Whether a segment of the same cluster shows another state, as after a set-back. Such a segment has no higher
+    /// revision clearly after this one had happened, or a higher one while this one is said to have been the last.
+    fn is_contradicted_by(&self, segment: Segment, at: Timestamp) -> bool {
+        let Segment { timeline, first, last, .. } = segment;
+        if last.revision <= self.since.revision {
+            timeline.is_proved()
+                && Timestamp::from_millis(last.at_ms) <= at
+                && Timestamp::from_millis(first.at_ms) > Timestamp::from_millis(self.since.at_ms) + SLACK
+        } else if Timestamp::from_millis(last.at_ms) > at {
+            Timestamp::from_millis(first.at_ms) < at
+                && Timestamp::from_millis(last.at_ms) + SLACK < self.until
+        } else {
+            Timestamp::from_millis(last.at_ms) > Timestamp::from_millis(self.since.at_ms)
+        }
+    }
+}
+
+/// What one history knows about the wanted time.
+struct Evidence<'a> {
+    history: &'a History<'a>,
+    at: Timestamp,
+    log: Vec<Stretch>,
+    /// Where the history was founded, unless its beginning is gone.
+    founded: Option<Point>,
+    /// Every revision that is known to have happened by some time.
+    points: Vec<Point>,
+}
+
+impl<'a> Evidence<'a> {
+    fn of(history: &'a History<'a>, at: Timestamp, read: &Read) -> Evidence<'a> {
+        let mut log = Vec::new();
+        for segment in history.segments() {
+            match read.get(&segment) {
+                Some(stretches) => log.extend_from_slice(stretches),
+                None => log.push(Stretch { first: segment.first, last: segment.last }),
+            }
+        }
+        let origin = history.parts[0].0.origin.filter(|origin| origin.link != Link::Continues);
+        let founded = origin.map(|origin| origin.point());
+        let fulls = history.fulls.iter().map(|full| full.id);
+        let points = log.iter().map(|stretch| stretch.last).chain(fulls).chain(founded).collect();
+        Evidence { history, at, log, founded, points }
+    }
+
+    fn may_have_begun(&self) -> bool {
+        let mut starts = self.log.iter().map(|stretch| Timestamp::from_millis(stretch.first.at_ms));
+        self.last_known().is_some() || starts.any(|start| Timestamp::ZERO < start && start <= self.at)
+    }
+
+    /// The highest revision that had certainly happened, with the earliest time by which it had.
+    fn last_known(&self) -> Option<Point> {
+        let timely = self.points.iter().filter(|point| Timestamp::from_millis(point.at_ms) <= self.at);
+        timely.max_by_key(|point| (point.revision, Reverse(Timestamp::from_millis(point.at_ms)))).copied()
+    }
+
+    /// The last revision by the wanted time, or why it cannot be told.
+    fn held(&self, present: Option<Present>) -> Result<Held, Refusal> {
+        let at = self.at;
+        let id = self.history.id();
+        let Some(since) = self.last_known() else {
+            let why = format!("the timeline {id} may have begun by {at}: give revision= instead; {SEE_LIST}");
+            return Err(Refusal::Unknown(why));
+        };
+        if self.is_misdated(since) {
+            return Err(Refusal::Contradiction(format!(
+                "the times around {at} contradict the order of the revisions, so a clock was wrong: give revision= instead; {SEE_LIST}"
+            )));
+        }
+        let lasted = self.logged_until(since.revision).max(self.unproved_until(since.revision));
+        if let Some(until) = lasted.filter(|until| *until + DOUBT >= at) {
+            return Ok(Held { since, until });
+        }
+        if present.is_some_and(|present| present.timeline == id && since.revision >= present.revision) {
+            return Ok(Held { since, until: Timestamp::MAX });
+        }
+        Err(Refusal::Unknown(format!("{}; {SEE_LIST}", self.why_unknown(since))))
+    }
+
+    /// A time at which the next revision had not happened yet, if the log has that revision.
+    fn logged_until(&self, revision: i64) -> Option<Timestamp> {
+        let with_next = self.log.iter().filter(|stretch| stretch.has(revision + 1));
+        let first = with_next.map(|stretch| stretch.first).min()?;
+        Some(Timestamp::from_millis(first.at_ms))
+    }
+
+    /// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1
+    /// by the timeline that took over there. Outside format 1, a full backup without a change log answers only for
+    /// exactly the time in its id. That time may be later than the snapshot, so it does not show how long the revision
+    /// lasted.
+    fn unproved_until(&self, revision: i64) -> Option<Timestamp> {
+        let id = self.history.id();
+        if id.is_proved() {
+            return None;
+        }
+        let mut points: Vec<Point> = self.history.fulls.iter().map(|full| full.id).collect();
+        if id.era.is_some() {
+            points.retain(|point| Timestamp::from_millis(point.at_ms) == self.at);
+        } else {
+            let origins = self.history.source.timelines.iter().filter_map(|timeline| timeline.origin);
+            let heirs = origins.filter(|origin| origin.timeline.cluster == id.cluster);
+            points.extend(heirs.map(|origin| origin.point()));
+        }
+        points
+            .iter()
+            .filter(|point| point.revision == revision)
+            .map(|point| Timestamp::from_millis(point.at_ms))
+            .max()
+    }
+
+    /// Whether the times of other revisions contradict that of `known`.
+    fn is_misdated(&self, known: Point) -> bool {
+        if self.founded.is_some_and(|founded| Timestamp::from_millis(founded.at_ms) > self.at + SLACK) {
+            return true;
+        }
+        let starts = self.log.iter().map(|stretch| stretch.first);
+        let dated_later = starts.filter(|start| {
+            Timestamp::from_millis(start.at_ms) > Timestamp::from_millis(known.at_ms) + SLACK
+        });
+        let mut earlier = dated_later.take_while(|start| start.revision <= known.revision);
+        if earlier.any(|start| !self.is_logged_in_time(start.revision)) {
+            return true;
+        }
+        let Some(until) = self.logged_until(known.revision) else { return false };
+        self.points.iter().any(|point| {
+            point.revision > known.revision && Timestamp::from_millis(point.at_ms) + SLACK < until
+        })
+    }
+
+    /// In format 1 two units may have recorded the same revision, one of them late.
+    fn is_logged_in_time(&self, revision: i64) -> bool {
+        self.log
+            .iter()
+            .any(|stretch| stretch.has(revision) && Timestamp::from_millis(stretch.last.at_ms) <= self.at)
+    }
+
+    /// Why `known` may not have lasted until the wanted time.
+    fn why_unknown(&self, known: Point) -> String {
+        let at = self.at;
+        let revision = known.revision;
+        if self.logged_until(revision).is_some() {
+            let begun = self.log.iter().filter(|stretch| Timestamp::from_millis(stretch.first.at_ms) < at);
+            let possible = begun.map(|stretch| stretch.last.revision).max().unwrap_or(revision);
+            return format!(
+                "the log was recorded late around {at}: revision={revision} had happened by then, and revision={possible} may have; choose one"
+            );
+        }
+        if self.points.iter().all(|point| point.revision <= revision) {
+            return format!(
+                "nothing shows that the data had not changed by {at}: revision={revision} of {} is the last that the store has before then",
+                Timestamp::from_millis(known.at_ms)
+            );
+        }
+        let mut why = format!("{at} is in a hole of the log: revision={revision} is the last before it");
+        if let Some(full) = self.history.whole_fulls().find(|full| full.id.revision > revision) {
+            why += &format!(", and revision={} the first after it", full.id.revision);
+        }
+        why
+    }
 }
 
 #[cfg(test)]
@@ -203,14 +283,15 @@ mod tests {
     use crate::catalog::{Timeline, history};
 
     fn at(timelines: &[Timeline], at_s: u64, present: Option<(TimelineId, i64)>) -> Result<i64, String> {
-        let (source, at_ms) = (source(timelines), at_s * 1000);
+        let source = source(timelines);
+        let wanted = Timestamp::from_secs(at_s);
         let all = history::all(&source);
         let each = |it: Segment| {
             (it.first.revision..=it.last.revision).map(point).map(|at| Stretch { first: at, last: at })
         };
-        let read = to_read(&all, at_ms).into_iter().map(|it| (it, each(it).collect())).collect();
+        let read = to_read(&all, wanted).into_iter().map(|it| (it, each(it).collect())).collect();
         let present = present.map(|(timeline, revision)| Present { timeline, revision });
-        plan(&all, at_ms, &read, present, None).map(|plan| plan.revision)
+        plan(&all, wanted, &read, present, None).map(|plan| plan.revision)
     }
 
     #[test]
@@ -240,7 +321,7 @@ mod tests {
         let source = source([line]);
         let plan = plan(
             &history::all(&source),
-            50_000,
+            Timestamp::from_secs(50),
             &Read::new(),
             Some(Present { timeline: id(1), revision: 9 }),
             None,

@@ -2,10 +2,12 @@
 
 use etcd_charm_ports::etcd::ClusterId;
 
-use super::by_time::{self, Read};
+use super::by_time::{self, Present, Read};
 use super::plan::{self, Plan};
+use crate::catalog::Timeline;
 use crate::catalog::history::History;
 use crate::format::names::{Link, Point};
+use crate::time::Timestamp;
 
 /// How far the change log is replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,55 +41,82 @@ pub fn choose(
     living: Option<Living>,
     read: &Read,
 ) -> Result<(Plan, Option<String>), String> {
-    let newest = histories.first().and_then(|history| history.source.timelines.last());
-    // The proof ends at the tip. It says nothing about a later full backup whose change log the store has lost.
-    let covered = newest.filter(|it| it.tip().is_some_and(|tip| it.highest() <= tip.revision));
-    let proved = covered.zip(living.filter(|it| it.is_proved)).map(|(it, living)| (it.id, living.revision));
-    let newest = newest.map(|it| it.id);
-    // A timeline of format 1 has no fingerprints. If no member answers, its last state stands for all later times.
-    let last = histories
-        .first()
-        .filter(|it| living.is_none() && newest.is_some_and(|id| id.era.is_none() && id == it.id()));
-    let assumed = last.map(|history| (history.id(), history.timeline.highest()));
-    let present = proved.or(assumed).map(|(timeline, revision)| by_time::Present { timeline, revision });
+    let present = match living {
+        Some(living) => proved_present(histories, living),
+        None => assumed_present(histories),
+    };
     let plan = match until {
         Until::Backup => plan::of_backup(histories, base),
         Until::Revision(revision) => plan::of_revision(histories, revision, base),
-        Until::Time(at_ms) => by_time::plan(histories, at_ms, read, present, base),
+        Until::Time(at_ms) => by_time::plan(histories, Timestamp::from_millis(at_ms), read, present, base),
         Until::End => plan::of_latest(histories, base),
     }?;
-    let is_proved = proved.is_some_and(|(timeline, _)| timeline == plan.timeline);
-    let warning = match (until, living) {
-        (Until::End, Some(Living { revision, .. })) if plan.revision < revision => {
-            Some(format!("the cluster had reached revision {revision}, which the store does not have"))
+    let present = present.filter(|present| present.timeline == plan.timeline);
+    let mut warnings = Vec::new();
+    match (until, living) {
+        (Until::End, Some(living)) if plan.revision < living.revision => {
+            let revision = living.revision;
+            warnings.push(format!("the cluster had reached revision {revision}, which the store does not have"));
+            warnings.extend(plan::why_not_last(histories, &plan));
         }
-        (Until::End, Some(_)) if !is_proved => {
-            Some("the cluster could not confirm that this is its last state".to_owned())
+        (Until::End, Some(_)) if present.is_none() => {
+            warnings.push("the cluster could not confirm that this is its last state".to_owned());
+            warnings.extend(plan::why_not_last(histories, &plan));
         }
-        (Until::Time(_), None) if assumed == Some((plan.timeline, plan.revision)) => Some(
-            "this is the last state in the store, which may lack later writes from before that time"
-                .to_owned(),
-        ),
-        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => Some(format!(
+        (Until::End, None) => warnings.extend(plan::why_not_last(histories, &plan)),
+        (Until::Time(_), None) if present.is_some_and(|assumed| assumed.revision == plan.revision) => {
+            let warning = "this is the last state in the store, which may lack later writes from before that time";
+            warnings.push(warning.to_owned());
+        }
+        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => warnings.push(format!(
             "this revision is of the timeline {}, after which the cluster was set back, so it may have been undone",
             plan.timeline
         )),
-        (Until::End, None) => plan::why_not_last(histories, &plan),
-        (Until::Backup, Some(Living { cluster, revision, .. })) if base.is_none() => {
-            if plan.timeline.cluster != cluster || Some(plan.timeline) != newest {
-                Some(
-                    "the cluster's present history has no backup yet: this one is of an earlier history"
-                        .to_owned(),
-                )
-            } else {
-                (plan.revision > revision).then(|| format!(
-                    "this unit's member is only at revision {revision}: either it is behind, or the cluster was set back after this backup"
-                ))
-            }
-        }
-        _ => None,
-    };
+        (Until::Backup, Some(living)) if base.is_none() => warnings.extend(why_not_current(histories, &plan, living)),
+        _ => {}
+    }
+    if histories.first().is_some_and(|history| history.source.failed_drill(&plan.full).is_some()) {
+        warnings.push(format!(
+            "the drill of the backup {} has failed, so this may not be the data that the cluster had: check it, or start from an earlier backup with backup-id=",
+            plan.full.id
+        ));
+    }
+    let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
     Ok((plan, warning))
+}
+
+fn newest_timeline<'a>(histories: &[History<'a>]) -> Option<&'a Timeline> {
+    histories.first()?.source.timelines.last()
+}
+
+/// The proof ends at the tip. It says nothing about a later full backup whose change log the store has lost.
+fn proved_present(histories: &[History<'_>], living: Living) -> Option<Present> {
+    let newest = newest_timeline(histories)?;
+    let is_proved = living.is_proved && newest.highest() <= newest.tip()?.revision;
+    is_proved.then_some(Present { timeline: newest.id, revision: living.revision })
+}
+
+/// A timeline of format 1 has no fingerprints. If no member answers, its last state stands for all later times.
+fn assumed_present(histories: &[History<'_>]) -> Option<Present> {
+    let newest = newest_timeline(histories)?;
+    let is_assumed = newest.id.era.is_none() && newest.id == histories.first()?.id();
+    is_assumed.then(|| Present { timeline: newest.id, revision: newest.highest() })
+}
+
+/// Why the last full backup may not be one of the cluster's present history.
+fn why_not_current(histories: &[History<'_>], plan: &Plan, living: Living) -> Option<String> {
+    if plan.timeline.cluster != living.cluster || plan.timeline != newest_timeline(histories)?.id {
+        return Some(
+            "the cluster's present history has no backup yet: this one is of an earlier history".to_owned(),
+        );
+    }
+    if plan.revision > living.revision {
+        return Some(format!(
+            "this unit's member is only at revision {}: either it is behind, or the cluster was set back after this backup",
+            living.revision
+        ));
+    }
+    None
 }
 
 /// Whether a later timeline of the same cluster has replaced the plan's.
