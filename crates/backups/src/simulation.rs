@@ -1,20 +1,31 @@
 //! Runs the decisions of the backup services against models of etcd, of the machines and of the store, without I/O.
-//! A seed chooses the deployment and what goes wrong over some weeks; the [`oracle`] knows the true history.
+//! A seed chooses a [`scenario`]: the deployment, and what goes wrong over some weeks. The [`oracle`] knows the true
+//! history, and [`defects`] shows that it can fail.
 //!
-//! `BACKUP_SEEDS` says how many seeds are run, and `PROPTEST_RNG_SEED` which. `BACKUP_SEED` repeats a single one and
-//! prints what happens in it.
+//! `BACKUP_SEEDS` says how many seeds are run, and `PROPTEST_RNG_SEED` which. `BACKUP_SEED` repeats a single one, and
+//! prints what happens in it. If that seed fails, it is first shrunk to a list of faults for [`regressions`].
 
 mod cluster;
+mod defects;
 mod faults;
 mod oracle;
+mod product;
+mod regressions;
 mod run;
+mod scenario;
 mod service;
 mod shelf;
 mod stage;
 
-const USUAL_SEEDS: u64 = 300;
+use self::oracle::Tally;
+use self::run::Mode;
+use self::scenario::Scenario;
+
+const USUAL_SEEDS: u64 = 200;
 /// So many tests share the seeds.
 const PARTS: u64 = 2;
+/// A test ends after so many seeds have failed.
+const FAILURES_MAX: usize = 20;
 
 pub fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap())
@@ -26,15 +37,34 @@ pub fn first_seed() -> u64 {
 }
 
 fn run_part(part: u64) {
-    let (first, count) = (first_seed(), number("BACKUP_SEEDS"));
-    let told = number("BACKUP_SEED");
-    let seeds = told.map_or(first..first + count.unwrap_or(USUAL_SEEDS), |seed| seed..seed + 1);
-    let lies = seeds.filter(|seed| seed % PARTS == part).filter_map(|seed| {
-        let (lie, what) = run::run(seed, told.is_some()).into_iter().next()?;
-        Some(format!("BACKUP_SEED={seed}: {lie:?}: {what}"))
-    });
-    let lies: Vec<String> = lies.take(20).collect();
-    assert!(lies.is_empty(), "\n{}", lies.join("\n"));
+    if let Some(seed) = number("BACKUP_SEED") {
+        if seed % PARTS == part {
+            explain(seed);
+        }
+        return;
+    }
+    let seeds = first_seed()..first_seed() + number("BACKUP_SEEDS").unwrap_or(USUAL_SEEDS);
+    let mut tally = Tally::default();
+    let mut failures = Vec::new();
+    for seed in seeds.filter(|seed| seed % PARTS == part) {
+        let verdicts = run::play(&Scenario::draw(seed), None, Mode::Quick);
+        tally.add(&verdicts.tally);
+        if let Some(finding) = verdicts.findings.first() {
+            failures.push(format!("BACKUP_SEED={seed}: {finding}"));
+        }
+        if failures.len() == FAILURES_MAX {
+            break;
+        }
+    }
+    println!("{tally}");
+    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+}
+
+fn explain(seed: u64) {
+    let scenario = Scenario::draw(seed).shrink();
+    let verdicts = run::play(&scenario, None, Mode::Narrated);
+    println!("{scenario:?}\n{}", verdicts.tally);
+    verdicts.assert_true(&scenario);
 }
 
 #[test]
@@ -45,19 +75,4 @@ fn the_backups_tell_the_truth_for_even_seeds() {
 #[test]
 fn the_backups_tell_the_truth_for_odd_seeds() {
     run_part(1);
-}
-
-/// Each needs a set-back at just the wrong moment, which the usual seeds do not have: in the first two the store has
-/// lost the change log, and in the third another unit has recorded the undone write in the middle of a segment.
-#[test]
-fn the_backups_tell_the_truth_after_rare_set_backs() {
-    for seed in [121_210_001_509, 121_210_003_705, 121_210_004_944] {
-        assert_eq!(run::run(seed, false), [], "BACKUP_SEED={seed}");
-    }
-}
-
-/// The store is emptied and the operator accepts that. Then the disks are set back to a copy from before the loss.
-#[test]
-fn a_unit_that_is_set_back_may_report_an_accepted_loss_again() {
-    assert_eq!(run::run(373_496_003_107, false), []);
 }

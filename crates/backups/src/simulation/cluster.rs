@@ -2,6 +2,8 @@
 
 use etcd_charm_ports::etcd::ClusterId;
 
+use crate::time::Timestamp;
+
 /// An index into [`Etcd::states`]. Two states with the same revision are still different data.
 pub type State = usize;
 
@@ -9,7 +11,7 @@ pub struct Origin {
     pub revision: i64,
     /// The state that one write has turned into this one; none after a restore or a recovery.
     pub before: Option<State>,
-    pub at_ms: u64,
+    pub at: Timestamp,
     /// How many restores and recoveries came before it.
     pub era: u32,
 }
@@ -17,8 +19,8 @@ pub struct Origin {
 /// A time in which a cluster had a state. One that is set back has a state twice.
 pub struct Spell {
     pub state: State,
-    pub from_ms: u64,
-    pub to_ms: u64,
+    pub from: Timestamp,
+    pub to: Timestamp,
 }
 
 pub struct Cluster {
@@ -65,14 +67,28 @@ impl Etcd {
         self.clusters.last().unwrap()
     }
 
+    /// Whether the living cluster's present state has come of this one.
+    pub fn is_living(&self, state: State) -> bool {
+        self.living().line.binary_search(&state).is_ok()
+    }
+
+    /// When a state stopped being the application's: a later era replaces it even if its cluster goes on.
+    pub fn replaced_at(&self, spell: &Spell) -> Timestamp {
+        match self.clusters.get(self.states[spell.state].era as usize + 1) {
+            Some(next) => spell.to.min(self.states[next.line[0]].at),
+            None => spell.to,
+        }
+    }
+
     /// Starts the next era, at a revision above all earlier ones.
-    pub fn found(&mut self, id: ClusterId, voters: usize, leader: usize, now_ms: u64) {
+    pub fn found(&mut self, id: ClusterId, voters: usize, leader: usize, now: Timestamp) {
         let era = self.clusters.len() as u32;
         let first = 1 + i64::from(era) * 1_000_000_000;
         let state = self.states.len();
-        self.states.push(Origin { revision: first, before: None, at_ms: now_ms, era });
-        self.spells.push(Spell { state, from_ms: now_ms, to_ms: u64::MAX });
-        let (line, spell) = (vec![state], self.spells.len() - 1);
+        self.states.push(Origin { revision: first, before: None, at: now, era });
+        self.spells.push(Spell { state, from: now, to: Timestamp::MAX });
+        let line = vec![state];
+        let spell = self.spells.len() - 1;
         self.clusters.push(Cluster {
             id,
             era,
@@ -86,31 +102,33 @@ impl Etcd {
         });
     }
 
-    pub fn write(&mut self, cluster: usize, now_ms: u64) {
+    pub fn write(&mut self, cluster: usize, now: Timestamp) {
         let own = &mut self.clusters[cluster];
-        let (revision, before) = (own.revision() + 1, Some(own.present()));
+        let revision = own.revision() + 1;
+        let before = Some(own.present());
         own.line.push(self.states.len());
-        self.states.push(Origin { revision, before, at_ms: now_ms, era: own.era });
-        self.begin_spell(cluster, now_ms);
+        self.states.push(Origin { revision, before, at: now, era: own.era });
+        self.begin_spell(cluster, now);
     }
 
     /// The living cluster gets the data that it had at this revision.
-    pub fn set_back(&mut self, revision: i64, now_ms: u64) {
+    pub fn set_back(&mut self, revision: i64, now: Timestamp) {
         let own = self.clusters.last_mut().unwrap();
         own.line.truncate((revision - own.first + 1).max(1) as usize);
-        (own.compacted, own.starts) = (own.compacted.min(own.revision()), own.starts + 1);
-        self.begin_spell(self.clusters.len() - 1, now_ms);
+        own.compacted = own.compacted.min(own.revision());
+        own.starts += 1;
+        self.begin_spell(self.clusters.len() - 1, now);
     }
 
     /// No member of this cluster is left.
-    pub fn end(&mut self, cluster: usize, now_ms: u64) {
+    pub fn end(&mut self, cluster: usize, now: Timestamp) {
         let spell = &mut self.spells[self.clusters[cluster].spell];
-        spell.to_ms = spell.to_ms.min(now_ms);
+        spell.to = spell.to.min(now);
     }
 
-    fn begin_spell(&mut self, cluster: usize, now_ms: u64) {
-        self.end(cluster, now_ms);
+    fn begin_spell(&mut self, cluster: usize, now: Timestamp) {
+        self.end(cluster, now);
         self.clusters[cluster].spell = self.spells.len();
-        self.spells.push(Spell { state: self.clusters[cluster].present(), from_ms: now_ms, to_ms: u64::MAX });
+        self.spells.push(Spell { state: self.clusters[cluster].present(), from: now, to: Timestamp::MAX });
     }
 }

@@ -1,9 +1,14 @@
 //! Everything that happens to a deployment. A fault lasts until it is healed.
 
-use super::stage::{HOUR_MS, Link, Stage, Supervision};
+use super::stage::{HOUR, Link, Supervision};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Fault {
+    /// Time passes, and clients write in `busy` of ten ticks. Then the oracle tries some restores.
+    Pass {
+        ticks: u32,
+        busy: u32,
+    },
     Kill(usize),
     Supervise(usize, Supervision),
     PowerOff(usize),
@@ -16,6 +21,7 @@ pub enum Fault {
     /// The same for all units.
     Store(Link),
     LoseObject(usize),
+    LoseLastSegment(usize),
     Empty(usize),
     Compact,
     /// A revision that is too large to be recorded.
@@ -37,13 +43,24 @@ pub enum Fault {
     Heal,
     /// Everything is healed, and some minutes pass.
     Calm,
+    /// So many hours pass at once.
+    Hours(u32),
     /// So many long stretches of time pass.
     Days(usize),
 }
 
-pub fn draw(stage: &mut Stage) -> Fault {
-    let random = &mut stage.random;
-    let unit = random.usize(..stage.machines.len());
+/// So many ticks pass, each with a write.
+pub const fn busy(ticks: u32) -> Fault {
+    Fault::Pass { ticks, busy: 10 }
+}
+
+/// So many ticks pass without a write.
+pub const fn idle(ticks: u32) -> Fault {
+    Fault::Pass { ticks, busy: 0 }
+}
+
+pub fn draw(random: &mut fastrand::Rng, units: usize) -> Fault {
+    let unit = random.usize(..units);
     let link = random.choice([Link::Refuses, Link::Hangs]).unwrap();
     match random.u32(..35) {
         0 => Fault::Kill(unit),
@@ -55,6 +72,7 @@ pub fn draw(stage: &mut Stage) -> Fault {
         7 => Fault::Cut(unit),
         8 => Fault::Link(unit, link),
         9 | 10 => Fault::Store(link),
+        11 if random.u8(..4) == 0 => Fault::LoseLastSegment(unit),
         11 => Fault::LoseObject(unit),
         12 => Fault::Empty(unit),
         13 | 14 => Fault::Compact,
@@ -65,7 +83,7 @@ pub fn draw(stage: &mut Stage) -> Fault {
         20 => Fault::Recover(unit),
         21 | 22 => Fault::OldMajorityReturns,
         23 | 24 => {
-            let most = random.choice([HOUR_MS / 30, 2 * HOUR_MS, 400 * HOUR_MS]).unwrap() as i64;
+            let most = random.choice([HOUR / 30, 2 * HOUR, 400 * HOUR]).unwrap().as_millis() as i64;
             Fault::Clock(unit, random.i64(most / 4..most) * random.choice([-1, 1]).unwrap())
         }
         25 => Fault::CreateBackup(unit),

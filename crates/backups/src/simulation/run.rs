@@ -1,48 +1,69 @@
-//! One seed: draws faults, lets the services take their turns, and asks the oracle.
+//! Plays one scenario: applies its faults, lets the services take their turns, and asks the oracle.
+
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::ClusterId;
 
-use super::faults::{self, Fault};
-use super::oracle::{Lie, Oracle};
+use super::cluster::State;
+use super::defects::Defect;
+use super::faults::Fault;
+use super::oracle::{Oracle, Verdicts};
+use super::scenario::Scenario;
 use super::service::{Disk, Service};
-use super::stage::{HOUR_MS, Link, MINUTE_MS, Stage, Supervision, TICK_MS};
+use super::shelf::Shelf;
+use super::stage::{HOUR, Link, MINUTE, Stage, Supervision, TICK};
+use crate::catalog::retention::Expired;
 
-const FAULTS: usize = 20;
 /// Even after several faults at once, the log is steady again within about this time.
-const SETTLING_MS: u64 = 3 * MINUTE_MS;
+const SETTLING: Duration = Duration::from_secs(180);
+/// The log counts as steady once it has been current for this long.
+const STEADY: Duration = Duration::from_secs(40);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// The oracle tries a few restores between the faults.
+    Quick,
+    /// The oracle also tries many restores at the end.
+    Thorough,
+    /// Like `Thorough`, and everything that happens is printed.
+    Narrated,
+}
 
 struct Run {
     stage: Stage,
     services: Vec<Service>,
     oracle: Oracle,
-    /// The cluster and its present state when the disks were copied, and the copies.
-    copy: Option<(usize, usize, Vec<Disk>)>,
+    copy: Option<DiskCopy>,
     /// In how many of ten ticks clients write.
     busy: u32,
-    is_told: bool,
+    mode: Mode,
 }
 
-/// Returns what the oracle has found. `is_told`: prints what happens.
-pub fn run(seed: u64, is_told: bool) -> Vec<(Lie, String)> {
-    let stage = Stage::new(seed);
+/// The disks of all machines at one moment.
+#[derive(Clone)]
+struct DiskCopy {
+    state: State,
+    disks: Vec<Disk>,
+}
+
+pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts {
+    let stage = Stage::new(scenario, defect);
     let services = (0..stage.machines.len()).map(Service::new).collect();
-    let mut run = Run { oracle: Oracle::new(&stage), stage, services, copy: None, busy: 3, is_told };
-    for _ in 0..FAULTS {
-        run.busy = run.stage.random.choice([0, 1, 5, 10]).unwrap();
-        let ticks = run.stage.random.choice([0, 2, 10, 20, 45]).unwrap();
-        run.ticks(ticks);
-        run.oracle.check_restores(&mut run.stage);
-        let fault = faults::draw(&mut run.stage);
-        run.suffer(fault);
+    let oracle = Oracle::new(scenario);
+    let mut run = Run { stage, services, oracle, copy: None, busy: 3, mode };
+    for fault in &scenario.faults {
+        run.suffer(*fault);
     }
-    run.suffer(Fault::Calm);
-    run.oracle.lies
+    if mode != Mode::Quick {
+        run.oracle.check_many_restores(&run.stage);
+    }
+    run.oracle.verdicts
 }
 
 impl Run {
-    fn ticks(&mut self, count: u64) {
+    fn ticks(&mut self, count: u32) {
         for _ in 0..count {
-            self.stage.now_ms += TICK_MS;
+            self.stage.now = self.stage.now + TICK;
             for cluster in 0..self.stage.etcd.clusters.len() {
                 self.serve(cluster);
             }
@@ -52,57 +73,84 @@ impl Run {
                 self.turn(unit);
             }
             self.oracle.check_health(&self.stage, &self.services);
-            if self.is_told {
-                let revision = self.stage.etcd.living().revision();
-                println!("{} revision {revision}", self.stage.now_ms);
-                self.services.iter().for_each(|service| println!("    {service}"));
+            if self.mode == Mode::Narrated {
+                println!("{} revision {}", self.stage.now, self.stage.etcd.living().revision());
+                for service in &self.services {
+                    println!("    {service}");
+                }
             }
         }
     }
 
     fn serve(&mut self, cluster: usize) {
-        let Run { stage, busy, .. } = self;
+        let stage = &mut self.stage;
         let quorum = stage.quorum(cluster);
         let Some(first) = quorum.first() else { return };
         let leader = &mut stage.etcd.clusters[cluster].leader;
-        *leader = if quorum.contains(leader) { *leader } else { *first };
-        if stage.random.u32(..10) < *busy {
-            stage.etcd.write(cluster, stage.now_ms - stage.random.u64(1..TICK_MS));
+        if !quorum.contains(leader) {
+            *leader = *first;
+        }
+        if stage.random.u32(..10) < self.busy {
+            let ago = TICK * stage.random.u32(1..1000) / 1000;
+            stage.etcd.write(cluster, stage.now - ago);
         }
     }
 
     fn turn(&mut self, unit: usize) {
-        let (stage, service) = (&mut self.stage, &mut self.services[unit]);
-        let has_hook = stage.is_living(unit) && stage.random.u32(..3) == 0;
-        let machine = &mut stage.machines[unit];
-        if machine.is_on && has_hook && machine.told != machine.cluster {
-            (machine.told, service.report) = (machine.cluster, None);
-            service.kill();
+        let has_hook = self.stage.is_living(unit) && self.stage.random.u32(..3) == 0;
+        let is_on = self.stage.machines[unit].is_on;
+        if is_on && has_hook {
+            self.tell(unit);
         }
-        let supervision = if machine.is_on { machine.service } else { Supervision::Stopped };
-        if let Some(before) = service.turn(stage, supervision != Supervision::Stopped) {
-            if self.is_told {
-                println!(
-                    "unit {unit} prunes, with a window of {} ms:\n{before}{}",
-                    stage.window_ms,
-                    stage.shelves[stage.shelf_of(unit)]
-                );
-            }
-            self.oracle.check_retention(stage, &before, &stage.shelves[stage.shelf_of(unit)]);
+        let supervision = if is_on { self.stage.machines[unit].service } else { Supervision::Stopped };
+        if let Some(before) = self.services[unit].turn(&mut self.stage, supervision != Supervision::Stopped) {
+            self.judge_pruning(unit, &before);
         }
         if supervision != Supervision::Runs {
-            service.kill();
+            self.services[unit].kill();
         }
     }
 
+    /// A hook restarts the service with the cluster and the era of its member.
+    fn tell(&mut self, unit: usize) {
+        let is_forgotten = self.stage.has(Defect::RecoveryIsNotAnnounced);
+        let machine = &mut self.stage.machines[unit];
+        if machine.told != machine.cluster && !is_forgotten {
+            machine.told = machine.cluster;
+            self.services[unit].report = None;
+            self.services[unit].kill();
+        }
+    }
+
+    fn judge_pruning(&mut self, unit: usize, before: &Shelf) {
+        let stage = &mut self.stage;
+        let shelf = stage.shelf_of(unit);
+        if stage.has(Defect::RetentionDeletesTheLiving) && stage.etcd.living().era > 0 {
+            stage.shelves[shelf] = before.clone();
+            for backup in before.backups().filter(|backup| stage.etcd.is_living(backup.state)) {
+                stage.shelves[shelf].delete(Expired::Full(backup.full));
+            }
+        }
+        let after = &stage.shelves[shelf];
+        if self.mode == Mode::Narrated {
+            println!("unit {unit} prunes:\n{before}{after}");
+        }
+        self.oracle.check_retention(stage, before, after);
+    }
+
     fn suffer(&mut self, fault: Fault) {
-        if self.is_told {
+        if self.mode == Mode::Narrated {
             println!("{fault:?}");
         }
         self.oracle.note(&self.stage, &self.services, fault);
         let Run { stage, services, .. } = self;
-        let (living, units) = (stage.etcd.clusters.len() - 1, 0..services.len());
+        let living = stage.etcd.clusters.len() - 1;
         match fault {
+            Fault::Pass { ticks, busy } => {
+                self.busy = busy;
+                self.ticks(ticks);
+                self.oracle.check_some_restores(&self.stage);
+            }
             Fault::Kill(unit) => services[unit].kill(),
             Fault::Supervise(unit, how) => stage.machines[unit].service = how,
             Fault::PowerOff(unit) => self.power_off(unit),
@@ -114,54 +162,64 @@ impl Run {
             Fault::MoveLeader(unit) => stage.etcd.clusters[stage.machines[unit].cluster].leader = unit,
             Fault::Cut(unit) => stage.machines[unit].is_cut = true,
             Fault::Link(unit, link) => stage.machines[unit].link = link,
-            Fault::Store(link) => stage.machines.iter_mut().for_each(|machine| machine.link = link),
+            Fault::Store(link) => {
+                for machine in &mut stage.machines {
+                    machine.link = link;
+                }
+            }
             Fault::LoseObject(unit) => {
                 let shelf = stage.shelf_of(unit);
                 stage.shelves[shelf].lose(&mut stage.random);
             }
+            Fault::LoseLastSegment(unit) => {
+                let shelf = stage.shelf_of(unit);
+                stage.shelves[shelf].lose_last_segment();
+            }
             Fault::Empty(unit) => {
                 let shelf = stage.shelf_of(unit);
-                stage.shelves[shelf] = Default::default();
+                stage.shelves[shelf] = Shelf::default();
             }
             Fault::Compact => stage.etcd.clusters[living].compacted = stage.etcd.living().revision(),
             Fault::HugeWrite => {
-                stage.etcd.write(living, stage.now_ms);
+                stage.etcd.write(living, stage.now);
                 stage.etcd.huge.push(stage.etcd.living().present());
             }
             Fault::SetBack(by, writes) => self.set_back(self.stage.etcd.living().revision() - by, writes),
             Fault::CopyDisks => {
                 let disks = services.iter().map(|service| service.disk.clone()).collect();
-                self.copy = Some((living, stage.etcd.living().present(), disks));
+                self.copy = Some(DiskCopy { state: stage.etcd.living().present(), disks });
             }
             Fault::RevertDisks(writes) => self.revert(writes),
             Fault::Restore => {
                 let id = ClusterId(stage.random.u64(..));
-                stage.etcd.found(id, services.len(), 0, stage.now_ms);
+                stage.etcd.found(id, services.len(), 0, stage.now);
                 self.gather();
             }
-            Fault::Recover(unit) if stage.is_living(unit) && services.len() > 1 => {
-                stage.etcd.found(stage.etcd.living().id, 1, unit, stage.now_ms);
-                stage.machines[unit].cluster = living + 1;
-                units.filter(|other| *other != unit).for_each(|other| self.power_off(other));
-            }
-            Fault::Recover(_) => {}
+            Fault::Recover(unit) => self.recover(unit),
             Fault::OldMajorityReturns => {
-                units
-                    .filter(|unit| !stage.is_living(*unit))
-                    .collect::<Vec<_>>()
-                    .into_iter()
-                    .for_each(|it| self.boot(it));
+                for unit in 0..self.services.len() {
+                    if !self.stage.is_living(unit) {
+                        self.boot(unit);
+                    }
+                }
             }
             Fault::Clock(unit, skew_ms) => {
-                stage.has_had_wrong_clock = true;
-                units.for_each(|other| {
-                    stage.machines[other].skew_ms = if other == unit { skew_ms } else { 0 }
-                });
+                for machine in &mut stage.machines {
+                    machine.skew_ms = 0;
+                }
+                stage.machines[unit].skew_ms = skew_ms;
             }
             Fault::CreateBackup(unit) => services[unit].create_backup(stage, false),
             Fault::Heal => self.heal(),
             Fault::Calm => self.calm(),
-            Fault::Days(count) => (0..count).for_each(|_| self.leap()),
+            Fault::Hours(count) => self.leap(count * HOUR),
+            Fault::Days(count) => {
+                for _ in 0..count {
+                    let most = self.stage.random.choice([HOUR / 4, 8 * HOUR, 72 * HOUR]).unwrap();
+                    let length = most * self.stage.random.u32(5000..10_000) / 10_000;
+                    self.leap(length);
+                }
+            }
         }
     }
 
@@ -173,82 +231,114 @@ impl Run {
     fn boot(&mut self, unit: usize) {
         self.power_off(unit);
         let machine = &mut self.stage.machines[unit];
-        (machine.is_on, machine.booted_ms) = (true, self.stage.now_ms);
+        machine.is_on = true;
+        machine.booted = self.stage.now;
     }
 
     fn set_back(&mut self, revision: i64, writes: usize) {
-        let (etcd, now_ms) = (&mut self.stage.etcd, self.stage.now_ms);
-        etcd.set_back(revision, now_ms);
-        (0..writes).for_each(|_| etcd.write(etcd.clusters.len() - 1, now_ms + 1));
+        let Stage { etcd, now, .. } = &mut self.stage;
+        etcd.set_back(revision, *now);
+        for _ in 0..writes {
+            etcd.write(etcd.clusters.len() - 1, *now + Duration::from_millis(1));
+        }
     }
 
     fn revert(&mut self, writes: usize) {
-        let etcd = &self.stage.etcd;
-        let fits = |(cluster, state, _): &(_, _, _)| {
-            cluster + 1 == etcd.clusters.len() && etcd.living().line.contains(state)
+        let Some(copy) = self.copy.clone().filter(|copy| self.stage.etcd.is_living(copy.state)) else {
+            return;
         };
-        let Some((_, state, disks)) = self.copy.clone().filter(fits) else { return };
-        self.set_back(self.stage.etcd.states[state].revision, writes);
-        for (unit, disk) in disks.into_iter().enumerate() {
+        self.set_back(self.stage.etcd.states[copy.state].revision, writes);
+        for (unit, disk) in copy.disks.into_iter().enumerate() {
             self.boot(unit);
             self.services[unit].disk = disk;
         }
     }
 
+    fn recover(&mut self, unit: usize) {
+        let stage = &mut self.stage;
+        if !stage.is_living(unit) || stage.machines.len() == 1 {
+            return;
+        }
+        stage.etcd.found(stage.etcd.living().id, 1, unit, stage.now);
+        self.join(unit);
+        for other in (0..self.services.len()).filter(|other| *other != unit) {
+            self.power_off(other);
+        }
+    }
+
+    /// The unit's member becomes one of the living cluster. After a recovery the charm tells the service first. After a
+    /// restore any later hook does, and the service refuses the other cluster's id until then.
+    fn join(&mut self, unit: usize) {
+        let Stage { etcd, machines, .. } = &mut self.stage;
+        machines[unit].cluster = etcd.clusters.len() - 1;
+        if etcd.clusters[machines[unit].told].id == etcd.living().id {
+            self.tell(unit);
+        }
+    }
+
     /// Hooks stop the members of earlier clusters, which join the living one.
     fn gather(&mut self) {
-        let Stage { etcd, machines, now_ms, .. } = &mut self.stage;
-        let living = etcd.clusters.len() - 1;
-        (0..living).for_each(|cluster| etcd.end(cluster, *now_ms));
-        machines.iter_mut().for_each(|machine| machine.cluster = living);
-        etcd.clusters[living].voters = machines.len();
+        let living = self.stage.etcd.clusters.len() - 1;
+        for cluster in 0..living {
+            self.stage.etcd.end(cluster, self.stage.now);
+        }
+        for unit in 0..self.services.len() {
+            self.join(unit);
+        }
+        self.stage.etcd.clusters[living].voters = self.services.len();
     }
 
     fn heal(&mut self) {
         self.gather();
+        let stays_stopped = self.stage.has(Defect::ServiceStaysStopped);
         for unit in 0..self.services.len() {
             if !self.stage.machines[unit].is_on {
                 self.boot(unit);
             }
             let machine = &mut self.stage.machines[unit];
-            (machine.is_cut, machine.skew_ms) = (false, 0);
-            (machine.link, machine.service) = (Link::Works, Supervision::Runs);
+            machine.is_cut = false;
+            machine.skew_ms = 0;
+            machine.link = Link::Works;
+            if !stays_stopped {
+                machine.service = Supervision::Runs;
+            }
         }
     }
 
     fn calm(&mut self) {
         self.heal();
-        self.ticks(MINUTE_MS / TICK_MS / 2 + 3);
-        let (until_ms, mut current_ms) = (self.stage.now_ms + SETTLING_MS, self.stage.now_ms);
-        while self.stage.now_ms < until_ms.min(current_ms + MINUTE_MS * 2 / 3) {
-            self.ticks(1);
-            if !self
-                .services
-                .iter()
-                .all(|service| service.report(&self.stage).is_some_and(|it| it.is_current))
-            {
-                current_ms = self.stage.now_ms;
-            }
-        }
+        self.ticks(18);
+        self.await_steady_log();
         self.oracle.check_loss(&self.stage, &self.services);
         for unit in 0..self.stage.shelves.len() {
             self.services[unit].create_backup(&self.stage, true);
         }
-        self.stage.etcd.write(self.stage.etcd.clusters.len() - 1, self.stage.now_ms);
-        self.ticks(MINUTE_MS / TICK_MS);
+        self.stage.etcd.write(self.stage.etcd.clusters.len() - 1, self.stage.now);
+        self.ticks(MINUTE.div_duration_f32(TICK) as u32);
         self.busy = 0;
         self.ticks(4);
         self.oracle.check_calm(&self.stage, &self.services);
-        self.oracle.check_restores(&mut self.stage);
+        self.oracle.check_some_restores(&self.stage);
+    }
+
+    fn await_steady_log(&mut self) {
+        let deadline = self.stage.now + SETTLING;
+        let mut current_since = self.stage.now;
+        while self.stage.now < deadline.min(current_since + STEADY) {
+            self.ticks(1);
+            let mut reports = self.services.iter().map(|service| service.report(&self.stage));
+            if !reports.all(|report| report.is_some_and(|report| report.is_current)) {
+                current_since = self.stage.now;
+            }
+        }
     }
 
     /// Nothing runs meanwhile, which to the services is like a pause of their machines.
-    fn leap(&mut self) {
+    fn leap(&mut self, length: Duration) {
         let busy = std::mem::replace(&mut self.busy, 0);
         self.ticks(3);
-        let most = self.stage.random.choice([HOUR_MS / 4, 8 * HOUR_MS, 72 * HOUR_MS]).unwrap();
-        self.stage.now_ms += self.stage.random.u64(most / 2..most);
-        self.oracle.note(&self.stage, &self.services, Fault::Days(1));
+        self.stage.now = self.stage.now + length;
+        self.oracle.note_leap(&self.stage);
         self.busy = busy;
         self.ticks(5);
     }

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::world::backups::{BackupReport, BackupService, Settings};
 
 use super::cluster::{Cluster, State};
 use super::shelf::{self, Entry, Shelf};
-use super::stage::{Link, MINUTE_MS, Stage};
+use super::stage::{Link, MINUTE, Stage, TICK};
 use crate::catalog::{Source, Timeline, flaws, history, retention};
 use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
@@ -18,7 +19,7 @@ use crate::coordinator::tests::{manifest, settings};
 use crate::coordinator::{Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
 use crate::format::names::{Drill, Point, Segment, Tip};
 use crate::restore::plan;
-use crate::time::{Timestamp, Uptime};
+use crate::time::Timestamp;
 
 /// So many segments fill a unit's spool.
 const SPOOL_MAX: usize = 60;
@@ -47,11 +48,11 @@ struct Process {
     coordinator: Coordinator,
     known: Source,
     /// A look under way: when it ends, and what the store has answered, if it has.
-    look: Option<(ListingStart, u64, Option<Source>)>,
+    look: Option<(ListingStart, Timestamp, Option<Source>)>,
     /// The recorder's watch, its last revision and its open segment.
     watch: Option<(Servers, i64, Vec<Entry>)>,
     snapshot: Option<Snapshot>,
-    compared_ms: u64,
+    compared_at: Timestamp,
     turns: u64,
 }
 
@@ -61,7 +62,7 @@ struct Snapshot {
     servers: Servers,
     state: State,
     id: Point,
-    until_ms: u64,
+    deadline: Timestamp,
     accepts_loss: bool,
 }
 
@@ -70,10 +71,10 @@ pub struct Service {
     unit: usize,
     pub disk: Disk,
     pub report: Option<BackupReport>,
-    pub reported_ms: u64,
+    pub reported_at: Timestamp,
     pub reported_skew_ms: i64,
     /// Since when its saved state has followed this machine's clock without a break.
-    pub remembers_ms: u64,
+    pub remembers_since: Timestamp,
     process: Option<Process>,
     /// That of `create-backup`.
     action: Option<Snapshot>,
@@ -98,7 +99,7 @@ struct Turn<'a> {
 
 impl Service {
     pub fn new(unit: usize) -> Service {
-        Service { unit, remembers_ms: u64::MAX, ..Service::default() }
+        Service { unit, remembers_since: Timestamp::MAX, ..Service::default() }
     }
 
     pub fn spooled(&self) -> usize {
@@ -118,7 +119,7 @@ impl Service {
         let (is_critical, words) = (report.is_critical, report.trouble.clone().unwrap_or_default());
         let is_current = (report.log.starts_with("current") || report.log == "off") && self.spooled() < 2;
         let service = BackupService { report: Some(report), ..BackupService::default() };
-        let is_well = service.is_well(stage.wall_ms(self.unit) / 1000);
+        let is_well = service.is_well(stage.wall(self.unit).as_secs());
         Some(Report {
             is_well,
             is_current,
@@ -152,10 +153,11 @@ impl Service {
             process.turns += 1;
             if process.turns % 3 == 1 {
                 turn.save(process);
-                self.remembers_ms = self.remembers_ms.min(stage.now_ms);
+                self.remembers_since = self.remembers_since.min(stage.now);
             }
             self.report = Some(process.coordinator.report(&[], None));
-            (self.reported_ms, self.reported_skew_ms) = (stage.now_ms, stage.machines[unit].skew_ms);
+            self.reported_at = stage.now;
+            self.reported_skew_ms = stage.machines[unit].skew_ms;
         }
         stage.shelves[at] = shelf;
         before
@@ -163,10 +165,7 @@ impl Service {
 }
 
 fn read_clock(stage: &Stage, unit: usize) -> ClockReading {
-    ClockReading {
-        uptime: Uptime::from_millis(stage.up_ms(unit)),
-        wall: Timestamp::from_millis(stage.wall_ms(unit)),
-    }
+    ClockReading { uptime: stage.uptime(unit), wall: stage.wall(unit) }
 }
 
 fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
@@ -176,7 +175,13 @@ fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
 fn snapshot(stage: &Stage, unit: usize, at_ms: u64, accepts_loss: bool) -> Option<Snapshot> {
     let (member, servers) = stage.member(unit).zip(servers(stage, unit))?;
     let id = Point { revision: member.revision(), at_ms };
-    Some(Snapshot { servers, state: member.present(), id, until_ms: stage.now_ms + 45_000, accepts_loss })
+    Some(Snapshot {
+        servers,
+        state: member.present(),
+        id,
+        deadline: stage.now + Duration::from_secs(45),
+        accepts_loss,
+    })
 }
 
 impl<'a> Turn<'a> {
@@ -195,8 +200,8 @@ impl<'a> Turn<'a> {
     fn settings(&self) -> Settings {
         let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
         Settings {
-            keep: self.stage.keep,
-            log_window_s: self.stage.window_ms / 1000,
+            keep: self.stage.options.keep,
+            log_window_s: self.stage.options.window.as_secs(),
             ..settings(told.id, told.era)
         }
     }
@@ -222,7 +227,7 @@ impl<'a> Turn<'a> {
             look: None,
             watch: None,
             snapshot: None,
-            compared_ms: 0,
+            compared_at: Timestamp::ZERO,
             turns: 0,
         }
     }
@@ -230,16 +235,16 @@ impl<'a> Turn<'a> {
     fn follow(&self, process: &mut Process) {
         let (stage, coordinator) = (self.stage, &mut process.coordinator);
         let Some(member) = self.member() else {
-            process.compared_ms = 0;
+            process.compared_at = Timestamp::ZERO;
             return coordinator.member_fails();
         };
         let quorum = stage.quorum(stage.machines[self.unit].cluster);
-        if stage.now_ms >= process.compared_ms + 30_000 {
+        if stage.now >= process.compared_at + MINUTE / 2 {
             let others = quorum.iter().filter(|other| **other != self.unit);
             coordinator.saved.clocks.compare(
                 others.map(|other| ClockReading { wall: read_clock(stage, *other).wall, ..self.now() }),
             );
-            process.compared_ms = stage.now_ms;
+            process.compared_at = stage.now;
         }
         let mut voters: Vec<usize> = if member.voters == 1 { quorum } else { (0..member.voters).collect() };
         voters.sort_by_key(|voter| *voter != member.leader);
@@ -254,24 +259,24 @@ impl<'a> Turn<'a> {
     }
 
     fn look(&mut self, process: &mut Process) {
-        let (coordinator, now_ms) = (&mut process.coordinator, self.stage.now_ms);
+        let (coordinator, now) = (&mut process.coordinator, self.stage.now);
         if process.look.is_none() && coordinator.is_listing_due() {
             let mut source =
                 if coordinator.is_complete_listing_due() { Source::default() } else { process.known.clone() };
-            let (end_ms, is_thorough) =
-                (now_ms + u64::from(self.random.u8(..4) == 0), source.timelines.is_empty());
+            let (end, is_thorough) =
+                (now + TICK * u32::from(self.random.u8(..4) == 0), source.timelines.is_empty());
             let start = coordinator.begin_listing(&self.spool());
             process.look = Some(match self.stage.machines[self.unit].link {
                 Link::Works => {
                     self.shelf.update(&mut source);
                     is_thorough.then(|| coordinator.listed_completely(&source));
-                    (start, end_ms, Some(source))
+                    (start, end, Some(source))
                 }
-                Link::Refuses => (start, now_ms, None),
-                Link::Hangs => (start, now_ms + MINUTE_MS, None),
+                Link::Refuses => (start, now, None),
+                Link::Hangs => (start, now + MINUTE, None),
             });
         }
-        match process.look.take_if(|(_, end_ms, _)| now_ms >= *end_ms) {
+        match process.look.take_if(|(_, end, _)| now >= *end) {
             Some((start, _, Some(source))) => self.end_listing(process, start, source),
             Some(_) => coordinator.listing_fails(),
             None => {}
@@ -414,7 +419,7 @@ impl<'a> Turn<'a> {
             return;
         }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
-        let has_passed = is_same || self.stage.window_ms == 0;
+        let has_passed = is_same || !self.stage.options.has_log();
         let (at_ms, scope) = (process.coordinator.time().latest.as_millis(), manifest().scope());
         self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
         self.look_thoroughly(process);
@@ -435,7 +440,7 @@ impl<'a> Turn<'a> {
         {
             _ if is_missing && !snapshot.accepts_loss => return false,
             Some((timeline, _)) => timeline,
-            None if has_log && !is_missing && self.stage.now_ms < snapshot.until_ms => {
+            None if has_log && !is_missing && self.stage.now < snapshot.deadline => {
                 *waiting = Some(snapshot);
                 return false;
             }
@@ -451,7 +456,7 @@ impl<'a> Turn<'a> {
                 origin.timeline
             }
         };
-        self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now_ms);
+        self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now);
         if snapshot.accepts_loss {
             self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
             self.shelf.names.is_lost = false;

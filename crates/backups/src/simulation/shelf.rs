@@ -10,20 +10,43 @@ use crate::coordinator;
 use crate::coordinator::lineage::{self, Answer, Lineage};
 use crate::format::names::{Full, Point, Segment, TimelineId, Tip};
 use crate::restore::by_time::{self, Stretch};
-use crate::restore::plan::{self, Plan};
+use crate::restore::plan::Plan;
 use crate::restore::target::{self, Living, Until};
+use crate::time::Timestamp;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Wish {
+    #[display("revision={_0}")]
     Revision(i64),
-    Time(u64),
+    #[display("time={_0}")]
+    Time(Timestamp),
+    #[display("revision=latest")]
     Latest,
 }
 
+#[derive(Debug)]
 pub struct Restored {
     /// The full backup's state, and that after each replayed revision.
     pub path: Vec<State>,
-    pub has_warning: bool,
+    pub warning: Option<String>,
+}
+
+impl Restored {
+    pub fn state(&self) -> State {
+        *self.path.last().unwrap()
+    }
+
+    pub fn warns(&self, words: &str) -> bool {
+        self.warning.as_ref().is_some_and(|warning| warning.contains(words))
+    }
+}
+
+/// A full backup, and the truth about it.
+#[derive(Debug, Clone, Copy)]
+pub struct Backup {
+    pub full: Full,
+    pub state: State,
+    pub stored_at: Timestamp,
 }
 
 /// One revision in a segment.
@@ -38,8 +61,7 @@ pub struct Entry {
 pub struct Shelf {
     /// The names, as they are in the folders.
     pub names: Source,
-    /// With the true time at which each was stored.
-    snapshots: BTreeMap<(TimelineId, Point), (State, u64)>,
+    snapshots: BTreeMap<(TimelineId, Point), Backup>,
     logs: BTreeMap<Segment, Vec<Entry>>,
     /// In how many segments each state is.
     logged: BTreeMap<State, usize>,
@@ -75,10 +97,11 @@ impl Shelf {
         &mut timelines[place]
     }
 
-    pub fn put_full(&mut self, timeline: TimelineId, id: Point, state: State, now_ms: u64) {
-        self.snapshots.insert((timeline, id), (state, now_ms));
+    pub fn put_full(&mut self, timeline: TimelineId, id: Point, state: State, stored_at: Timestamp) {
+        let full = Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false };
+        self.snapshots.insert((timeline, id), Backup { full, state, stored_at });
         let fulls = &mut self.folder(timeline).fulls;
-        fulls.push(Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false });
+        fulls.push(full);
         fulls.sort();
         fulls.dedup();
     }
@@ -115,10 +138,15 @@ impl Shelf {
         let origins = self.names.timelines.iter().filter_map(|it| it.origin).map(Expired::Origin);
         let all: Vec<Expired> =
             segments.chain(origins).chain(self.names.fulls().copied().map(Expired::Full)).collect();
-        // Recent objects matter most.
-        let recent =
-            self.logs.keys().next_back().copied().map(Expired::Segment).filter(|_| random.u8(..4) == 0);
-        recent.or(random.choice(all)).into_iter().for_each(|object| self.delete(object));
+        if let Some(object) = random.choice(all) {
+            self.delete(object);
+        }
+    }
+
+    pub fn lose_last_segment(&mut self) {
+        if let Some(segment) = self.logs.keys().next_back() {
+            self.delete(Expired::Segment(*segment));
+        }
     }
 
     /// Like `listing::update`.
@@ -145,12 +173,11 @@ impl Shelf {
     }
 
     pub fn fulls(&self) -> impl Iterator<Item = State> {
-        self.snapshots.values().map(|(state, _)| *state)
+        self.snapshots.values().map(|backup| backup.state)
     }
 
-    /// When the first full backup of this state was stored.
-    pub fn stored_ms(&self, full: State) -> u64 {
-        self.snapshots.values().filter(|it| it.0 == full).map(|it| it.1).min().unwrap()
+    pub fn backups(&self) -> impl Iterator<Item = &Backup> {
+        self.snapshots.values()
     }
 
     pub fn has_logged(&self, state: State) -> bool {
@@ -158,29 +185,13 @@ impl Shelf {
     }
 
     pub fn rebuild(&self, plan: &Plan) -> Vec<State> {
-        let mut path = vec![self.snapshots[&(plan.full.timeline, plan.full.id)].0];
+        let mut path = vec![self.snapshots[&(plan.full.timeline, plan.full.id)].state];
         for segment in &plan.segments {
             let wanted = plan.full.id.revision + path.len() as i64..=plan.revision;
             let all = (segment.first.revision..).zip(&self.logs[segment]);
             path.extend(all.filter(|(number, _)| wanted.contains(number)).map(|(_, entry)| entry.state));
         }
         path
-    }
-
-    /// Paths that together have every revision that `list-backups` calls restorable.
-    pub fn listed(&self) -> Vec<Result<Vec<State>, String>> {
-        let (source, mut all) = (self.list(), Vec::new());
-        for history in history::all(&source) {
-            for span in history.spans() {
-                let mut revision = span.to.revision;
-                while revision >= span.from.revision {
-                    let path = plan::to_revision(&history, revision, None).map(|plan| self.rebuild(&plan));
-                    revision -= path.as_ref().map_or(1, |path| path.len() as i64);
-                    all.push(path);
-                }
-            }
-        }
-        all
     }
 
     pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
@@ -195,21 +206,21 @@ impl Shelf {
         let until = match wish {
             Wish::Revision(revision) => Until::Revision(revision),
             Wish::Latest => Until::End,
-            Wish::Time(at_ms) => {
+            Wish::Time(at) => {
                 let stretch = |(revision, entry): (i64, &Entry)| Stretch {
                     first: Point { revision, at_ms: entry.after_ms },
                     last: Point { revision, at_ms: entry.at_ms },
                 };
-                for segment in by_time::to_read(&histories, at_ms) {
+                for segment in by_time::to_read(&histories, at) {
                     read.insert(
                         segment,
                         (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
                     );
                 }
-                Until::Time(at_ms)
+                Until::Time(at.as_millis())
             }
         };
         let (plan, warning) = target::choose(&histories, until, None, living, &read)?;
-        Ok(Restored { path: self.rebuild(&plan), has_warning: warning.is_some() })
+        Ok(Restored { path: self.rebuild(&plan), warning })
     }
 }

@@ -1,14 +1,22 @@
 //! What surrounds the services: etcd, the machines with their clocks and links, and the stores.
 
+use std::time::Duration;
+
 use etcd_charm_ports::etcd::ClusterId;
 
 use super::cluster::{Cluster, Etcd};
+use super::defects::Defect;
+use super::scenario::{Deployment, Scenario};
 use super::shelf::Shelf;
+use crate::time::{Timestamp, Uptime};
 
 /// The time between two turns of each service.
-pub const TICK_MS: u64 = 2000;
-pub const MINUTE_MS: u64 = 60_000;
-pub const HOUR_MS: u64 = 60 * MINUTE_MS;
+pub const TICK: Duration = Duration::from_secs(2);
+pub const MINUTE: Duration = Duration::from_secs(60);
+pub const HOUR: Duration = Duration::from_secs(3600);
+pub const DAY: Duration = Duration::from_secs(86_400);
+/// When every scenario begins: 2026-12-29 at 08:00, so that a week, a month and a year end soon.
+pub const BEGINNING: Timestamp = Timestamp::from_secs(1_798_531_200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Link {
@@ -25,6 +33,7 @@ pub enum Supervision {
     Dies,
 }
 
+#[derive(Clone)]
 pub struct Machine {
     /// The cluster of its member: an index into [`Etcd::clusters`].
     pub cluster: usize,
@@ -35,30 +44,36 @@ pub struct Machine {
     pub is_cut: bool,
     pub link: Link,
     pub service: Supervision,
+    /// How far its clock is ahead; negative if it is behind.
     pub skew_ms: i64,
-    pub booted_ms: u64,
+    pub booted: Timestamp,
 }
 
 pub struct Stage {
     pub random: fastrand::Rng,
     /// The true time.
-    pub now_ms: u64,
+    pub now: Timestamp,
     pub etcd: Etcd,
     pub machines: Vec<Machine>,
     /// One for all machines, or one for each.
     pub shelves: Vec<Shelf>,
-    pub keep: usize,
-    pub window_ms: u64,
-    pub has_had_wrong_clock: bool,
+    /// What the services go by. Only a defect makes it differ from what was promised.
+    pub options: Deployment,
+    pub defect: Option<Defect>,
 }
 
 impl Stage {
-    pub fn new(seed: u64) -> Stage {
-        let (mut random, now_ms) = (fastrand::Rng::with_seed(seed), 1_800_000_000_000);
-        let (units, stores) = random.choice([(1, 1), (3, 1), (3, 1), (3, 1), (3, 3)]).unwrap();
+    pub fn new(scenario: &Scenario, defect: Option<Defect>) -> Stage {
+        let mut options = scenario.deployment;
+        match defect {
+            Some(Defect::RetentionShortensTheWindow) => options.window /= 2,
+            Some(Defect::RetentionKeepsOnlyOne) => options.keep = 1,
+            _ => {}
+        }
+        let mut random = fastrand::Rng::with_seed(scenario.timing).fork();
         let mut etcd = Etcd::default();
-        etcd.found(ClusterId(random.u64(..)), units, 0, now_ms);
-        let machine = |_| Machine {
+        etcd.found(ClusterId(random.u64(..)), options.units, 0, BEGINNING);
+        let machine = Machine {
             cluster: 0,
             told: 0,
             is_on: true,
@@ -66,32 +81,31 @@ impl Stage {
             link: Link::Works,
             service: Supervision::Runs,
             skew_ms: 0,
-            booted_ms: now_ms - MINUTE_MS,
+            booted: BEGINNING - MINUTE,
         };
-        Stage {
-            keep: random.usize(1..5),
-            window_ms: random.choice([0, 60, 60, 600, 600, 86_400, 86_400, 604_800]).unwrap() * 1000,
-            machines: (0..units).map(machine).collect(),
-            shelves: (0..stores).map(|_| Shelf::default()).collect(),
-            has_had_wrong_clock: false,
-            random,
-            now_ms,
-            etcd,
-        }
+        let machines = vec![machine; options.units];
+        let shelves = vec![Shelf::default(); options.stores];
+        Stage { random, now: BEGINNING, etcd, machines, shelves, options, defect }
     }
 
-    pub fn wall_ms(&self, unit: usize) -> u64 {
-        self.now_ms.saturating_add_signed(self.machines[unit].skew_ms)
+    pub fn has(&self, defect: Defect) -> bool {
+        self.defect == Some(defect)
     }
 
-    pub fn up_ms(&self, unit: usize) -> u64 {
+    /// What the machine's clock shows.
+    pub fn wall(&self, unit: usize) -> Timestamp {
+        Timestamp::from_millis(self.now.as_millis().saturating_add_signed(self.machines[unit].skew_ms))
+    }
+
+    pub fn uptime(&self, unit: usize) -> Uptime {
         // Unit 0 is a container, whose uptime is that of a host that has long been running.
-        self.now_ms - if unit == 0 { 0 } else { self.machines[unit].booted_ms }
+        let booted = if unit == 0 { Timestamp::ZERO } else { self.machines[unit].booted };
+        Uptime::ZERO + self.now.since(booted)
     }
 
     /// The id of the machine's present boot.
     pub fn boot(&self, unit: usize) -> String {
-        self.machines[unit].booted_ms.to_string()
+        self.machines[unit].booted.as_millis().to_string()
     }
 
     pub fn shelf_of(&self, unit: usize) -> usize {
@@ -112,11 +126,6 @@ impl Stage {
         let Machine { cluster, told, .. } = self.machines[unit];
         let own = &self.etcd.clusters[cluster];
         (own.id == self.etcd.clusters[told].id && self.quorum(cluster).contains(&unit)).then_some(own)
-    }
-
-    /// Whether a hook has yet to tell some service of a restore or a recovery.
-    pub fn has_untold_unit(&self) -> bool {
-        self.machines.iter().any(|machine| machine.told != machine.cluster)
     }
 
     pub fn is_living(&self, unit: usize) -> bool {

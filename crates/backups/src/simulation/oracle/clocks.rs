@@ -1,0 +1,75 @@
+//! Which times a wrong clock has made unknowable. All others are judged strictly, before and after.
+
+use std::ops::RangeInclusive;
+
+use crate::simulation::faults::Fault;
+use crate::simulation::service::Service;
+use crate::simulation::stage::{HOUR, Stage};
+use crate::time::Timestamp;
+
+#[derive(Default)]
+pub struct WrongClocks {
+    /// Since when some clock has been wrong, while one is.
+    wrong_since: Option<Timestamp>,
+    /// The latest time, true or shown, at which a clock was wrong.
+    wrong_until: Timestamp,
+    /// When a wrong clock was last believed.
+    believed_at: Timestamp,
+    /// The times between the true and the shown one, whenever a wrong clock was believed.
+    blurred: Vec<RangeInclusive<Timestamp>>,
+}
+
+impl WrongClocks {
+    pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
+        match fault {
+            Fault::Clock(..) => self.wrong_since = self.wrong_since.or(Some(stage.now)),
+            // The action has only what the service has found out about the clocks since the machine has booted.
+            Fault::CreateBackup(unit) if stage.machines[unit].skew_ms != 0 => {
+                self.watch_unit(stage, unit, !self.has_seen_jump(stage, &services[unit]));
+            }
+            _ => {}
+        }
+    }
+
+    /// Called after every tick. A lone member can doubt its clock only if it has seen it jump, and not for ever.
+    pub fn watch(&mut self, stage: &Stage, services: &[Service]) {
+        let Some(unit) = stage.machines.iter().position(|machine| machine.skew_ms != 0) else {
+            self.wrong_since = None;
+            return;
+        };
+        let is_alone = stage.quorum(stage.machines[unit].cluster) == [unit];
+        let is_recent = self.wrong_since.is_some_and(|since| stage.now < since + HOUR / 2);
+        let can_doubt = is_recent && self.has_seen_jump(stage, &services[unit]);
+        self.watch_unit(stage, unit, is_alone && !can_doubt);
+    }
+
+    /// Whether the service knew the true time before its clock went wrong.
+    fn has_seen_jump(&self, stage: &Stage, service: &Service) -> bool {
+        let is_still_misled = stage.now <= self.believed_at + HOUR;
+        !is_still_misled && self.wrong_since.is_some_and(|since| service.remembers_since < since)
+    }
+
+    fn watch_unit(&mut self, stage: &Stage, unit: usize, is_believed: bool) {
+        let earliest = stage.now.min(stage.wall(unit));
+        let latest = stage.now.max(stage.wall(unit));
+        self.wrong_until = self.wrong_until.max(latest);
+        if is_believed {
+            self.believed_at = stage.now;
+            self.blurred.push(earliest..=latest);
+        }
+    }
+
+    /// Whether a believed clock has moved something from one side of this time to the other.
+    pub fn has_blurred(&self, at: Timestamp) -> bool {
+        self.blurred.iter().any(|times| times.contains(&at))
+    }
+
+    pub fn is_believed(&self, now: Timestamp) -> bool {
+        self.believed_at == now
+    }
+
+    /// A service doubts its clock for an hour after it was set right, and its last backup may be an hour old.
+    pub fn is_in_doubt(&self, now: Timestamp) -> bool {
+        now < self.wrong_until + 2 * HOUR
+    }
+}

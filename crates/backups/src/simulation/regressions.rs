@@ -1,0 +1,76 @@
+//! Histories in which the backups once lied, and which few seeds have.
+
+use std::time::Duration;
+
+use super::faults::Fault::{self, *};
+use super::faults::{busy, idle};
+use super::run::{self, Mode};
+use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
+use super::stage::Link::Refuses;
+use super::stage::MINUTE;
+use super::stage::Supervision::{Dies, Stopped};
+
+/// Each list of faults is played with so many timings.
+const TIMINGS: u64 = 4;
+
+/// The recovered unit's service keeps dying, and the old majority returns and records.
+pub const OLD_MAJORITY_RECORDS: &[Fault] = &[
+    busy(20),
+    Recover(1),
+    idle(2),
+    Supervise(1, Dies),
+    idle(2),
+    OldMajorityReturns,
+    idle(20),
+    SetBack(3, 5),
+    Pass { ticks: 20, busy: 1 },
+];
+
+#[track_caller]
+fn assert_true(deployment: Deployment, faults: &[Fault]) {
+    for timing in 0..TIMINGS {
+        let scenario = Scenario { deployment, faults: faults.to_vec(), timing };
+        run::play(&scenario, None, Mode::Thorough).assert_true(&scenario);
+    }
+}
+
+#[test]
+fn a_time_after_a_recovery_never_gives_the_old_majoritys_data() {
+    let restored = [busy(20), Calm, busy(20), HugeWrite, busy(20), Restore, idle(2), Kill(1), idle(10)];
+    let outage = [Store(Refuses), idle(20), Compact, busy(10), HugeWrite, idle(10), Calm, Hours(51), Calm];
+    let faults = [&restored, &outage, OLD_MAJORITY_RECORDS].concat();
+    assert_true(Deployment { window: MINUTE, ..THREE_UNITS }, &faults);
+}
+
+/// The member proves the timeline's origin, which says nothing about the full backup after it.
+#[test]
+fn a_set_back_is_noticed_although_the_store_has_lost_the_log() {
+    assert_true(ONE_UNIT, &[busy(20), idle(5), Empty(0), idle(20), SetBack(3, 3)]);
+}
+
+#[test]
+fn an_undone_write_in_the_middle_of_another_units_segment_counts() {
+    let unseen_by_the_writer =
+        [busy(20), idle(10), Store(Refuses), busy(3), idle(2), Supervise(0, Stopped), busy(1)];
+    let undone = [idle(25), SetBack(1, 0), idle(10), Heal, idle(30)];
+    assert_true(THREE_UNITS, &[&unseen_by_the_writer[..], &undone].concat());
+}
+
+/// The disks are set back to a copy from before the operator accepted that the store was emptied.
+#[test]
+fn a_unit_that_is_set_back_may_report_an_accepted_loss_again() {
+    let faults = [
+        busy(20),
+        Restore,
+        busy(20),
+        CopyDisks,
+        Supervise(0, Stopped),
+        Empty(0),
+        Replace(0),
+        Calm,
+        RevertDisks(9),
+        idle(70),
+        Calm,
+    ];
+    assert_true(Deployment { window: Duration::ZERO, keep: 1, ..ONE_UNIT }, &faults);
+}

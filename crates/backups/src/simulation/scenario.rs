@@ -1,0 +1,99 @@
+//! A deployment and its list of faults. The list keeps its meaning when the simulation learns new faults; a seed does
+//! not.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use super::faults::{self, Fault};
+use super::oracle::Lie;
+use super::run::{self, Mode};
+use super::stage::{DAY, MINUTE};
+
+const FAULTS: usize = 20;
+/// With so many timings a shorter list of faults is tried.
+const TIMINGS: u64 = 3;
+
+/// What the operator has set up, and so what is promised.
+#[derive(Debug, Clone, Copy)]
+pub struct Deployment {
+    pub units: usize,
+    /// One for all units, or one for each.
+    pub stores: usize,
+    pub keep: usize,
+    pub window: Duration,
+}
+
+pub const ONE_UNIT: Deployment = Deployment { units: 1, stores: 1, keep: 2, window: DAY };
+pub const THREE_UNITS: Deployment = Deployment { units: 3, ..ONE_UNIT };
+
+#[derive(Debug, Clone)]
+pub struct Scenario {
+    pub deployment: Deployment,
+    pub faults: Vec<Fault>,
+    /// The seed for what the faults leave open, such as the order of the services and the moments of the writes.
+    pub timing: u64,
+}
+
+impl Deployment {
+    fn draw(random: &mut Rng) -> Deployment {
+        let own_disks = Deployment { stores: 3, ..THREE_UNITS };
+        let shapes = [ONE_UNIT, THREE_UNITS, THREE_UNITS, THREE_UNITS, own_disks];
+        let windows = [Duration::ZERO, MINUTE, MINUTE, 10 * MINUTE, 10 * MINUTE, DAY, DAY, 7 * DAY];
+        Deployment {
+            keep: random.usize(1..5),
+            window: random.choice(windows).unwrap(),
+            ..random.choice(shapes).unwrap()
+        }
+    }
+
+    pub fn has_log(&self) -> bool {
+        !self.window.is_zero()
+    }
+}
+
+impl Scenario {
+    pub fn draw(seed: u64) -> Scenario {
+        let mut random = Rng::with_seed(seed);
+        let deployment = Deployment::draw(&mut random);
+        let mut faults = Vec::new();
+        for _ in 0..FAULTS {
+            let ticks = random.choice([0, 2, 10, 20, 45]).unwrap();
+            let busy = random.choice([0, 1, 5, 10]).unwrap();
+            faults.push(Fault::Pass { ticks, busy });
+            faults.push(faults::draw(&mut random, deployment.units));
+        }
+        faults.push(Fault::Calm);
+        Scenario { deployment, faults, timing: seed }
+    }
+
+    /// Leaves out every fault without which the same kind of lie is still told.
+    pub fn shrink(mut self) -> Scenario {
+        let Some(lie) = self.first_lie() else { return self };
+        loop {
+            let count = self.faults.len();
+            for place in (0..count).rev() {
+                self = self.without(place, lie).unwrap_or(self);
+            }
+            if self.faults.len() == count {
+                return self;
+            }
+        }
+    }
+
+    fn without(&self, place: usize, lie: Lie) -> Option<Scenario> {
+        let mut shorter = self.clone();
+        shorter.faults.remove(place);
+        for timing in std::iter::once(self.timing).chain(0..TIMINGS) {
+            shorter.timing = timing;
+            if shorter.first_lie() == Some(lie) {
+                return Some(shorter);
+            }
+        }
+        None
+    }
+
+    fn first_lie(&self) -> Option<Lie> {
+        run::play(self, None, Mode::Thorough).findings.first().map(|finding| finding.lie)
+    }
+}
