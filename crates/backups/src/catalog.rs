@@ -6,7 +6,7 @@ pub mod listing;
 pub mod overview;
 pub(crate) mod retention;
 
-use etcd_charm_ports::etcd::{MemberId, Minor, Version};
+use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::format::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
@@ -28,6 +28,8 @@ pub struct Manifest {
     pub etcd_version: String,
     /// The public keys to which the backup is encrypted.
     pub recipients: Vec<String>,
+    /// The state of etcd's users and roles in the snapshot; earlier charms did not record it.
+    pub users: Option<UsersVersion>,
 }
 
 impl Manifest {

@@ -25,7 +25,7 @@ pub(crate) mod trouble;
 mod uploads;
 pub(crate) mod view;
 
-use etcd_charm_ports::etcd::{MemberId, Minor};
+use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion};
 use etcd_charm_rules::world::backups::Settings;
 
 use self::clocks::{ClockReading, TimeRange};
@@ -47,6 +47,8 @@ pub(crate) struct Member {
     pub id: MemberId,
     pub minor: Minor,
     pub db_bytes: u64,
+    /// The state of its users and roles, if that could be read.
+    pub users: Option<UsersVersion>,
     /// All voters by their rank: the raft leader, then the others by their ids.
     pub voters: Vec<MemberId>,
 }

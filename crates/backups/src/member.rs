@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{self, Client, ClusterId, Credentials, Error, History};
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::tls::Certificate;
+use etcd_charm_rules::world::Place;
 use etcd_charm_rules::world::backups::Settings;
 
 use crate::catalog::Source;
@@ -40,6 +41,13 @@ pub async fn connect(common: &Path, cluster: ClusterId) -> Result<Client> {
     }
     causes.truncate(1);
     Err(Error::NobodyServes(causes).into())
+}
+
+/// The state of the member's users and roles, which no watch shows; `None` if its database cannot be read just now.
+pub(super) fn users(common: &Path) -> Option<etcd::UsersVersion> {
+    let config = record::text(common.join("etcd.conf.yml")).ok()??;
+    let data_dir = etcd::read_config(&config).ok()?.data_dir?;
+    etcd::UsersVersion::read(&Place::whole(&data_dir).database()).ok()
 }
 
 /// Opens a watch at the revision `from`, or at the present one. Returns the watch with the tip at its start, and the

@@ -6,3 +6,4 @@ pub mod log_reader;
 pub mod plan;
 pub mod rebuild;
 pub mod target;
+pub mod users;

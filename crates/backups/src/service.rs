@@ -148,6 +148,7 @@ async fn ask_member(shared: &Shared, compared: &mut Option<Comparison>) -> Resul
         id: status.member,
         minor: status.version.minor_version(),
         db_bytes: status.db_size_bytes.unsigned_abs(),
+        users: crate::member::users(&shared.places.common),
         voters: voters.iter().map(|voter| voter.id).collect(),
     };
     shared.coordinator().member_answers(read, member, revision);

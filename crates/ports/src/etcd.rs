@@ -72,7 +72,7 @@ pub use support::{concern, leaks_prefixes, successor};
 pub use syncs::SyncTime;
 pub use transport::{PortSecurity, Transport};
 pub use url::{host_of, port_of, tls_listener, url};
-pub use users::{ROOT, UserChange, Users, is_root};
+pub use users::{ROOT, UserChange, Users, UsersVersion, is_root};
 pub use version::{Minor, UNSUPPORTED_ARCH, Version, VersionError, architecture};
 #[cfg(any(test, feature = "testing"))]
 pub use wal::log_that_sets;

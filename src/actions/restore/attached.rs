@@ -1,8 +1,10 @@
 //! What is restored, unpacked beside the member's data and checked, and what `restore` reports about it.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
+use etcd_charm_backups::restore::users;
 use etcd_charm_backups::snapshot::restoring::archive::{self, Content, Database};
 use etcd_charm_backups::snapshot::restoring::{swap, versions};
 
@@ -10,13 +12,14 @@ use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
 use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
-use crate::etcd::{self, ByteOrder, Contents};
+use crate::etcd::{self, ByteOrder, Contents, UsersVersion};
 use crate::host::directory::ScratchDir;
 use crate::host::disk;
 use crate::juju::Tools;
 use crate::observe;
-use crate::world::World;
+use crate::retry::insist;
 use crate::world::room::SPARE_BYTES;
+use crate::world::{Data, World};
 
 /// What Kubernetes needs after a restore; its API servers reload by themselves.
 pub(super) const KUBERNETES: &str = "start the controller managers and schedulers, and restart the kubelets";
@@ -67,6 +70,8 @@ pub(super) struct Attached {
     /// What its database says; nothing for a backup of the v2 store.
     pub contents: Contents,
     rebuilt: Option<Rebuilt>,
+    /// How its users and roles differ from those that the operator may expect.
+    users_warning: Option<String>,
 }
 
 impl Attached {
@@ -99,13 +104,27 @@ impl Attached {
                 (Content::Database(Database { bytes, is_proved: true, format, warning }), Some(rebuilt))
             }
         };
-        let mut attached = Attached { scratch_dir, content, rebuilt, contents: Contents::default() };
+        let mut attached =
+            Attached { scratch_dir, content, rebuilt, contents: Contents::default(), users_warning: None };
         if attached.v2_store().is_none() {
             let described = etcd::describe(&attached.database());
             attached.contents =
                 described.context("the snapshot is not etcd's, or is damaged; attach another one")?;
+            attached.users_warning = attached.compare_users(world).await?;
         }
         Ok(attached)
+    }
+
+    async fn compare_users(&self, world: &World) -> Result<Option<String>> {
+        let restored = UsersVersion::read(&self.database()).context("the snapshot's users cannot be read")?;
+        // A read can fail while etcd writes. It fails for good on damaged data, which must not stop a restore.
+        let own = world.host.disk.place.database();
+        let replaced = match world.host.disk.data {
+            Data::Present => insist(Duration::from_secs(1), async || UsersVersion::read(&own)).await.ok(),
+            _ => None,
+        };
+        let next_backup = self.rebuilt.as_ref().and_then(|rebuilt| rebuilt.next_users);
+        Ok(users::warning(restored, users::Others { replaced, next_backup }))
     }
 
     /// Which backup and revision it is, if it comes from the store.
@@ -170,7 +189,10 @@ impl Attached {
             (!self.recipients().is_empty(), keys),
         ];
         let own = all.into_iter().filter_map(|(holds, warning)| holds.then_some(warning));
-        own.chain(self.content.warning()).map(str::to_owned).chain(self.later_etcd(world)).collect()
+        let mut warnings: Vec<String> = own.chain(self.content.warning()).map(str::to_owned).collect();
+        warnings.extend(self.users_warning.clone());
+        warnings.extend(self.later_etcd(world));
+        warnings
     }
 
     /// The results once it is restored; `admitted`: the user that was given the role `root` for the charm.

@@ -60,6 +60,8 @@ pub(crate) struct Rebuilt {
     pub given_up: Option<String>,
     /// The public keys that this application's backups have to inherit.
     pub recipients: Vec<String>,
+    /// The users and roles of the next full backup, if they may already have been those of the rebuilt state.
+    pub next_users: Option<etcd::UsersVersion>,
 }
 
 /// Where some rebuilt keys have come from.
@@ -234,7 +236,12 @@ impl StoredState {
             ("source-revision", reached.revision.to_string()),
             ("source-time", times::text(reached.at_ms)),
         ];
-        Ok(Rebuilt { facts, warning, given_up, recipients: inherited(&rebuild, &plan, world).await? })
+        let recipients = inherited(&rebuild, &plan, world).await?;
+        let next_users = match self.until()? {
+            Until::Backup => None,
+            _ => next_users(&rebuild, &source, &plan).await,
+        };
+        Ok(Rebuilt { facts, warning, given_up, recipients, next_users })
     }
 
     /// Lists the source to restore from: the one that is named, or else this application's. If none is named and this
@@ -309,6 +316,13 @@ async fn given_up(
         }
         Ok(()) => format!("{} changes after revision {}: {places}", places.total, plan.revision),
     })
+}
+
+/// The users and roles in the full backup after the plan's. A manifest that the restore does not need cannot fail it.
+async fn next_users(rebuild: &Rebuild<'_>, source: &Source, plan: &Plan) -> Option<etcd::UsersVersion> {
+    let history = History::of(source, source.timeline(plan.timeline)?);
+    let next = history.full_after(plan.full.id)?;
+    listing::manifest(rebuild.store, &source.name, next).await.ok()?.ok()?.users
 }
 
 /// The other applications that have something in the store.

@@ -61,6 +61,7 @@ fn a_restore_gives_the_true_state_or_an_error() {
     two_histories_are_never_mixed(&model);
     a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
     a_full_backup_follows_a_revision_that_is_too_large(&model);
+    a_full_backup_follows_a_change_of_users(&model);
     model.assert_no_hook_failed();
 }
 
@@ -125,6 +126,21 @@ fn a_full_backup_follows_a_revision_that_is_too_large(model: &Model) {
     store(model, "after all");
     assert_eq!(model.shell(UNIT, "ls -d /srv/b/*/origin_* 2>/dev/null | grep -v loop").lines().count(), 3);
     assert_eq!(checked(model, UNIT, &[&format!("revision={before}")]), Ok(before));
+}
+
+fn a_full_backup_follows_a_change_of_users(model: &Model) {
+    let before = store(model, "users off");
+    put(model, "users soon");
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        model.etcdctl(UNIT, words);
+    }
+    let check =
+        |revision: &str| model.run_action(UNIT, &["restore", "check=true", &format!("revision={revision}")]);
+    assert!(text(&check(&before)["warning"]).contains("on in the cluster, but off in the restored data"));
+    wait_until("a backup with users", || {
+        model.shell(UNIT, "cat /srv/b/etcd-*/*/full/*.json").contains(r#""is-on": true"#)
+    });
+    assert_eq!(check("latest")["snapshot"]["users"], "on");
 }
 
 #[test]

@@ -60,6 +60,7 @@ impl Taker<'_> {
         let (snapshot, _) = while_locked(client, receive(client, progress, limit, open)).await?;
         let id =
             Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
+        let users = etcd::UsersVersion::read(&path).context("cannot read the snapshot's users")?;
 
         progress.say("compressing the snapshot");
         let (packed, timeline) = tokio::join!(self.pack(&path), self.timeline(id));
@@ -78,6 +79,7 @@ impl Taker<'_> {
             crc32c: Some(sent),
             etcd_version: snapshot.version.to_string(),
             recipients: settings.recipients.clone(),
+            users: Some(users),
         };
         store
             .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)

@@ -103,6 +103,11 @@ impl<'a> History<'a> {
         self.fulls.iter().filter(|full| full.is_whole())
     }
 
+    /// The whole full backup that follows the one with this id.
+    pub fn full_after(&self, id: Point) -> Option<&Full> {
+        self.whole_fulls().find(|full| full.id > id)
+    }
+
     /// The history's change log in order, without damaged segments. A segment that was merged from several can reach
     /// beyond its timeline's part, and is cut there.
     pub fn segments(&self) -> impl Iterator<Item = Segment> {

@@ -25,6 +25,9 @@ const FULL_TURN: Duration = Duration::from_secs(30);
 const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
 /// A full backup is due once the change log since the last one has this many bytes, and twice as many as that backup.
 const LOG_BYTES: u64 = 512 << 20;
+/// A change of users waits for its backup while this unit has taken so many full backups within an hour. A client that
+/// keeps changing users would otherwise fill the store.
+const HOURLY_FULLS_MAX: usize = 6;
 
 /// A piece of the service's long work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +54,8 @@ pub(crate) enum FullReason {
     NewVersion,
     #[display("the recipients have changed")]
     NewRecipients,
+    #[display("the users or roles have changed")]
+    NewUsers,
     #[display("the log has a hole")]
     Hole,
     #[display("the log has grown")]
@@ -64,8 +69,8 @@ pub(crate) enum FullReason {
 pub(super) struct JobTimers {
     full_due_since: Option<ServiceTime>,
     pub drill_due_since: Option<ServiceTime>,
-    /// When this unit last took a full backup.
-    full_taken_at: Option<ServiceTime>,
+    /// When this unit took its last few full backups, newest first.
+    fulls_taken_at: Vec<ServiceTime>,
 }
 
 /// How many of the units that use this store come before this one, and how many after it.
@@ -141,7 +146,7 @@ impl Coordinator {
     fn reason_for_full_backup(&self) -> Option<FullReason> {
         let (view, member) = self.ready()?;
         let Some(full) = view.own_full() else { return Some(FullReason::First) };
-        if self.jobs.full_taken_at.is_some_and(|at| self.now() < at + FULLS_APART) {
+        if self.jobs.fulls_taken_at.first().is_some_and(|at| self.now() < *at + FULLS_APART) {
             return None;
         }
         let Some(manifest) = &view.manifest else { return Some(FullReason::DamagedManifest) };
@@ -160,6 +165,9 @@ impl Coordinator {
             if manifest.recipients != self.settings.recipients {
                 return Some(FullReason::NewRecipients);
             }
+            if self.settings.has_log() && self.needs_backup_of_users(manifest, member) {
+                return Some(FullReason::NewUsers);
+            }
         }
         if self.settings.has_log() && self.has_hole() {
             return Some(FullReason::Hole);
@@ -174,8 +182,17 @@ impl Coordinator {
         None
     }
 
+    /// The change log has no users or roles, so a restore of any revision gets those of the full backup before it.
+    fn needs_backup_of_users(&self, manifest: &Manifest, member: &Member) -> bool {
+        let Some(present) = member.users else { return false };
+        let Some(stored) = manifest.users else { return present.is_on };
+        let recent = self.jobs.fulls_taken_at.iter().filter(|at| self.now() < **at + Duration::from_hours(1));
+        present.is_on != stored.is_on || (present != stored && recent.count() < HOURLY_FULLS_MAX)
+    }
+
     pub fn took_full(&mut self) {
-        self.jobs.full_taken_at = Some(self.now());
+        self.jobs.fulls_taken_at.insert(0, self.now());
+        self.jobs.fulls_taken_at.truncate(HOURLY_FULLS_MAX);
         // The objects that have failed a drill may be damaged. Reading them back at once marks those that are.
         if self.failed_drill().is_some() {
             self.saved.store.read_back_due = ServiceTime::ZERO;

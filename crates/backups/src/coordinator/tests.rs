@@ -42,6 +42,7 @@ pub fn manifest() -> Manifest {
         bytes: 1,
         sha256: String::new(),
         crc32c: None,
+        users: Some(Default::default()),
         etcd_version: "3.5.1".into(),
         recipients: vec![],
     }
@@ -83,6 +84,7 @@ impl Scene {
             id: MemberId(self.unit),
             minor: manifest().minor().unwrap(),
             db_bytes: 570 << 21,
+            users: manifest().users,
             voters: (0..3).map(MemberId).collect(),
         };
         coordinator.member_answers(coordinator.begin_read(), member, self.revision);
@@ -244,6 +246,30 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
         let mut scene = scene(0);
         change(&mut scene);
         assert_eq!(full(&scene, 1000), Some((10, Job::Full(why))));
+    }
+}
+
+#[test]
+fn the_writer_takes_a_backup_for_changed_users_but_only_a_few_in_an_hour() {
+    let mut scene = scene(0);
+    let (mut coordinator, segment) = standby(&mut scene);
+    scene.list(&mut coordinator, 1022);
+    let origin = coordinator.unsent_origin();
+    scene.source.timelines.push(Timeline { origin, ..timeline(segment.timeline, &[], &[(201, 201)]) });
+    scene.list(&mut coordinator, 1023);
+    assert_eq!(coordinator.due_full_backup(), None);
+
+    let due = Some(Job::Full(FullReason::NewUsers));
+    scene.manifest.users.as_mut().unwrap().revision += 1;
+    for minute in 20..26 {
+        scene.list(&mut coordinator, minute * 60);
+        assert_eq!(coordinator.due_full_backup(), due);
+        coordinator.took_full();
+    }
+    for (minute, were_on, job) in [(30, false, None), (31, true, due), (81, false, due)] {
+        scene.manifest.users.as_mut().unwrap().is_on = were_on;
+        scene.list(&mut coordinator, minute * 60);
+        assert_eq!(coordinator.due_full_backup(), job, "{minute}");
     }
 }
 

@@ -253,6 +253,7 @@ impl<'a> Turn<'a> {
             id: MemberId(self.unit as u64),
             minor: manifest().minor().unwrap(),
             db_bytes: 0,
+            users: manifest().users,
             voters,
         };
         coordinator.member_answers(coordinator.begin_read(), own, member.revision());

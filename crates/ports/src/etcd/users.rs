@@ -10,7 +10,7 @@ use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
 
 use super::Result;
 use super::client::Client;
-use super::database::value;
+use super::database::{has_users, value};
 use super::error::Error;
 use super::records::{User, decode};
 
@@ -21,6 +21,27 @@ pub const ROOT: &str = "root";
 pub fn is_root(database: &Path, user: &str) -> io::Result<bool> {
     let record = value(database, b"authUsers", user.as_bytes())?.unwrap_or_default();
     Ok(decode::<User>(&record)?.roles.iter().any(|role| role == ROOT.as_bytes()))
+}
+
+/// Tells two states of one cluster's users and roles apart, without saying anything about them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct UsersVersion {
+    /// Whether etcd enforces them.
+    pub is_on: bool,
+    /// etcd raises this with every change of a user, a password or a role, but not when it turns them on.
+    pub revision: u64,
+}
+
+impl UsersVersion {
+    /// Reads it from a database, since 3.4 has no call for it. The server may be running.
+    pub fn read(database: &Path) -> io::Result<UsersVersion> {
+        let revision = match value(database, b"auth", b"authRevision")? {
+            Some(bytes) => u64::from_be_bytes(bytes.try_into().or(Err(io::ErrorKind::InvalidData))?),
+            None => 0,
+        };
+        Ok(UsersVersion { is_on: has_users(database)?, revision })
+    }
 }
 
 /// Who may do what.
