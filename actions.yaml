@@ -230,6 +230,12 @@ verify-backup:
     Do a drill now: rebuild the cluster's present revision from the backup store, open it in a scratch etcd here, and
     compare the hashes of both. The cluster is not changed.
   params:
+    backup-id:
+      type: string
+      default: ""
+      description: |
+        A full backup of this application, from list-backups. It is rebuilt with the change log up to the next one, and
+        opened in a scratch etcd. Only the last one can be compared with the cluster. Empty or latest: the usual drill.
     identity:
       type: string
       default: ""

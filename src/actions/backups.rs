@@ -13,7 +13,7 @@ use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::catalog::{flaws, history};
 use etcd_charm_backups::coordinator::lineage;
 use etcd_charm_backups::format::codec::Keys;
-use etcd_charm_backups::format::names::{ACCEPTED, LOST};
+use etcd_charm_backups::format::names::{ACCEPTED, LOST, Point};
 use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::rebuild::Rebuild;
@@ -35,11 +35,27 @@ use crate::world::backups::{PrivateKeys, Settings};
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";
 
+/// The word for the last backup or revision.
+pub(super) const LATEST: &str = "latest";
+
 /// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
 const RECORDING: Duration = Duration::from_secs(40);
 
 pub(super) fn settings(host: &Host) -> Option<&Settings> {
     host.daemons.backups.as_ref()?.settings.as_ref()
+}
+
+/// The full backup that the parameter `backup-id` names; `None` if that is empty or `latest`.
+pub(super) fn backup_id(id: &str) -> Result<Option<Point>> {
+    if id.is_empty() || id.eq_ignore_ascii_case(LATEST) {
+        return Ok(None);
+    }
+    // The name of the backup's object in the store is accepted too.
+    let name = id.rsplit('/').next().unwrap_or(id);
+    let point = Point::parse(name.split(".db").next().unwrap_or(name).trim_end_matches(".json"));
+    point
+        .map(Some)
+        .with_context(|| format!("backup-id: {id:?}; accepted: latest, or an id from list-backups"))
 }
 
 /// The store that this unit's backups go to.
@@ -193,13 +209,16 @@ pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> R
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) struct Verify {
+    backup_id: String,
     identity: String,
 }
 
 pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
     check_era(host)?;
     let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
+    let chosen = backup_id(&parameters.backup_id)?;
     let keys = opened.keys(&parameters.identity, tools).await?;
     let client = opened.client().await?;
     let rebuild = Rebuild {
@@ -210,16 +229,25 @@ pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> R
         scratch_dir: scratch_dir.path(),
         progress: &progress,
     };
-    let drilling = Box::pin(drill::run(&rebuild, opened.taker(&client, &scratch_dir, &progress)));
+    let taker = opened.taker(&client, &scratch_dir, &progress);
+    let drilling = Box::pin(async {
+        match chosen {
+            Some(id) => drill::of_backup(&rebuild, taker, id).await,
+            None => drill::run(&rebuild, taker).await,
+        }
+    });
     let drilled = telling(drilling, &progress, tools).await.context("the drill could not run")?;
     tell_service();
     let all = [
         ("outcome", drilled.drill.outcome().to_owned()),
         ("backup-id", drilled.drill.backup.to_string()),
         ("revision", drilled.revision.to_string()),
+        ("hash-compared", drilled.is_compared.to_string()),
         ("replayed-revisions", (drilled.revision - drilled.drill.backup.revision).to_string()),
     ];
-    let failed = "the drill has failed, so do not rely on this backup and its log; a new full backup follows";
+    let next =
+        if drilled.is_compared { "a new full backup follows" } else { "list-backups shows the others" };
+    let failed = format!("the drill has failed, so do not rely on this backup and its log; {next}");
     let outcome = drilled.failure.map_or(Ok(()), Err).context(failed);
     Ok(Report::ended(grouped("drill", all), outcome))
 }

@@ -23,15 +23,13 @@ use etcd_charm_backups::undo::tally::Tally;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::actions::backups::Opened;
+use crate::actions::backups::{LATEST, Opened, backup_id};
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
 use crate::juju::Tools;
 use crate::options::moment;
 use crate::world::World;
 use crate::{clock, etcd, host, times};
-
-const LATEST: &str = "latest";
 
 /// The parameters that name something in the store.
 #[derive(Debug, Serialize, Deserialize)]
@@ -145,16 +143,7 @@ impl StoredState {
 
     /// The full backup that `backup-id` names; `None` if that is empty or `latest`.
     fn backup(&self) -> Result<Option<Point>> {
-        let id = &self.backup_id;
-        if id.is_empty() || id.eq_ignore_ascii_case(LATEST) {
-            return Ok(None);
-        }
-        // The name of the backup's object in the store is accepted too.
-        let name = id.rsplit('/').next().unwrap_or(id);
-        let point = Point::parse(name.split(".db").next().unwrap_or(name).trim_end_matches(".json"));
-        point
-            .map(Some)
-            .with_context(|| format!("backup-id: {id:?}; accepted: latest, or an id from list-backups"))
+        backup_id(&self.backup_id)
     }
 
     /// What the store has of the application that is meant, and the state of the running cluster, if these are its

@@ -32,6 +32,12 @@ pub(super) fn checked(model: &Model, unit: &str, words: &[&str]) -> Result<Strin
     failure.map_or_else(|| Ok(text(&results["snapshot"]["source-revision"]).to_owned()), Err)
 }
 
+/// The id of the oldest full backup.
+fn first_backup(model: &Model) -> String {
+    let listed = model.await_backups(UNIT, "    backup ");
+    listed.split("    backup ").nth(1).unwrap().split(' ').next().unwrap().to_owned()
+}
+
 /// `time=` with the present time.
 pub(super) fn now(model: &Model) -> String {
     format!("time={}", model.shell(UNIT, "date --rfc-3339=ns").trim())
@@ -112,8 +118,15 @@ fn a_drill_passes_after_a_compaction_and_beside_foreign_files(model: &Model) {
         UNIT,
         r#"cd /srv/b; ln -s . loop; touch "$(printf 'Icon\r')" "$(printf '\334b')"; seq 10200 | xargs touch"#,
     );
-    model.run_action(UNIT, &["create-backup"]);
-    assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["outcome"], "passed");
+    let last = model.run_action(UNIT, &["create-backup"]);
+    let first = first_backup(model);
+    for (id, is_compared) in [(text(&last["backup"]["id"]), "true"), (&first, "false")] {
+        let drill = &model.run_action(UNIT, &["verify-backup", &format!("backup-id={id}")])["drill"];
+        assert_eq!(
+            ["backup-id", "outcome", "hash-compared"].map(|key| text(&drill[key])),
+            [id, "passed", is_compared]
+        );
+    }
     assert!(checked(model, UNIT, &["backup-id=latest"]).is_ok());
     assert!(!text(&model.run_action(UNIT, &["list-backups"])["output"]).contains("not shown"));
 }
@@ -188,7 +201,11 @@ fn a_damaged_segment_is_found(model: &Model) {
     model.shell(UNIT, &format!("truncate -s -1 /srv/b/*/*/log/$(printf %019d {revision})-*"));
     let told = model.failing_action(UNIT, &["verify-backup"]);
     assert!(told.starts_with("the drill has failed") && told.contains("/log/"), "{told}");
-    model.await_backups(UNIT, &format!("only in the log, at revision {revision}"));
+    let listed = model.await_backups(UNIT, &format!("only in the log, at revision {revision}"));
+    let failed = listed.lines().find(|line| line.ends_with("DRILL FAILED")).expect(&listed);
+    let id = format!("backup-id={}", failed.split_whitespace().nth(1).unwrap());
+    assert!(model.failing_action(UNIT, &["verify-backup", &id]).contains("an earlier failure stands"));
+    assert!(text(&model.run_action(UNIT, &["restore", "check=true", &id])["warning"]).contains("has failed"));
     assert_eq!(model.run_action(UNIT, &["verify-backup"])["drill"]["replayed-revisions"], "0");
     await_health(model, UNIT, "the drill of the backup");
 }

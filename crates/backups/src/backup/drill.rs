@@ -1,17 +1,18 @@
-//! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both.
+//! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both. An earlier
+//! backup can be checked too, but the cluster has no hash for it.
 //!
 //! Invariant: a drill fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, ensure};
 use etcd_charm_ports::etcd::{self, Hash};
 
 use super::full::Taker;
 use crate::catalog::history;
 use crate::catalog::listing::{self, Depth};
 use crate::coordinator::lineage::Lineage;
-use crate::format::names::Drill;
+use crate::format::names::{Drill, Point};
 use crate::restore::log_reader::Unsound;
-use crate::restore::plan::{self, Plan};
+use crate::restore::plan::{self, Plan, SEE_LIST};
 use crate::restore::rebuild::Rebuild;
 use crate::service::state_file;
 use crate::undo::selection::Selection;
@@ -21,6 +22,8 @@ use crate::{member, room};
 pub struct Drilled {
     pub drill: Drill,
     pub revision: i64,
+    /// The drill was one against the cluster's hash.
+    pub is_compared: bool,
     /// Why the drill has failed; `None` if it has passed.
     pub failure: Option<Error>,
 }
@@ -28,7 +31,7 @@ pub struct Drilled {
 /// Does a drill, and records the result in the store. An error means that the drill could not run, which says nothing
 /// about the backups.
 pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
-    let Taker { settings, store, client, work, .. } = taker;
+    let Taker { settings, store, client, .. } = taker;
     ensure!(
         rebuild.keys.fit(&settings.recipients),
         "no private key for backup_recipients is given: name its Juju secret or file in backup_identity, or in identity="
@@ -50,19 +53,74 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     let newest = history::newest(&source).filter(|_| lineage != Lineage::Foreign);
     let newest = newest.context("the cluster's present history has no backup yet")?;
     let plan = plan::to_revision(&newest, wanted.revision, taken).map_err(Error::msg)?;
-    let scope = listing::manifest(store, &source.name, &plan.full).await?.ok().and_then(|it| it.scope());
+    let outcome = compare(rebuild, &plan, wanted).await;
+    let drilled = Drilled { is_compared: true, ..conclude(taker, &plan, outcome).await? };
+    let note = match &drilled.failure {
+        Some(error) => format!("{error:#}\n"),
+        None => format!("revision {}: {wanted}\n", wanted.revision),
+    };
+    store.put(&source.path(&drilled.drill.to_string()), note.into()).await?;
+    Ok(drilled)
+}
 
-    let failure = match compare(rebuild, &plan, wanted).await {
+/// Checks the full backup `id` with its change log up to the next one. If that log leads to the cluster's present, this
+/// is a usual drill. Otherwise only a failure is recorded: a pass must not stand in for a comparison of hashes.
+pub async fn of_backup(rebuild: &Rebuild<'_>, taker: Taker<'_>, id: Point) -> Result<Drilled> {
+    let Taker { settings, store, client, .. } = taker;
+    let source = listing::source(store, &settings.source, Depth::All).await?;
+    let histories = history::all(&source);
+    let history = histories.iter().find(|history| history.fulls.iter().any(|full| full.id == id));
+    let history =
+        history.with_context(|| format!("backup-id: this application has no backup {id}; {SEE_LIST}"))?;
+    let next = history.full_after(id);
+    let logged = history.chain(id.revision).last().map_or(id.revision, |segment| segment.last.revision);
+    let revision = next.map_or(logged, |next| logged.min(next.id.revision));
+    let plan = plan::to_revision(history, revision, Some(id)).map_err(Error::msg)?;
+
+    let is_last = next.is_none() && history.id() == histories[0].id();
+    if is_last
+        && settings.has_log()
+        && member::lineage(client, &source, settings, u32::MAX).await? != Lineage::Foreign
+    {
+        let drilled = Box::pin(run(rebuild, taker)).await?;
+        // Another backup may have been taken meanwhile.
+        ensure!(drilled.drill.backup == id, "a new backup was checked in place of {id}; try again");
+        return Ok(drilled);
+    }
+    let outcome = serve(rebuild, &plan).await;
+    let mut drilled = conclude(taker, &plan, outcome).await?;
+    if let Some(error) = &drilled.failure {
+        store.put(&source.path(&drilled.drill.to_string()), format!("{error:#}\n").into()).await?;
+    } else if let Some(earlier) = source.failed_drill(&plan.full) {
+        let note = source.path(&earlier.to_string());
+        drilled.drill = *earlier;
+        drilled.failure =
+            Some(anyhow!("revision {revision} can be rebuilt, but an earlier failure stands: see {note}"));
+    }
+    Ok(drilled)
+}
+
+/// The result of a drill with this outcome, or the outcome's error if the backups are not at fault.
+async fn conclude(taker: Taker<'_>, plan: &Plan, outcome: Result<()>) -> Result<Drilled> {
+    let failure = match outcome {
         Err(error) if !error.is::<Unsound>() => return Err(error),
         outcome => outcome.err(),
     };
-    let at_ms = state_file::time(work).latest.as_millis();
-    let drill = Drill { backup: plan.full.id, at_ms, scope, has_passed: failure.is_none() };
-    let note = failure
-        .as_ref()
-        .map_or(format!("revision {}: {wanted}\n", wanted.revision), |it| format!("{it:#}\n"));
-    store.put(&source.path(&drill.to_string()), note.into()).await?;
-    Ok(Drilled { drill, revision: wanted.revision, failure })
+    let manifest = listing::manifest(taker.store, &plan.source, &plan.full).await?;
+    let drill = Drill {
+        backup: plan.full.id,
+        at_ms: state_file::time(taker.work).latest.as_millis(),
+        scope: manifest.ok().and_then(|manifest| manifest.scope()),
+        has_passed: failure.is_none(),
+    };
+    Ok(Drilled { drill, revision: plan.revision, is_compared: false, failure })
+}
+
+/// Rebuilds the plan's revision, and lets a scratch etcd read all of it.
+async fn serve(rebuild: &Rebuild<'_>, plan: &Plan) -> Result<()> {
+    rebuild.write(plan, plan.revision, &Selection::All).await?;
+    rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(None).await?)).await?;
+    Ok(())
 }
 
 async fn compare(rebuild: &Rebuild<'_>, plan: &Plan, wanted: Hash) -> Result<()> {

@@ -119,8 +119,8 @@ pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Resul
     to_revision(history, history.timeline.highest(), base)
 }
 
-/// Why a plan for the latest revision may not lead to the cluster's last state. This is asked only when the cluster
-/// cannot tell its revision: this unit's member does not answer, or the backups are another application's.
+/// Why a plan for the latest revision may not lead to the cluster's last state. This is asked unless the cluster
+/// confirms that state.
 pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
     let other = histories.iter().find(|other| goes_further(other, plan))?;
     let id = other.id();
