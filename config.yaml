@@ -223,6 +223,13 @@ options:
     description: |
       How many of the newest full backups are kept, 1 to 5000. Those that backup_log_window needs stay too, and so does
       the last one that has passed a drill, unless it is unencrypted and new backups are encrypted.
+  backup_retention:
+    type: string
+    default: ""
+    description: |
+      Older full backups to keep beyond backup_keep, such as daily=14,weekly=8,monthly=12; there are also hourly and
+      yearly. Each tier keeps the first backup of so many of the last periods that have one, in UTC, up to 1000. They
+      have no change log, and keep their encryption or lack of it. Empty: none.
   backup_log_window:
     type: string
     default: 7d

@@ -102,12 +102,13 @@ const AT_ONCE: [&str; 9] = [
 ];
 
 /// Options that need more than a running unit; other tests change these.
-const ELSEWHERE: [&str; 14] = [
+const ELSEWHERE: [&str; 15] = [
     "backup_directory",
     "backup_identity",
     "backup_keep",
     "backup_log_window",
     "backup_recipients",
+    "backup_retention",
     "backup_schedule",
     "bin-source",
     "ca_change_delay",

@@ -5,6 +5,7 @@ pub mod history;
 pub mod listing;
 pub mod overview;
 pub(crate) mod retention;
+mod tiers;
 
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion, Version};
 use serde::{Deserialize, Serialize};

@@ -13,6 +13,7 @@ mod nagios;
 mod release;
 mod sans;
 mod snapd;
+mod tiers;
 pub mod typed;
 
 pub use access::{ALL, Access, OWN_KEYS, overlap};
@@ -22,6 +23,7 @@ pub use error::OptionError;
 pub use nagios::Nagios;
 pub use release::{Checksum, ReleaseSource, WantedRelease};
 pub use snapd::{SnapdRefresh, is_plain_url};
+pub use tiers::Tiers;
 
 use serde_json::{Map, Value};
 
@@ -358,6 +360,7 @@ impl Reader<'_> {
             directory: self.parsed("backup_directory", backups::directory),
             schedule: self.parsed("backup_schedule", backups::schedule),
             keep: self.checked("backup_keep", count.ok_or(format!("{keep}; accepted: 1 to 5000")), 0),
+            tiers: self.parsed("backup_retention", Tiers::parse),
             log_window_s: self.parsed("backup_log_window", backups::window),
             recipients: if wants_plain {
                 Vec::new()

@@ -68,6 +68,7 @@ fn a_restore_gives_the_true_state_or_an_error() {
     a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
     a_full_backup_follows_a_revision_that_is_too_large(&model);
     a_full_backup_follows_a_change_of_users(&model);
+    a_tier_keeps_the_first_backup_of_its_period(&model);
     model.assert_no_hook_failed();
 }
 
@@ -154,6 +155,26 @@ fn a_full_backup_follows_a_change_of_users(model: &Model) {
         model.shell(UNIT, "cat /srv/b/etcd-*/*/full/*.json").contains(r#""is-on": true"#)
     });
     assert_eq!(check("latest")["snapshot"]["users"], "on");
+}
+
+/// New recipients make the service take a full backup, after which it deletes what has expired.
+fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
+    let first = first_backup(model);
+    let key = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
+    let recipients = format!("backup_recipients={}", key.trim());
+    model.run(&[
+        "config",
+        "etcd",
+        "backup_keep=1",
+        "backup_log_window=0",
+        "backup_retention=yearly=2",
+        &recipients,
+    ]);
+    // A third one stays if a year has just begun.
+    wait_until("old backups to go", || {
+        model.await_backups(UNIT, "  encrypted").matches("    backup ").count() <= 3
+    });
+    assert!(checked(model, UNIT, &[&format!("backup-id={first}")]).is_ok());
 }
 
 #[test]

@@ -14,6 +14,7 @@ pub const OPTIONS: &[Row] = &[
         "backup_schedule: \"*:0/90\"; accepted: a cron line, or times in systemd's calendar notation such as \
          hourly or 0/6:00, in UTC; backup_keep: 0; accepted: 1 to 5000",
     ),
+    (&["backup_retention=daily=14,daily=7"], "backup_retention: daily is given twice; keep one"),
     (
         &["backup_log_window=7", "backup_recipients=me"],
         "backup_log_window: \"7\"; accepted: a time up to 60 days such as 7d or 36h, or 0 for no log; \

@@ -5,16 +5,22 @@
 //! protects what a cut-off unit has added to a timeline that is older than the landmark's.
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
-//! so does the last one that has passed a drill, unless it is plain and new ones are encrypted.
+//! so does the last one that has passed a drill, unless it is plain and new ones are encrypted. The [`tiers`] only add
+//! to that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_charm_rules::options::Tiers;
 
 use super::history::{self, History};
-use super::{Source, Timeline};
+use super::{Source, Timeline, tiers};
 use crate::format::names::{DAMAGED, Drill, Full, Origin, Point, Segment, TimelineId};
+use crate::time::Timestamp;
 
 /// How many results of drills stay.
 const DRILLS: usize = 10;
+/// A point before all full backups.
+const BEGINNING: Point = Point { revision: 0, at_ms: 0 };
 
 /// What must stay in the store.
 #[derive(Debug, Clone, Copy)]
@@ -22,8 +28,11 @@ pub(crate) struct Policy {
     /// How many of the newest full backups stay.
     pub keep: usize,
     pub window: Window,
-    /// When the window begins by the clock, in milliseconds since 1970.
-    pub start_ms: u64,
+    /// When the window begins by the clock.
+    pub start: Timestamp,
+    pub tiers: Tiers,
+    /// The earliest that the true time can be.
+    pub now: Timestamp,
     /// New backups are encrypted, so no plain one stays for its drill's sake.
     pub encrypts: bool,
 }
@@ -52,85 +61,119 @@ impl Expired {
     /// The names of the objects to delete, in order: a manifest before its backup, and an object before its mark of
     /// damage. An interruption then leaves nothing that looks usable but is not.
     pub fn objects(&self) -> Vec<String> {
-        let marked = |object: String, is_damaged: bool| {
-            let mark = is_damaged.then(|| format!("{object}{DAMAGED}"));
-            std::iter::once(object).chain(mark)
-        };
         match self {
             Expired::Full(full) => {
-                std::iter::once(full.manifest()).chain(marked(full.object(), full.is_damaged)).collect()
+                [vec![full.manifest()], with_mark(full.object(), full.is_damaged)].concat()
             }
-            Expired::Segment(segment) => marked(segment.object(), segment.is_damaged).collect(),
+            Expired::Segment(segment) => with_mark(segment.object(), segment.is_damaged),
             Expired::Origin(origin) => vec![origin.to_string()],
             Expired::Drill(drill) => vec![drill.to_string()],
         }
     }
 }
 
+fn with_mark(object: String, is_damaged: bool) -> Vec<String> {
+    let mark = format!("{object}{DAMAGED}");
+    if is_damaged { vec![object, mark] } else { vec![object] }
+}
+
 /// Everything in `source` that the policy does not keep.
 pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired> {
-    let mut kept: Vec<Full> = source.fulls().rev().take(policy.keep).copied().collect();
+    let mut usable = source.fulls().filter(|full| full.is_encrypted || !policy.encrypts);
+    let drilled = usable.rfind(|full| passed_drill(source, full).is_some());
+    let mut kept: BTreeSet<Full> = source.fulls().rev().take(policy.keep).copied().collect();
     kept.extend(history::newest(source).and_then(|history| history.whole_fulls().next_back().copied()));
-    let passed = |full: &Full| source.drills.iter().filter(|it| it.has_passed && it.backup == full.id).max();
-    let drilled =
-        source.fulls().rfind(|full| passed(full).is_some() && (full.is_encrypted || !policy.encrypts));
     kept.extend(drilled);
+    kept.extend(tiers::kept(source, policy.tiers, policy.now));
+
+    let bases = bases(source, policy);
+    let mut expired = Vec::new();
+    for timeline in &source.timelines {
+        expired.extend(of_timeline(source, timeline, bases.get(&timeline.id).copied(), &kept));
+    }
+    expired.extend(old_drills(source, drilled).into_iter().map(Expired::Drill));
+    expired.into_iter()
+}
+
+fn passed_drill<'a>(source: &'a Source, full: &Full) -> Option<&'a Drill> {
+    source.drills.iter().filter(|drill| drill.has_passed && drill.backup == full.id).max()
+}
+
+/// The drills before the last few, except the one for which `drilled` stays, and failures of backups that still exist.
+fn old_drills(source: &Source, drilled: Option<&Full>) -> Vec<Drill> {
+    let mut needed: Vec<&Drill> = source.fulls().filter_map(|full| source.failed_drill(full)).collect();
+    needed.extend(drilled.and_then(|full| passed_drill(source, full)));
     let mut drills = source.drills.clone();
     drills.sort_by_key(|drill| (source.fulls().position(|full| full.id == drill.backup), *drill));
     drills.truncate(drills.len().saturating_sub(DRILLS));
-    drills.retain(|drill| Some(drill) != drilled.and_then(passed));
+    drills.retain(|drill| !needed.contains(&drill));
+    drills
+}
 
-    let bases = bases(source, policy);
+/// What expires of one timeline. `base` is the earliest full backup that the window needs, if it needs this timeline.
+fn of_timeline(
+    source: &Source,
+    timeline: &Timeline,
+    base: Option<Point>,
+    kept: &BTreeSet<Full>,
+) -> Vec<Expired> {
+    let mut fulls = timeline.fulls.clone();
+    fulls.retain(|full| base.is_none_or(|base| full.id < base) && !kept.contains(full));
+    // A segment that ends exactly at `base` stays too. It may be the timeline's last segment, whose name has the tip
+    // that members compare.
+    let first_needed = base.map_or(i64::MAX, |base| base.revision);
+    let is_emptied = fulls.len() == timeline.fulls.len() && timeline.highest() < first_needed;
     // An upload that two later backups have overtaken is no longer running.
-    let overtaken = source.fulls().rev().nth(1).copied();
-    let of_timeline = move |timeline| {
-        let timeline: &Timeline = timeline;
-        let (base, is_newest) = (bases.get(&timeline.id).copied(), source.timelines.last() == Some(timeline));
-        let is_before = move |point: Point| base.is_none_or(|base| point < base);
-        let mut fulls = timeline.fulls.clone();
-        fulls.retain(|full| is_before(full.id) && !kept.contains(full));
-        // A segment that ends exactly at `base`, the earliest full backup that the window needs, stays too. It may be
-        // the timeline's last segment, whose name has the tip that members compare.
-        let is_logged = move |last: i64| base.is_some_and(|base| last >= base.revision);
-        let is_all_expired =
-            fulls.len() == timeline.fulls.len() && !is_logged(timeline.highest()) && !is_newest;
-        fulls.extend(timeline.unfinished.iter().filter(|full| Some(**full) < overtaken));
-        let segments = timeline.segments.iter().copied().filter(move |it| !is_logged(it.last.revision));
-        let origin = timeline.origin.filter(|_| is_all_expired).map(Expired::Origin);
-        fulls.into_iter().map(Expired::Full).chain(segments.map(Expired::Segment)).chain(origin)
-    };
-    source.timelines.iter().flat_map(of_timeline).chain(drills.into_iter().map(Expired::Drill))
+    let overtaken = source.fulls().rev().nth(1);
+    fulls.extend(timeline.unfinished.iter().filter(|full| Some(*full) < overtaken));
+
+    let mut expired: Vec<Expired> = fulls.into_iter().map(Expired::Full).collect();
+    let segments = timeline.segments.iter().filter(|segment| segment.last.revision < first_needed);
+    expired.extend(segments.copied().map(Expired::Segment));
+    if is_emptied && source.timelines.last() != Some(timeline) {
+        expired.extend(timeline.origin.map(Expired::Origin));
+    }
+    expired
 }
 
 /// For each timeline that the window needs, the earliest full backup that must stay. A timeline is needed until its
 /// successor is a whole window old, and for as long as a needed timeline inherits from it.
-fn bases(source: &Source, Policy { window, start_ms, .. }: Policy) -> BTreeMap<TimelineId, Point> {
-    let beginning = Point { revision: 0, at_ms: 0 };
+fn bases(source: &Source, policy: Policy) -> BTreeMap<TimelineId, Point> {
     let mut bases = BTreeMap::new();
     for timeline in &source.timelines {
-        let needed = match window {
-            Window::Unknown => beginning,
-            Window::Since(then, full) if timeline.id == then => full,
-            Window::Since(then, _) if timeline.id > then => {
-                timeline.origin.map_or(beginning, |origin| origin.point())
-            }
-            // A unit that was cut off from the store may have gone on with an earlier timeline.
-            Window::Since(..) if timeline.points().any(|point| point.at_ms > start_ms) => {
-                timeline.points().filter(|point| point.at_ms <= start_ms).max().unwrap_or(beginning)
-            }
-            Window::Since(..) | Window::Off => continue,
-        };
+        let Some(needed) = first_in_window(timeline, policy) else { continue };
         let history = History::of(source, timeline);
-        let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(beginning, |full| full.id);
+        let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(BEGINNING, |full| full.id);
         for (part, _) in history.parts {
             // A timeline that is newer than the landmark's is kept whole, including a full backup that sorts before its
             // origin.
-            let base =
-                if matches!(window, Window::Since(then, _) if part.id > then) { beginning } else { base };
-            bases.entry(part.id).and_modify(|other: &mut Point| *other = base.min(*other)).or_insert(base);
+            let is_newer = matches!(policy.window, Window::Since(then, _) if part.id > then);
+            let base = if is_newer { BEGINNING } else { base };
+            let earliest = bases.entry(part.id).or_insert(base);
+            *earliest = base.min(*earliest);
         }
     }
     bases
+}
+
+/// The earliest point of this timeline that must stay restorable; `None` if it has ended before the window.
+fn first_in_window(timeline: &Timeline, policy: Policy) -> Option<Point> {
+    match policy.window {
+        Window::Unknown => Some(BEGINNING),
+        Window::Since(then, full) if timeline.id == then => Some(full),
+        Window::Since(then, _) if timeline.id > then => {
+            Some(timeline.origin.map_or(BEGINNING, |origin| origin.point()))
+        }
+        // A unit that was cut off from the store may have gone on with an earlier timeline.
+        Window::Since(..)
+            if timeline.points().any(|point| Timestamp::from_millis(point.at_ms) > policy.start) =>
+        {
+            let before =
+                timeline.points().filter(|point| Timestamp::from_millis(point.at_ms) <= policy.start);
+            Some(before.max().unwrap_or(BEGINNING))
+        }
+        Window::Since(..) | Window::Off => None,
+    }
 }
 
 #[cfg(test)]
@@ -138,10 +181,20 @@ mod tests {
     use super::*;
     use crate::catalog::tests::{continuing, id, point, source, timeline};
 
+    const ONLY_THE_LAST: Policy = Policy {
+        keep: 1,
+        window: Window::Off,
+        start: Timestamp::MAX,
+        tiers: Tiers::NONE,
+        now: Timestamp::MAX,
+        encrypts: false,
+    };
+
     /// The revisions of the full backups and the ends of the segments that go.
     fn gone(source: &Source, keep: usize, window: Window, encrypts: bool) -> (Vec<i64>, Vec<i64>) {
-        let (mut fulls, mut segments) = (Vec::new(), Vec::new());
-        for one in expired(source, Policy { keep, window, start_ms: u64::MAX, encrypts }) {
+        let mut fulls = Vec::new();
+        let mut segments = Vec::new();
+        for one in expired(source, Policy { keep, window, encrypts, ..ONLY_THE_LAST }) {
             match one {
                 Expired::Full(full) => fulls.push(full.id.revision),
                 Expired::Segment(segment) => segments.push(segment.last.revision),
@@ -172,6 +225,17 @@ mod tests {
     #[test]
     fn a_plain_backup_beside_encrypted_ones_expires_although_it_was_drilled() {
         assert_eq!(gone(&drilled(), 4, Window::Off, true).0, [2, 4]);
+    }
+
+    #[test]
+    fn a_tier_keeps_a_backup_with_its_failed_drill_but_without_its_log() {
+        let mut all = source([timeline(id(1), &[1, 4000], &[(2, 9)])]);
+        let failed = Drill { backup: point(1), at_ms: 0, scope: None, has_passed: false };
+        all.drills.push(failed);
+        all.drills.extend([Drill { backup: point(4000), has_passed: true, ..failed }; DRILLS]);
+        let policy = Policy { tiers: Tiers { hourly: 2, ..Tiers::NONE }, ..ONLY_THE_LAST };
+        assert_eq!(Vec::from_iter(expired(&all, policy)), [Expired::Segment(all.timelines[0].segments[0])]);
+        assert_eq!(expired(&all, ONLY_THE_LAST).count(), 2, "the drill goes only after its backup");
     }
 
     #[test]

@@ -210,7 +210,9 @@ impl Coordinator {
         Some(Policy {
             keep: self.settings.keep,
             window: self.saved.window(window),
-            start_ms: (self.time().earliest - window).as_millis(),
+            start: self.time().earliest - window,
+            tiers: self.settings.tiers,
+            now: self.time().earliest,
             encrypts: !self.settings.recipients.is_empty(),
         })
     }

@@ -30,6 +30,7 @@ pub fn settings(cluster: ClusterId, era: u32) -> Settings {
         proxies: Default::default(),
         schedule: "0/6:00".into(),
         keep: 1,
+        tiers: Default::default(),
         log_window_s: 3600,
         recipients: vec![],
         keys: None,

@@ -88,6 +88,7 @@ impl Stage {
             proxies: Default::default(),
             schedule: "yearly".to_owned(),
             keep: 1,
+            tiers: Default::default(),
             log_window_s: 3600,
             recipients: vec![key.to_public().to_string()],
             keys: Some(PrivateKeys::Given(Secret(key.to_string().expose_secret().to_owned()))),

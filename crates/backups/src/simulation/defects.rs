@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_charm_rules::options::Tiers;
 use strum::IntoEnumIterator as _;
 
 use super::faults::Fault::{self, *};
@@ -31,6 +32,7 @@ pub enum Defect {
     RetentionKeepsOnlyOne,
     /// Retention keeps enough full backups, but none of the living cluster.
     RetentionDeletesTheLiving,
+    TierIsOneShort,
     WellUnlessCritical,
     CriticalUnlessWell,
     ServiceStaysStopped,
@@ -67,6 +69,12 @@ impl Trap {
             Defect::RetentionShortensTheWindow => Trap::new(Lie::Deleted, ONE_UNIT, &day),
             Defect::RetentionKeepsOnlyOne => Trap::new(Lie::Deleted, without_log, &day),
             Defect::RetentionDeletesTheLiving => Trap::new(Lie::Deleted, without_log, &restored),
+            Defect::TierIsOneShort => {
+                let daily =
+                    Deployment { units: 3, keep: 1, tiers: Tiers { daily: 3, ..Tiers::NONE }, ..without_log };
+                let outvoted = [busy(5), Clock(0, 1_000_000_000), Hours(24), Hours(24), Hours(24)];
+                Trap::new(Lie::TierDeleted, daily, &outvoted)
+            }
             Defect::WellUnlessCritical => Trap::new(Lie::FalseGreen, ONE_UNIT, &outage),
             Defect::CriticalUnlessWell => Trap::new(Lie::FalseRed, ONE_UNIT, &unrecorded),
             Defect::ServiceStaysStopped => {

@@ -7,6 +7,7 @@ mod clocks;
 mod health;
 mod restores;
 mod retention;
+mod tiers;
 mod verdicts;
 
 pub use verdicts::{Lie, Tally, Verdicts};
@@ -41,6 +42,11 @@ impl Oracle {
             clocks: WrongClocks::default(),
             troubles: Troubles::new(scenario.deployment.units),
         }
+    }
+
+    /// Called in every tick, before the services' turns.
+    pub fn watch_clocks(&mut self, stage: &Stage, services: &[Service]) {
+        self.clocks.watch(stage, services);
     }
 
     /// Called before the fault.

@@ -67,6 +67,7 @@ impl Run {
             for cluster in 0..self.stage.etcd.clusters.len() {
                 self.serve(cluster);
             }
+            self.oracle.watch_clocks(&self.stage, &self.services);
             let mut units: Vec<usize> = (0..self.services.len()).collect();
             self.stage.random.shuffle(&mut units);
             for unit in units {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use etcd_charm_rules::options::Tiers;
 use fastrand::Rng;
 
 use super::faults::{self, Fault};
@@ -21,10 +22,11 @@ pub struct Deployment {
     /// One for all units, or one for each.
     pub stores: usize,
     pub keep: usize,
+    pub tiers: Tiers,
     pub window: Duration,
 }
 
-pub const ONE_UNIT: Deployment = Deployment { units: 1, stores: 1, keep: 2, window: DAY };
+pub const ONE_UNIT: Deployment = Deployment { units: 1, stores: 1, keep: 2, tiers: Tiers::NONE, window: DAY };
 pub const THREE_UNITS: Deployment = Deployment { units: 3, ..ONE_UNIT };
 
 #[derive(Debug, Clone)]
@@ -40,8 +42,16 @@ impl Deployment {
         let own_disks = Deployment { stores: 3, ..THREE_UNITS };
         let shapes = [ONE_UNIT, THREE_UNITS, THREE_UNITS, THREE_UNITS, own_disks];
         let windows = [Duration::ZERO, MINUTE, MINUTE, 10 * MINUTE, 10 * MINUTE, DAY, DAY, 7 * DAY];
+        let tiers = Tiers {
+            hourly: random.usize(..3),
+            daily: random.usize(..5),
+            weekly: random.usize(..3),
+            monthly: random.usize(..3),
+            yearly: random.usize(..2),
+        };
         Deployment {
             keep: random.usize(1..5),
+            tiers: if random.bool() { tiers } else { Tiers::NONE },
             window: random.choice(windows).unwrap(),
             ..random.choice(shapes).unwrap()
         }

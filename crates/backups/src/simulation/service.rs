@@ -62,7 +62,7 @@ struct Snapshot {
     servers: Servers,
     state: State,
     id: Point,
-    deadline: Timestamp,
+    taken_at: Timestamp,
     accepts_loss: bool,
 }
 
@@ -175,13 +175,7 @@ fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
 fn snapshot(stage: &Stage, unit: usize, at_ms: u64, accepts_loss: bool) -> Option<Snapshot> {
     let (member, servers) = stage.member(unit).zip(servers(stage, unit))?;
     let id = Point { revision: member.revision(), at_ms };
-    Some(Snapshot {
-        servers,
-        state: member.present(),
-        id,
-        deadline: stage.now + Duration::from_secs(45),
-        accepts_loss,
-    })
+    Some(Snapshot { servers, state: member.present(), id, taken_at: stage.now, accepts_loss })
 }
 
 impl<'a> Turn<'a> {
@@ -201,6 +195,7 @@ impl<'a> Turn<'a> {
         let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
         Settings {
             keep: self.stage.options.keep,
+            tiers: self.stage.options.tiers,
             log_window_s: self.stage.options.window.as_secs(),
             ..settings(told.id, told.era)
         }
@@ -441,7 +436,10 @@ impl<'a> Turn<'a> {
         {
             _ if is_missing && !snapshot.accepts_loss => return false,
             Some((timeline, _)) => timeline,
-            None if has_log && !is_missing && self.stage.now < snapshot.deadline => {
+            None if has_log
+                && !is_missing
+                && self.stage.now < snapshot.taken_at + Duration::from_secs(45) =>
+            {
                 *waiting = Some(snapshot);
                 return false;
             }
@@ -457,7 +455,7 @@ impl<'a> Turn<'a> {
                 origin.timeline
             }
         };
-        self.shelf.put_full(timeline, snapshot.id, snapshot.state, self.stage.now);
+        self.shelf.put_full(timeline, snapshot.id, snapshot.state, snapshot.taken_at, self.stage.now);
         if snapshot.accepts_loss {
             self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
             self.shelf.names.is_lost = false;

@@ -46,6 +46,7 @@ impl Restored {
 pub struct Backup {
     pub full: Full,
     pub state: State,
+    pub taken_at: Timestamp,
     pub stored_at: Timestamp,
 }
 
@@ -97,9 +98,16 @@ impl Shelf {
         &mut timelines[place]
     }
 
-    pub fn put_full(&mut self, timeline: TimelineId, id: Point, state: State, stored_at: Timestamp) {
+    pub fn put_full(
+        &mut self,
+        timeline: TimelineId,
+        id: Point,
+        state: State,
+        taken_at: Timestamp,
+        stored_at: Timestamp,
+    ) {
         let full = Full { timeline, id, is_encrypted: false, bytes: Some(1), is_damaged: false };
-        self.snapshots.insert((timeline, id), Backup { full, state, stored_at });
+        self.snapshots.insert((timeline, id), Backup { full, state, taken_at, stored_at });
         let fulls = &mut self.folder(timeline).fulls;
         fulls.push(full);
         fulls.sort();

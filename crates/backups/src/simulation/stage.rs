@@ -68,6 +68,7 @@ impl Stage {
         match defect {
             Some(Defect::RetentionShortensTheWindow) => options.window /= 2,
             Some(Defect::RetentionKeepsOnlyOne) => options.keep = 1,
+            Some(Defect::TierIsOneShort) => options.tiers.daily -= 1,
             _ => {}
         }
         let mut random = fastrand::Rng::with_seed(scenario.timing).fork();

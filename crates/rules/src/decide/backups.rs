@@ -151,6 +151,7 @@ fn wanted(w: &World) -> Result<Wanted<Settings>, Unsettled> {
         proxies: w.proxies.clone(),
         schedule: options.schedule.clone(),
         keep: options.keep,
+        tiers: options.tiers,
         log_window_s: options.log_window_s,
         recipients: if inherits { &agreed.recipients } else { &options.recipients }.clone(),
         keys,

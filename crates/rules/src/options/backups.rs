@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::calendar::{self, Calendar};
-use super::typed;
+use super::{Tiers, typed};
 use crate::times::DAY_S;
 
 /// The most public keys in `backup_recipients`. Each adds up to 2 KiB to every object in the store.
@@ -20,6 +20,8 @@ pub struct Backups {
     pub schedule: String,
     /// How many full backups are kept at least.
     pub keep: usize,
+    /// Which older full backups are kept too.
+    pub tiers: Tiers,
     /// How far back the log reaches, in seconds; 0: there is none.
     pub log_window_s: u64,
     /// The public keys of age to which backups are encrypted, sorted.

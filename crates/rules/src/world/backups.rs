@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::etcd::ClusterId;
 use crate::host::DaemonState;
 use crate::juju::Proxies;
+use crate::options::Tiers;
 use crate::reason::BackupTrouble;
 use crate::relations::azure::Container;
 use crate::relations::object_storage::Secret;
@@ -74,6 +75,9 @@ pub struct Settings {
     pub schedule: String,
     /// How many full backups are kept at least.
     pub keep: usize,
+    /// Which older full backups are kept too.
+    #[serde(default)]
+    pub tiers: Tiers,
     /// How far back the log reaches, in seconds; 0: there is none.
     pub log_window_s: u64,
     /// The public keys of age to which backups are encrypted; empty if they are not encrypted.

@@ -31,13 +31,14 @@ impl WrongClocks {
         }
     }
 
-    /// Called after every tick. A lone member can doubt its clock only if it has seen it jump, and not for ever.
+    /// A lone member can doubt its clock only if it has seen it jump, and not for ever.
     pub fn watch(&mut self, stage: &Stage, services: &[Service]) {
         let Some(unit) = stage.machines.iter().position(|machine| machine.skew_ms != 0) else {
             self.wrong_since = None;
             return;
         };
-        let is_alone = stage.quorum(stage.machines[unit].cluster) == [unit];
+        let quorum = stage.quorum(stage.machines[unit].cluster);
+        let is_alone = quorum == [unit];
         let is_recent = self.wrong_since.is_some_and(|since| stage.now < since + HOUR / 2);
         let can_doubt = is_recent && self.has_seen_jump(stage, &services[unit]);
         self.watch_unit(stage, unit, is_alone && !can_doubt);

@@ -84,7 +84,6 @@ impl Oracle {
 
     /// Called after every tick.
     pub fn check_health(&mut self, stage: &Stage, services: &[Service]) {
-        self.clocks.watch(stage, services);
         let lags: Vec<Duration> = stage.shelves.iter().map(|shelf| self.lag(stage, shelf)).collect();
         for (unit, service) in services.iter().enumerate() {
             let machine = &stage.machines[unit];

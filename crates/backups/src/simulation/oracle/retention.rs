@@ -16,6 +16,7 @@ impl Oracle {
         if self.promised.has_log() {
             self.check_window(stage, before, after);
         }
+        self.check_tiers(stage, before, after);
         let has_enough = after.fulls().count() >= self.promised.keep.min(before.fulls().count());
         self.verdicts.demand(Lie::Deleted, has_enough, || format!("at {now} too few full backups are left"));
         self.verdicts.demand(Lie::Deleted, last_living(etcd, after) == last_living(etcd, before), || {

@@ -19,6 +19,8 @@ pub enum Lie {
     WrongTime,
     /// Retention has deleted something that was promised.
     Deleted,
+    /// Retention has deleted the last backup of a period that a tier covers.
+    TierDeleted,
     /// The backups are reported as well, although the store lacks something.
     FalseGreen,
     /// The backups are reported as critical without a cause.
@@ -48,6 +50,8 @@ pub enum Excuse {
     RecoveryUnseen,
     /// The writes of that time were undone by a set-back, and the store does not have them.
     WritesUndone,
+    /// Backups with wrong dates have taken this period's place in its tier, one place for each wrong period.
+    BackupMisdated,
 }
 
 /// The outcome of one check.

@@ -1,0 +1,135 @@
+//! Which full backups the tiers of `backup_retention` keep. Pure.
+//!
+//! A tier keeps the first backup of each of its last periods. It counts periods that have a backup, and measures no
+//! age. So neither an outage nor a jump of the clock empties it: however wrong a date is, it takes one place.
+
+use std::collections::BTreeMap;
+
+use etcd_charm_rules::options::Tiers;
+use time::{Date, OffsetDateTime};
+
+use super::Source;
+use crate::format::names::Full;
+use crate::time::Timestamp;
+
+#[derive(Clone, Copy)]
+enum Period {
+    Hour,
+    Day,
+    Week,
+    Month,
+    Year,
+}
+
+impl Period {
+    /// The number of the period that has this time. Later periods have higher numbers.
+    fn number(self, at: Timestamp) -> i64 {
+        let seconds = at.as_secs().cast_signed();
+        let date = OffsetDateTime::from_unix_timestamp(seconds).map_or(Date::MAX, OffsetDateTime::date);
+        match self {
+            Period::Hour => seconds / 3600,
+            Period::Day => date.to_julian_day().into(),
+            // Julian day 0 was a Monday.
+            Period::Week => (date.to_julian_day() / 7).into(),
+            Period::Month => i64::from(date.year()) * 12 + i64::from(u8::from(date.month())),
+            Period::Year => date.year().into(),
+        }
+    }
+}
+
+/// The full backups that some tier keeps. `now` is the earliest that the true time can be.
+pub(super) fn kept(source: &Source, tiers: Tiers, now: Timestamp) -> Vec<Full> {
+    let Tiers { hourly, daily, weekly, monthly, yearly } = tiers;
+    let mut kept = Vec::new();
+    kept.extend(of_tier(source, Period::Hour, hourly, now));
+    kept.extend(of_tier(source, Period::Day, daily, now));
+    kept.extend(of_tier(source, Period::Week, weekly, now));
+    kept.extend(of_tier(source, Period::Month, monthly, now));
+    kept.extend(of_tier(source, Period::Year, yearly, now));
+    kept
+}
+
+fn of_tier(source: &Source, period: Period, count: usize, now: Timestamp) -> Vec<Full> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut periods: BTreeMap<i64, Vec<Full>> = BTreeMap::new();
+    for full in source.fulls() {
+        periods.entry(period.number(Timestamp::from_millis(full.id.at_ms))).or_default().push(*full);
+    }
+    // If a period has not begun, either its backups' dates or this clock is wrong. It stays, and takes no place.
+    let future = periods.split_off(&(period.number(now) + 1));
+    let last = periods.into_values().rev().take(count);
+    last.chain(future.into_values()).flat_map(|fulls| first_ones(source, fulls)).collect()
+}
+
+/// The first of a period's backups by the order of the store, and the first by date. They differ if a clock was wrong,
+/// and either may then be the true one. A backup that has failed its drill gives way to any other.
+fn first_ones(source: &Source, mut fulls: Vec<Full>) -> Vec<Full> {
+    if fulls.iter().any(|full| source.failed_drill(full).is_none()) {
+        fulls.retain(|full| source.failed_drill(full).is_none());
+    }
+    let by_date = fulls.iter().min_by_key(|full| full.id.at_ms);
+    fulls.first().into_iter().chain(by_date).copied().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::catalog::tests::{id, source, timeline};
+    use crate::format::names::Drill;
+
+    /// 2026-01-01, a Thursday.
+    const NEW_YEAR: Timestamp = Timestamp::from_secs(1_767_225_600);
+    const DAY: Duration = Duration::from_hours(24);
+    const THREE_DAYS: Tiers = Tiers { daily: 3, ..Tiers::NONE };
+
+    /// Takes a backup whenever the clock shows one of these times, and each time deletes all that no tier keeps.
+    fn left_after(tiers: Tiers, times: impl IntoIterator<Item = Timestamp>) -> Vec<Full> {
+        let mut source = source([timeline(id(1), &[], &[])]);
+        for (revision, now) in (1..).zip(times) {
+            let mut full = timeline(id(1), &[revision], &[]).fulls[0];
+            full.id.at_ms = now.as_millis();
+            source.timelines[0].fulls.push(full);
+            let kept = kept(&source, tiers, now);
+            source.timelines[0].fulls.retain(|full| kept.contains(full));
+        }
+        source.fulls().copied().collect()
+    }
+
+    /// The revisions that three daily backups leave, if revision 1 is dated on the first of these days, and so on.
+    fn revisions_left(days: &[u32]) -> Vec<i64> {
+        let left = left_after(THREE_DAYS, days.iter().map(|day| NEW_YEAR + DAY * *day));
+        left.iter().map(|full| full.id.revision).collect()
+    }
+
+    #[test]
+    fn years_of_backups_leave_the_first_of_each_period() {
+        let tiers = Tiers { hourly: 1, daily: 2, weekly: 2, monthly: 3, yearly: 2 };
+        let left = left_after(tiers, (0..4 * 770).map(|count| NEW_YEAR + DAY / 4 * count));
+        let hours: Vec<String> = left.iter().map(|full| full.id.to_string()[..11].to_owned()).collect();
+        let wanted = "20270101T00 20271201T00 20280101T00 20280131T00 20280201T00 20280207T00 20280208T00 20280209T00 20280209T18";
+        assert_eq!(hours.join(" "), wanted);
+        assert_eq!(left_after(Tiers::NONE, [NEW_YEAR]), []);
+    }
+
+    #[test]
+    fn a_clock_that_is_ahead_takes_one_place_while_it_lasts_and_one_that_is_behind_none() {
+        assert_eq!(revisions_left(&[10, 11, 12, 9000, 9000]), [2, 3, 4]);
+        assert_eq!(revisions_left(&[10, 11, 12, 9000, 13]), [2, 3, 4, 5]);
+        assert_eq!(revisions_left(&[10, 11, 12, 0, 1, 2, 3, 11, 12]), [1, 2, 3]);
+    }
+
+    #[test]
+    fn a_backup_that_is_damaged_or_has_failed_its_drill_gives_way() {
+        let mut source = source([timeline(id(1), &[1, 2, 3, 4], &[])]);
+        source.timelines[0].fulls[0].is_damaged = true;
+        let backup = source.timelines[0].fulls[1].id;
+        source.drills.push(Drill { backup, at_ms: 0, scope: None, has_passed: false });
+        let mut kept = kept(&source, THREE_DAYS, NEW_YEAR);
+        kept.dedup();
+        assert_eq!(kept, [source.timelines[0].fulls[2]]);
+    }
+}
