@@ -91,7 +91,8 @@ fn end_before(history: &History<'_>, all: &[History<'_>]) -> Option<Point> {
     let own = history.id();
     let first = history.whole_fulls().next()?.id.revision;
     let kin = all.iter().filter(|other| other.id().cluster == own.cluster && other.id().era == own.era);
-    let spans = kin.filter(|other| other.id() < own).flat_map(History::spans);
+    // A unit that was cut off from the store may have continued an earlier history in a timeline that sorts later.
+    let spans = kin.filter(|other| other.parts[0].0.id < own).flat_map(History::spans);
     let end = spans.filter(|span| span.from.revision < first).map(|span| span.to).max()?;
     (end.revision < first).then_some(end)
 }
@@ -121,7 +122,7 @@ fn before(point: Point) -> Point {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::tests::{id, point, source, timeline};
+    use crate::catalog::tests::{continuing, id, point, source, timeline};
     use crate::catalog::{Source, history};
     use crate::format::names::{Drill, TimelineId};
 
@@ -159,6 +160,14 @@ mod tests {
         let followed_by = |next| source([timeline(id(1), &[5], &[(6, 15)]), timeline(next, &[25], &[])]);
         assert_eq!(shown(&followed_by(id(2)))[0], "    hole       revisions 16 to 24, 00:15 to 00:25");
         assert_eq!(shown(&followed_by(TimelineId { era: Some(1), ..id(2) })).len(), 1);
+    }
+
+    #[test]
+    fn a_hole_begins_where_a_late_upload_ends() {
+        let late = continuing(15, timeline(TimelineId { writer: 2, ..id(2) }, &[], &[(16, 20)]));
+        let source = source([timeline(id(1), &[5], &[(6, 15)]), timeline(id(2), &[25], &[]), late]);
+        let all = history::all(&source);
+        assert!(ranges(&all[1], &all)[0].to_string().starts_with("    hole       revisions 21 to 24"));
     }
 
     #[test]

@@ -129,7 +129,9 @@ pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<Str
 }
 
 fn goes_further(other: &History<'_>, plan: &Plan) -> bool {
-    let is_longer_sibling = other.fulls.contains(&plan.full) && other.last_restorable() > plan.revision;
+    let is_of_same_era = other.id().cluster == plan.timeline.cluster && other.id().era == plan.timeline.era;
+    let is_sibling = is_of_same_era || other.fulls.contains(&plan.full);
+    let is_longer_sibling = is_sibling && other.last_restorable() > plan.revision;
     let is_later = other.id().era.is_some() && other.id() > plan.timeline;
     other.id() != plan.timeline && (is_longer_sibling || is_later)
 }

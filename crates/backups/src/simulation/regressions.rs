@@ -74,3 +74,9 @@ fn a_unit_that_is_set_back_may_report_an_accepted_loss_again() {
     ];
     assert_true(Deployment { window: Duration::ZERO, keep: 1, ..ONE_UNIT }, &faults);
 }
+
+/// An action's snapshot reaches the store after a later one of the service, and so gets the newer timeline.
+#[test]
+fn latest_names_an_earlier_timeline_that_goes_further() {
+    assert_true(Deployment { window: Duration::ZERO, ..THREE_UNITS }, &[CreateBackup(1), busy(2)]);
+}
