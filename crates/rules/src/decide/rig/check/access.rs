@@ -45,7 +45,10 @@ pub(super) fn check_users(w: &World, changes: &[UserChange]) -> Verdict {
                 users.users.get(name).is_none_or(|roles| roles.contains("etcd-charm/managed"))
                     || users.roles.contains_key(&format!("etcd-charm/adding-{name}"))
             });
-            demand(is_marked, "this user is the operator's")
+            let roles = users.and_then(|users| users.users.get(name));
+            let is_as_released =
+                roles.is_some_and(|has| has.contains("etcd-charm/released") && has.contains("root"));
+            demand(is_marked || is_as_released, "this user is the operator's")
         }
         UserChange::Enable => {
             let has_singles = trusted.iter().any(|it| matches!(it, Anchor::Single(_)));
