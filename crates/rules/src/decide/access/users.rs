@@ -20,6 +20,9 @@ use crate::world::World;
 
 /// A role without permissions that each of the charm's users has.
 const MARK: &str = "etcd-charm/managed";
+/// A role without permissions that takes the place of `MARK` with `client_access=full`, if the operator keeps users and
+/// roles on. The charm leaves such a user alone until the next `by_role`.
+const RELEASED: &str = "etcd-charm/released";
 /// The prefix of a role that exists from before a user is added until the user has the role `MARK`, since a hook may
 /// die between the two. The user's name follows.
 const ADDING: &str = "etcd-charm/adding-";
@@ -47,9 +50,11 @@ fn names(grant: &Grant) -> impl Iterator<Item = &String> {
     [&grant.name, &grant.owner].into_iter().filter(|name| **name == grant.owner || *name != SHARED_NAME)
 }
 
-/// Whether this user is the operator's: it exists, and the charm has not added it.
+/// Whether this user is the operator's: it exists, and the charm has not added it. A released user becomes the
+/// operator's when they take the role `root` from it, so the charm never widens what they have narrowed.
 pub(super) fn is_operators(users: &Users, name: &str) -> bool {
-    users.users.get(name).is_some_and(|roles| !roles.contains(MARK))
+    let is_as_released = |roles: &BTreeSet<String>| roles.contains(RELEASED) && roles.contains(ROOT);
+    users.users.get(name).is_some_and(|roles| !roles.contains(MARK) && !is_as_released(roles))
         && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
@@ -60,8 +65,9 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
     let changes = match access.by_role {
         _ if access_list.grants.is_empty() => Vec::new(),
         true => changes_to_enforce(w, access, access_list, users),
+        false if users.roles.keys().all(|role| role == RELEASED) => Vec::new(),
         // With users and roles off, a single certificate could do everything.
-        false if users.roles.is_empty() || trust::has_no_singles(w) => vec![changes_to_take_back(users)],
+        false if trust::has_no_singles(w) => vec![changes_to_take_back(access_list, users)],
         // Until they are turned off, a client without a user could do nothing.
         false if users.is_on && users.roles.contains_key(MARK) => {
             changes_per_user(access, access_list, users)
@@ -183,24 +189,25 @@ fn changes_to_keep(users: &Users, name: &str, prefixes: Option<&BTreeSet<String>
 
 /// The changes that remove the charm's users and roles, and turn users and roles off.
 ///
-/// If the operator had turned them on, they stay on, and the charm's users become the operator's with the role `root`.
-/// The role `SWITCH` is deleted last: while it is there, the next run repeats these changes.
-fn changes_to_take_back(users: &Users) -> Vec<UserChange> {
+/// If the operator had turned them on, they stay on, and the users that still have a grant are released with the role
+/// `root`. The role `SWITCH` is deleted last: while it is there, the next run repeats these changes.
+fn changes_to_take_back(access_list: &AccessList, users: &Users) -> Vec<UserChange> {
     let stays_on = users.is_on && !users.roles.contains_key(SWITCH);
     let mut all = Vec::from_iter((users.is_on && !stays_on).then_some(UserChange::Disable));
+    if stays_on && !users.roles.contains_key(RELEASED) {
+        all.push(UserChange::AddRole(RELEASED.to_owned()));
+    }
     for (name, roles) in users.users.iter().filter(|(name, _)| !is_operators(users, name)) {
-        match stays_on {
-            true if roles.contains(ROOT) => {}
-            true => all.push(UserChange::Grant(name.clone(), ROOT.to_owned())),
-            false => all.push(UserChange::DeleteUser(name.clone())),
+        if stays_on && access_list.grants.values().any(|grant| grant.name == *name) {
+            let missing = [ROOT, RELEASED].into_iter().filter(|role| !roles.contains(*role));
+            all.extend(missing.map(|role| UserChange::Grant(name.clone(), role.to_owned())));
+        } else {
+            all.push(UserChange::DeleteUser(name.clone()));
         }
     }
-    let roles = users
-        .roles
-        .keys()
-        .filter(|role| *role != SWITCH)
-        .chain(users.roles.get_key_value(SWITCH).map(|it| it.0));
-    all.extend(roles.map(|role| UserChange::DeleteRole(role.clone())));
+    let mut ended = Vec::from_iter(users.roles.keys().filter(|role| !stays_on || *role != RELEASED));
+    ended.sort_by_key(|role| *role == SWITCH);
+    all.extend(ended.into_iter().map(|role| UserChange::DeleteRole(role.clone())));
     all
 }
 

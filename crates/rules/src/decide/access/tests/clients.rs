@@ -86,9 +86,74 @@ fn only_the_charms_own_users_are_changed() {
         names(&w).contains(r#"Permit("etcd-charm/keys-of-client-db-7", "/a/")"#)
             && !names(&w).contains("\"root\"")
     );
-    // The operator had turned them on.
+}
+
+/// Makes all the changes of users that are due.
+fn converge(w: &mut World) {
+    if users::next(w, &grants::current(w)).is_some() {
+        let all = changes(w);
+        apply(w, &all);
+    }
+    assert_eq!(users::next(w, &grants::current(w)), None);
+}
+
+/// The roles of a user, without those that only mark it; `None` if there is no such user.
+fn roles_of(w: &World, name: &str) -> Option<String> {
+    let roles = w.etcd.users.known().unwrap().users.get(name)?.iter().map(String::as_str);
+    let marks = ["etcd-charm/managed", "etcd-charm/released"];
+    Some(Vec::from_iter(roles.filter(|role| !marks.contains(role))).join(" "))
+}
+
+/// The operator had turned users and roles on. `by_role` has confined `alice` and `shop`, but not `bob`, and has just
+/// been reset.
+fn back_to_full() -> World {
+    let mut w = by_role(&[("root", &["root"])]);
+    confine(&mut w, "alice", "/alice/");
+    for name in ["alice", "bob"] {
+        w.peers.access = people::with_certificate(&w, name, &signed(&server_ca(), name, &[]).certificate);
+    }
+    ask(&mut w, &[("prefix", "/shop/")], &signed(&server_ca(), "shop", &[]).certificate);
+    converge(&mut w);
     w.juju.options.as_mut().unwrap().access = Default::default();
-    assert!(!changes(&w).contains(&UserChange::Disable));
+    w.peers.access = grants::current(&w);
+    w
+}
+
+#[test]
+fn the_second_by_role_is_like_the_first_wherever_a_hook_has_died() {
+    let leader = back_to_full();
+    let all = changes(&leader);
+    for done in 0..=all.len() {
+        let mut w = leader.clone();
+        apply(&mut w, &all[..done]);
+        converge(&mut w);
+        assert!(w.etcd.users.known().unwrap().is_on);
+        assert_eq!(roles_of(&w, "alice").unwrap(), "root");
+        assert_eq!(roles_of(&w, "shop"), None);
+
+        w.juju.options.as_mut().unwrap().access.by_role = true;
+        confine(&mut w, "alice", "/alice/");
+        w.peers.access = people::revoke(&w, "bob").unwrap();
+        converge(&mut w);
+        assert_eq!(roles_of(&w, "alice").unwrap(), "etcd-charm/keys-of-alice");
+        assert_eq!(roles_of(&w, "shop").unwrap(), "etcd-charm/keys-of-shop");
+        assert_eq!(roles_of(&w, "bob"), None);
+    }
+}
+
+#[test]
+fn released_users_stay_as_the_operator_makes_them() {
+    let mut w = back_to_full();
+    converge(&mut w);
+    apply(&mut w, &[UserChange::Revoke("bob".into(), "root".into())]);
+    w.related.push(consumer("db:12"));
+    for change in [UserChange::Disable, UserChange::Enable] {
+        apply(&mut w, &[change]);
+        assert_eq!(users::next(&w, &grants::current(&w)), None);
+    }
+    w.juju.options.as_mut().unwrap().access.by_role = true;
+    converge(&mut w);
+    assert_eq!(roles_of(&w, "bob").unwrap(), "");
 }
 
 #[test]
