@@ -17,14 +17,11 @@ use crate::tls::{self, Certificate};
 use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
-/// this charm, so this rule is in the runbook's first phase. It waits while this unit has no credentials, or has an
-/// unfinished upgrade.
+/// this charm, so this rule is in the runbook's first phase. It waits while this unit has no credentials, as when
+/// etcd's directory has been moved away for the removal of the snap.
 pub(crate) fn update_revocation_list(w: &World) -> Option<Next> {
     let port_trust = &w.host.tls.port_trust;
-    if !port_trust.files_are_used()
-        || w.host.tls.credentials.is_none()
-        || w.host.software.pending_upgrade.is_some()
-    {
+    if !port_trust.files_are_used() || w.host.tls.credentials.is_none() {
         return None;
     }
     let serials = revoked_serials(w, &grants::current(w));

@@ -12,6 +12,8 @@ use crate::decide::rig::check::enforce;
 use crate::decide::rig::worlds::consumer;
 use crate::juju::Databag;
 use crate::relations::access::AccessList;
+use crate::state::installation::Installation;
+use crate::state::upgrade::PendingUpgrade;
 use crate::step::Step;
 use crate::tls::Certificate;
 use crate::world::*;
@@ -88,6 +90,20 @@ fn a_removed_relation_is_refused_for_good_and_an_unreadable_one_is_not() {
     cluster.hook(1);
     cluster.wait(0);
     assert_eq!((cluster.admitting(1, &given), cluster.world(0).peers.access.has_own_clients), (0, true));
+}
+
+#[test]
+fn a_revocation_does_not_wait_for_an_unfinished_upgrade() {
+    let mut cluster = Cluster::own(1);
+    let serial = cluster.given().serial;
+    cluster.revoke(0).unwrap();
+    let mut w = cluster.world(0).clone();
+    let old = w.host.installed_snap().unwrap().clone();
+    w.host.software.pending_upgrade = Some(PendingUpgrade::new(&Installation::AttachedByHand, old, None));
+    let next = crate::decide::next(&w);
+    assert!(matches!(&next, Next::Do(Step::WriteRevoked(all)) if all.contains(&serial)), "{next:?}");
+    w.host.tls.credentials = None;
+    assert_eq!(port_trust::update_revocation_list(&w), None, "etcd's directory may have been moved");
 }
 
 #[test]
