@@ -243,7 +243,7 @@ options:
       Up to 20 public keys of age (age1…), separated by commas or blanks. New backups and the change log are encrypted
       to each of them. Keep a private key outside the model: nothing can be restored without one. none: no encryption.
       Empty: no encryption either, unless this application was restored from an encrypted backup; then the public
-      key that opened that backup is used.
+      key that opened that backup is used. SSH keys are not accepted.
   backup_identity:
     type: string
     default: ""

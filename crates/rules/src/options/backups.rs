@@ -66,7 +66,20 @@ pub const PRIVATE_KEY: &str = "AGE-SECRET-KEY";
 const EXPOSED: &str = "this is a private key, which Juju has now recorded: make a new pair, and keep its private key in a Juju secret or a file";
 
 fn is_private_key(text: &str) -> bool {
-    text.to_uppercase().contains(PRIVATE_KEY)
+    let text = text.to_uppercase();
+    [PRIVATE_KEY, "PRIVATE KEY-----", "PRIVATE KEY BLOCK-----"].iter().any(|mark| text.contains(mark))
+}
+
+/// What kind of public key a word in lower case belongs to, if it is a kind that the charm does not encrypt to.
+fn foreign_key(word: &str) -> Option<&'static str> {
+    let begins = |starts: &[&str]| starts.iter().any(|start| word.starts_with(start));
+    if begins(&["ssh-", "ssh2", "ecdsa-sha2-", "sk-ssh-", "sk-ecdsa-"]) {
+        Some("an SSH key")
+    } else if begins(&["age1yubikey1", "age1tpm1", "age1se1", "age1tag1"]) {
+        Some("the key of a plugin of age")
+    } else {
+        (word == "pgp").then_some("an OpenPGP key")
+    }
 }
 
 /// Parses `backup_directory`. The path goes into a systemd unit file, so characters with a meaning there are refused.
@@ -129,6 +142,9 @@ pub(super) fn recipients(text: &str) -> Result<Vec<String>, String> {
     keys.sort();
     keys.dedup();
     let accepted = "accepted: public keys of age (age1…), as age-keygen prints them";
+    if let Some(kind) = keys.iter().find_map(|word| foreign_key(word)) {
+        return Err(format!("the charm cannot encrypt to {kind}; {accepted}"));
+    }
     match keys.iter().find(|key| recipient(key).is_none()) {
         Some(key) if key.starts_with("age1") => Err(format!("{key:?} is cut short or mistyped; {accepted}")),
         Some(key) => Err(format!("{key:?}; {accepted}")),
@@ -170,7 +186,23 @@ mod tests {
     }
 
     #[test]
+    fn a_key_of_another_kind_is_called_what_it_is() {
+        for (text, kind) in [
+            ("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 ada@example.org", "an SSH key"),
+            ("ecdsa-sha2-nistp256 AAAAE2VjZHNh", "an SSH key"),
+            ("---- BEGIN SSH2 PUBLIC KEY ----\nAAAAB3Nza", "an SSH key"),
+            ("-----BEGIN PGP PUBLIC KEY BLOCK-----\nmQINB", "an OpenPGP key"),
+            ("age1yubikey1qqqq", "the key of a plugin of age"),
+        ] {
+            assert!(recipients(text).unwrap_err().contains(kind), "{text}");
+        }
+        let key = age::pq::Identity::generate().to_public().to_string();
+        assert!(recipients(&format!("# was ssh-rsa; the private key is in the safe\n{key}")).is_ok());
+    }
+
+    #[test]
     fn a_private_key_is_refused_and_not_repeated() {
+        assert_eq!(recipients("-----BEGIN OPENSSH PRIVATE KEY-----\n+b3Bl"), Err(EXPOSED.to_owned()));
         assert_eq!(recipients("AGE-SECRET-KEY-1QQQ"), Err(EXPOSED.to_owned()));
         assert_eq!(KeyPlace::parse("AGE-SECRET-KEY-1QQQ"), Err(EXPOSED));
     }
