@@ -11,17 +11,18 @@ use etcd_charm_rules::world::room::for_member;
 /// Fails unless this many bytes can be written to the directory, and a member's WAL could still grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
     directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
-    disk::check(directory, for_member(bytes, 0), "free some space")
+    disk::check(directory, for_member(bytes, 0), "free some space, or enlarge that disk")
 }
 
-/// Fails unless this many bytes can stay in the directory for good. On etcd's own disk its database must still be able
-/// to grow to its quota, and to be defragmented then.
+/// Fails unless this many bytes can stay in the directory for good. On etcd's own disk a whole quota must stay free:
+/// that lets the database grow to its quota, and then be defragmented to its present size.
 pub(super) fn check_for_good(directory: &Path, bytes: u64, quota_bytes: u64) -> Result<()> {
     if data_disk().is_none() || data_disk() != disk(directory) {
         return check(directory, bytes);
     }
-    check(directory, bytes.saturating_add(quota_bytes.saturating_mul(2)))
-        .context("the directory is on etcd's own disk")
+    let remedy = "free some space, lower quota_backend_bytes, or back up to another disk or a bucket";
+    disk::check(directory, for_member(bytes.saturating_add(quota_bytes), 0), remedy)
+        .context("the directory is on etcd's own disk, where room for the quota must stay free")
 }
 
 /// Whether a file system of its own is mounted on the directory.
