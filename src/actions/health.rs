@@ -200,7 +200,12 @@ fn access(look: &Local) -> impl Iterator<Item = (&'static str, String)> {
         ("peer-port", Some(trusts(Anchor::ServerCaForMembers).to_owned())),
         ("client-port", Some(trusts(Anchor::ServerCaForClients).to_owned())),
         ("advice", has_server_ca(Anchor::ServerCaForClients).then(|| advice.to_owned())),
-        ("by-role", Some(format!("with client_access=by_role the JSON gateway refuses all clients{leak}"))),
+        (
+            "by-role",
+            Some(format!(
+                "with client_access=by_role the JSON gateway refuses all clients, such as Patroni{leak}"
+            )),
+        ),
     ];
     all.into_iter().filter_map(|(key, value)| Some((key, value?)))
 }
