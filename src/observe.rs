@@ -20,7 +20,7 @@ mod v2_store;
 
 pub(crate) use access::ask_users;
 pub use attached_snap::{AttachedSnap, attached_snap};
-pub use channel::offer;
+pub use channel::{offer, with_other_sources};
 pub use etcd::{health_now, serves_reads, status_at, status_of};
 pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};

@@ -9,6 +9,7 @@ use super::{StepError, download};
 use crate::etcd::{Channel, Track, Version};
 use crate::host::{self, Snap, SnapError, Written, files};
 use crate::juju::{Status, Tools};
+use crate::observe::with_other_sources;
 use crate::paths::RESTART_RULES;
 use crate::state;
 use crate::state::snapd_options::{Hold, STORE, SnapdRecord};
@@ -27,7 +28,7 @@ pub(super) async fn install(source: &Source, world: &World, tools: &Tools) -> Re
     let etcd = Snap::new("etcd");
     match source {
         Source::Channel(channel) if etcd.installed()?.is_some() => become_another(&etcd, channel).await?,
-        Source::Channel(channel) => etcd.install(&channel.to_string()).await?,
+        Source::Channel(channel) => etcd.install(&channel.to_string()).await.map_err(with_other_sources)?,
         Source::Files { etcd, core } => install_files(etcd, core.as_deref(), world).await?,
     }
     host::etcd_service().disable_now().await.context("cannot stop the freshly installed service")
@@ -56,7 +57,7 @@ pub(super) async fn install_files(etcd: &Path, core: Option<&Path>, world: &Worl
 /// Replaces a snap without data. snapd would start an enabled service, which has nothing to run on.
 async fn become_another(etcd: &Snap, channel: &Channel) -> Result<()> {
     stop_service().await?;
-    etcd.refresh(&channel.to_string()).await?;
+    etcd.refresh(&channel.to_string()).await.map_err(with_other_sources)?;
     let version = etcd.installed()?.map(|snap| snap.version).unwrap_or_default();
     let minor: Version = version.parse()?;
     let is_it = channel.track == Track::Minor(minor.minor_version());

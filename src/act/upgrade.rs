@@ -54,7 +54,8 @@ pub(super) async fn to_channel(
         let followed = snap.tracking().await.context("cannot tell which channel the snap follows")?;
         let old = rollback::installed()?;
         let pending = PendingUpgrade::new(target, old.clone(), followed);
-        replace_etcd::replace(pending, async || Ok(snap.refresh(&channel.to_string()).await?), world).await?;
+        let refresh = async || snap.refresh(&channel.to_string()).await.map_err(observe::with_other_sources);
+        replace_etcd::replace(pending, refresh, world).await?;
         let new = rollback::installed()?.version;
         // The store could have changed since it was asked.
         if new.parse::<Version>().is_ok_and(|new| new.minor_version() == minor) {

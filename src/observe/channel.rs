@@ -3,7 +3,7 @@
 
 use super::Facts;
 use crate::etcd::Channel;
-use crate::host::{Installed, Offer, Snap};
+use crate::host::{Installed, Offer, Snap, SnapError};
 use crate::options::WantedChannel;
 use crate::world::{Etcd, Host, OwnServer, Reading, TrackedChannel, is_followed};
 
@@ -36,5 +36,18 @@ pub async fn offer(channel: &Channel) -> Option<Reading<Offer>> {
     if channel.branch.is_some() {
         return None;
     }
-    Some(Snap::new("etcd").offer(&channel.track.to_string(), &channel.risk.to_string()).await.into())
+    let offer = Snap::new("etcd").offer(&channel.track.to_string(), &channel.risk.to_string()).await;
+    Some(offer.map_err(with_other_sources).into())
+}
+
+/// Says where else etcd can come from if the store lacks a channel. Many stores end at 3.4, so retries lead nowhere.
+pub fn with_other_sources(error: SnapError) -> anyhow::Error {
+    match error {
+        SnapError::ChannelNotFound(says) => {
+            anyhow::anyhow!(
+                "not in the snap store; set a channel that it has, or a version in bin-source ({says})"
+            )
+        }
+        other => other.into(),
+    }
 }
