@@ -62,7 +62,8 @@ restore:
       type: boolean
       default: false
       description: |
-        Change nothing: say what the file is and what a restore would do, and fail if it would be refused.
+        Change nothing: say what the file is and what a restore would do, and fail if it would be refused. It builds
+        the data as a trial. On an attached file it also starts a scratch etcd, which needs as much memory as a member.
     target:
       type: string
       default: /home/ubuntu

@@ -24,7 +24,7 @@ use super::cluster::own_client;
 use super::report::{HOME, Report, Results, grouped, target};
 use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
-use crate::etcd::{ClusterId, Permission};
+use crate::etcd::{Client, ClusterId, Permission};
 use crate::juju::Tools;
 use crate::retry::{insist, time_to_copy};
 use crate::servers::ClusterLock;
@@ -62,7 +62,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     let tools = call.tools;
     if parameters.check {
         let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
-        return check::run(&world, origin, tools).await;
+        return check::run(&world, origin, parameters, tools).await;
     }
     let world = finish_interrupted(call, world).await?;
     if let Some(why) = restore_plan::why_not_here(&world) {
@@ -72,7 +72,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     if let Some(why) = restore_plan::why_not(&world).or_else(|| users::changes_for_restored(&world).err()) {
         bail!(why);
     }
-    let target = (!parameters.skip_backup).then(|| target(&parameters.target)).transpose()?;
+    let target = place_for_old_data(&world, parameters).await?;
     let attached = Attached::unpack(origin, &world, false, tools).await?;
     let plan = attached.plan(&world).await?;
     if let Fence::Impossible(why) = plan.fence {
@@ -83,7 +83,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         .progress(&format!("the snapshot is valid: {} MiB; building the new data directory", bytes >> 20))
         .await;
     let (data, built) = build(&world, &attached, &plan, &token).await?;
-    let saved = match target.filter(|_| world.host.disk.data == Data::Present) {
+    let saved = match target {
         Some(target) => Some(save_old_data(&world, &target, tools).await?),
         None => None,
     };
@@ -204,10 +204,28 @@ async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> 
     Ok((data, built))
 }
 
-async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<PathBuf> {
-    let client = own_client(&world.host, None).await.context(
+/// The directory in which the present data is saved first; `None` if that is not wanted, or there is no data. Fails if
+/// the data cannot be saved there.
+async fn place_for_old_data(world: &World, parameters: &Parameters) -> Result<Option<PathBuf>> {
+    if parameters.skip_backup {
+        return Ok(None);
+    }
+    let target = target(&parameters.target)?;
+    if world.host.disk.data != Data::Present {
+        return Ok(None);
+    }
+    old_member(world).await?;
+    Ok(Some(target))
+}
+
+async fn old_member(world: &World) -> Result<Client> {
+    own_client(&world.host, None).await.context(
         "cannot save the old data: etcd does not answer; with skip-backup=true it is still kept beside the new data",
-    )?;
+    )
+}
+
+async fn save_old_data(world: &World, target: &Path, tools: &Tools) -> Result<PathBuf> {
+    let client = old_member(world).await?;
     tools.progress(&format!("saving the current data in {}", target.display())).await;
     Ok(snapshot::save(&client, target, clock::now_s(), &Progress::default()).await?.path)
 }

@@ -50,6 +50,11 @@ pub const ARCHIVES: &[(&str, &str, &str)] = &[
         "the database does not match its digest: it was damaged after it was saved; use another snapshot",
     ),
     (
+        "a database whose list of free pages is damaged",
+        "freelist.db.gz",
+        "etcd's own tool rejected the snapshot; nothing was changed: …",
+    ),
+    (
         "an archive without a database",
         "none.tar.gz",
         "the archive contains no etcd database, only files such as readme.txt, db (a link), null (a special file); accepted: a snapshot or a data directory of etcd, plain or packed with gzip, tar or zip",
@@ -73,7 +78,7 @@ pub const ARCHIVES: &[(&str, &str, &str)] = &[
 
 /// Creates the files from a valid archive, in its directory.
 const MAKE: &str = r#"
-import gzip, io, lzma, tarfile
+import gzip, hashlib, io, lzma, struct, tarfile
 whole = open("good.tar.gz", "rb").read()
 with tarfile.open("good.tar.gz") as tar:
     good = tar.extractfile([m for m in tar.getmembers() if m.isfile()][0]).read()
@@ -94,6 +99,15 @@ write("cut.db.gz", good[:8192])
 flipped = bytearray(good)
 flipped[len(good) // 2] ^= 1
 tar("flipped.tar.gz", ("db", bytes(flipped), file))
+pages = bytearray(good[:-32])
+for meta in (16, 16 + struct.unpack_from("=I", pages, 24)[0]):
+    (root,) = struct.unpack_from("=Q", pages, meta + 16)
+    struct.pack_into("=Q", pages, meta + 32, root)
+    fnv = 0xCBF29CE484222325
+    for byte in pages[meta : meta + 56]:
+        fnv = (fnv ^ byte) * 0x100000001B3 % 2**64
+    struct.pack_into("=Q", pages, meta + 56, fnv)
+write("freelist.db.gz", pages + hashlib.sha256(pages).digest())
 tar("copy.tar.gz", ("member/snap/db", good[:-32], file))
 tar("none.tar.gz", ("readme.txt", b"text", file), ("db", b"", tarfile.SYMTYPE), ("null", b"", tarfile.CHRTYPE))
 tar("two.tar.gz", ("a.db", good, file), ("b.db", good[:-32], file))
@@ -121,9 +135,16 @@ pub fn are_refused(model: &Model) {
     for (words, name, answer) in ARCHIVES {
         assert!(fs::exists(path(name)).unwrap());
         model.attach(&format!("snapshot={}", path(name))).settle(1);
-        let (results, failure) = model.action("etcd/0", &["restore"]);
-        let said = failure.unwrap_or_else(|| panic!("{words} was restored: {results}"));
-        assert!(line_matches(answer, &said), "{words}: {said}");
+        for check in ["check=true", "check=false"] {
+            let (results, failure) = model.action("etcd/0", &["restore", check]);
+            let said = failure.unwrap_or_else(|| panic!("{words} has passed with {check}: {results}"));
+            assert!(line_matches(answer, &said), "{words}, {check}: {said}");
+        }
     }
+    model.attach(&format!("snapshot={}", path("good.tar.gz"))).settle(1);
+    model.run_action("etcd/0", &["restore", "check=true"]);
+    let said =
+        model.failing_action("etcd/0", &["restore", "check=true", "skip-backup=false", "target=/none"]);
+    assert!(said.starts_with("target: /none is not a directory"), "{said}");
     assert_eq!(files(), before, "a refused restore left something behind");
 }

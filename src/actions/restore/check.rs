@@ -1,17 +1,26 @@
 //! `restore check=true`: what the attached file or the backup is, and what a restore would do. It changes nothing, and
-//! fails if the restore would be refused.
+//! fails if the restore would: it builds the same data directory, and discards it.
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_backups::snapshot::restoring::v3;
 
 use super::super::alarms::in_words;
 use super::super::report::{Report, grouped};
 use super::attached::{Attached, KUBERNETES, Origin};
+use super::{Parameters, build, place_for_old_data};
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, unfenced};
 use crate::etcd::{self, quota_bytes};
+use crate::host;
 use crate::juju::Tools;
+use crate::retry::time_to_copy;
 use crate::world::{Data, World};
 
-pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(
+    world: &World,
+    origin: Origin<'_>,
+    parameters: &Parameters,
+    tools: &Tools,
+) -> Result<Report> {
     // Unpacking would create the directory where snapd puts its link.
     ensure!(world.installed_version().is_some(), "etcd is not installed on this unit yet: see its status");
     // Rebuilding takes long, and the answer is known.
@@ -20,7 +29,7 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
     }
     tools.progress("unpacking and checking the snapshot").await;
     let attached = Attached::unpack(origin, world, true, tools).await?;
-    let plan = attached.plan(world).await;
+    let plan = Box::pin(rehearse(world, &attached, parameters, tools)).await;
     let in_effect = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let (bytes, quota) = (attached.content.bytes(), plan.as_ref().map_or(in_effect, |plan| plan.quota));
     let mut said = vec![
@@ -37,7 +46,7 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
         said.extend([
             ("etcd-version", contents.version.map_or("unknown".to_owned(), |version| version.to_string())),
             ("revision", contents.revision.to_string()),
-            ("keys", keys.context("the snapshot's keys cannot be read; attach another one")?.to_string()),
+            ("keys", keys.map_or_else(|error| format!("unknown: {error}"), |count| count.to_string())),
             ("users", if contents.has_users { "on" } else { "off" }.to_owned()),
             ("alarms", in_words(&contents.alarms)),
         ]);
@@ -52,6 +61,25 @@ pub(super) async fn run(world: &World, origin: Origin<'_>, tools: &Tools) -> Res
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
     }
     Ok(Report::ended(results, plan.map(drop)))
+}
+
+/// Does all that a restore does before it changes anything, and returns its plan. A file may have damage that only a
+/// server notices, so a private one starts on it. Backups in the store have their drills for that.
+async fn rehearse(
+    world: &World,
+    attached: &Attached,
+    parameters: &Parameters,
+    tools: &Tools,
+) -> Result<Plan> {
+    let plan = attached.plan(world).await?;
+    place_for_old_data(world, parameters).await?;
+    tools.progress("building a data directory as a trial").await;
+    let (data, _) = build(world, attached, &plan, "trial").await?;
+    if !parameters.stored_state.is_given()? {
+        let tried = v3::try_out(&host::etcd_programs(), time_to_copy(attached.content.bytes()), &data).await;
+        tried.context("the snapshot cannot be restored; attach another one")?;
+    }
+    Ok(plan)
 }
 
 /// What would happen, in order.

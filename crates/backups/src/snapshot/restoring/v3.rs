@@ -78,6 +78,12 @@ pub async fn build(member: &Member<'_>, database: &Path, data: &Path) -> Result<
     Ok(built)
 }
 
+/// Fails unless etcd serves the built data directory `data`, which is of no further use afterwards.
+pub async fn try_out(programs: &Path, patience: Duration, data: &Path) -> Result<()> {
+    let scratch_dir = &data.with_extension("private");
+    Private { programs, data, scratch_dir, patience }.during(etcd::Purpose::Check, async |_| Ok(())).await
+}
+
 /// Does the `work` on a scratch etcd that starts with exactly this database. `data`: a directory for it, which is
 /// removed afterwards.
 pub async fn on_scratch<T>(
