@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::backups;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
-use crate::etcd::{Error, patience};
+use crate::etcd::{Client, Error, patience};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::options::typed;
@@ -99,6 +99,11 @@ pub(super) async fn compact(cluster: &Cluster, revision: i64, physical: bool) ->
         )),
         Err(error) => Err(error).context("cannot compact"),
     }
+}
+
+/// Whether Kubernetes compacts this database. Its API servers take turns through one key.
+pub(super) async fn is_done_by_kubernetes(client: &Client) -> Result<bool> {
+    Ok(client.has_key("compact_rev_key").await?)
 }
 
 #[cfg(test)]

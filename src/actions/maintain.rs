@@ -18,7 +18,14 @@ use crate::retry::poll;
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
-    maintain(&Cluster::reach_to_defragment(look).await?, unit, tools).await
+    let cluster = Cluster::reach_to_defragment(look).await?;
+    let mut report = maintain(&cluster, unit, tools).await?;
+    if !look.host.compacts() && matches!(compact::is_done_by_kubernetes(&cluster.client).await, Ok(false)) {
+        let advice =
+            "the database will fill again unless a client compacts: set auto_compaction_retention=1h";
+        report.results.insert("advice".to_owned(), advice.to_owned());
+    }
+    Ok(report)
 }
 
 pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {

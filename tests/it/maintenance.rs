@@ -97,6 +97,7 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
 
     let results = model.run_action("etcd/1", &["maintain"]);
     assert!(results["disarmed"].as_str().unwrap().contains("NOSPACE on member "), "{results}");
+    assert!(results["advice"].as_str().unwrap().contains("auto_compaction_retention"), "{results}");
     for name in ["etcd0", "etcd1", "etcd2"] {
         let size = |key: &str| results["members"][name][key].as_str().unwrap().parse::<u64>().unwrap();
         assert!(size("after-bytes") < size("before-bytes") / 2, "{results}");

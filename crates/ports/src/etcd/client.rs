@@ -254,6 +254,13 @@ impl Client {
         Ok(answer.count())
     }
 
+    /// Whether this key exists, according to this member's own data.
+    pub async fn has_key(&self, key: &str) -> Result<bool> {
+        let options = GetOptions::new().with_count_only().with_serializable();
+        let answer = self.call("count", async |mut client| client.get(key, Some(options)).await).await?;
+        Ok(answer.count() > 0)
+    }
+
     /// Deletes one key. Returns whether it existed.
     pub async fn delete(&self, key: &[u8]) -> Result<bool> {
         let answer = self.call("delete", async |mut client| client.delete(key, None).await).await?;

@@ -278,6 +278,9 @@ pub struct OnDisk {
     /// The suites of TLS 1.2; empty for Go's own.
     #[serde(deserialize_with = "null_is_default")]
     pub cipher_suites: Vec<String>,
+    /// The server compacts by itself.
+    #[serde(rename = "auto-compaction-retention", deserialize_with = "is_above_zero")]
+    pub compacts: bool,
     /// The v2 store is on.
     #[serde(deserialize_with = "null_is_default")]
     pub enable_v2: bool,
@@ -336,6 +339,12 @@ pub fn same_at_run_time(old: &str, new: &str) -> bool {
 fn urls<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let text = Option::<String>::deserialize(deserializer)?.unwrap_or_default();
     Ok(text.split(',').map(str::trim).filter(|url| !url.is_empty()).map(str::to_owned).collect())
+}
+
+/// Whether a number, or a time such as `0h30m`, is more than zero.
+fn is_above_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    let text = serde_json::Value::deserialize(deserializer)?.to_string();
+    Ok(text.contains(|digit| matches!(digit, '1'..='9')))
 }
 
 fn null_is_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(

@@ -430,10 +430,12 @@ fn unreadable_alarms_do_not_count_as_none() {
 
 #[test]
 fn a_filling_database_is_reported_before_it_is_full() {
-    let filled = |quota: &str, bytes: i64| {
+    let filled = |quota: &str, bytes: i64, retention: &str| {
         let mut w = settled(0, &three());
         if let Ok(options) = &mut w.options {
             options.quota_backend_bytes = quota.parse().unwrap();
+            options.auto_compaction =
+                Some(crate::etcd::Compaction { mode: "periodic".into(), retention: retention.into() });
         }
         converge_files(&mut w);
         let OwnServer::Answering(status) = &mut w.etcd.own_server else { panic!() };
@@ -441,9 +443,11 @@ fn a_filling_database_is_reported_before_it_is_full() {
         done(next(&w)).to_string()
     };
     let healthy = "active Healthy with 3 known peers";
-    assert_eq!(filled("10000000", 7_999_999), healthy);
+    assert_eq!(filled("10000000", 7_999_999, "30m"), healthy);
     let told = " (database at 80% of its quota: run the action maintain, or raise quota_backend_bytes)";
-    assert_eq!(filled("10000000", 8_000_000), format!("{healthy}{told}"));
-    assert_eq!(filled("0", 1 << 30), healthy);
-    assert!(filled("0", 2 << 30).contains("(database at 100% of its quota: "));
+    assert_eq!(filled("10000000", 8_000_000, "30m"), format!("{healthy}{told}"));
+    assert_eq!(filled("0", 1 << 30, "0"), healthy);
+    let full = filled("0", 2 << 30, "0");
+    assert!(full.contains("(database at 100% of its quota: "), "{full}");
+    assert!(full.contains("set auto_compaction_retention=1h too"), "{full}");
 }

@@ -21,6 +21,10 @@ reasons! {
             quota_backend_bytes",
         meaning: "healthy; at 100% etcd accepts no more writes",
         remedy: "[free space or raise the quota](../how-to/full-database.md)";
+    NoAutoCompaction
+        Active: "set auto_compaction_retention=1h too, unless a client compacts, as Kubernetes does",
+        meaning: "follows the warning above; if nobody drops old revisions, the database fills again after `maintain`",
+        remedy: "the action `checkup` says whether Kubernetes compacts; if not, set the option";
     DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
         Active: "only {left} free on etcd's {role} disk: delete files there, or enlarge it",
         meaning: "healthy, but the disk has less than [its reserve](alerts.md#etcddiskfilling) of bytes or inodes; \

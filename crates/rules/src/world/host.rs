@@ -291,6 +291,11 @@ impl Host {
         self.server.config.as_ref()?.parsed().ok()
     }
 
+    /// Whether that file has etcd drop old revisions by itself.
+    pub fn compacts(&self) -> bool {
+        self.valid_config().is_some_and(|file| file.compacts)
+    }
+
     /// What that file says, unless it was emptied or cut short before it says where etcd listens.
     pub fn whole_config(&self) -> Option<&OnDisk> {
         self.valid_config().filter(|file| !file.listen_client_urls.is_empty())

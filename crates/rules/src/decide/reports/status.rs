@@ -176,6 +176,7 @@ fn healthy(w: &World) -> Reason {
         ending(&w.host, w.now_s),
         ca_schedule::note(w),
         filling(&w.host, &w.etcd).map(|percent| Warning::Filling { percent }),
+        (filling(&w.host, &w.etcd).is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
         monitoring::refused(w),
         client_certificates::refused(w),
     ];
