@@ -139,7 +139,7 @@ impl Action {
             Action::Install => install::run(&world?, tools).await,
             Action::ListBackups => backups::list::run(&machine().await?.host).await,
             Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
-            Action::ListClients => Ok(clients::list(&world?.world)),
+            Action::ListClients => Ok(clients::list(&world?.world).await),
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,
             Action::PackageClientCredentials(given) => {
                 let world = call.on_leader(world?, "sign for a name", " name=…", given.name.is_empty())?;

@@ -4,25 +4,30 @@ use anyhow::{Context as _, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, Results};
+use crate::decide::access::listing::{self, Listed};
 use crate::decide::access::people;
 use crate::decide::ca_schedule;
 use crate::juju::Tools;
-use crate::relations::access::{AccessList, Grant, Holder};
-use crate::relations::port_trust::Anchor;
-use crate::world::World;
-use crate::{sealing, times, tls};
+use crate::relations::access::AccessList;
+use crate::servers::Servers;
+use crate::world::{Reading, World};
+use crate::{observe, sealing, times, tls};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Revoke {
     name: String,
 }
 
-pub(super) fn list(world: &World) -> Report {
-    let grants = world.peers.access.grants.iter().filter(|(_, grant)| grant.holder != Holder::Unit);
-    let mut lines: Vec<String> = grants.map(|(key, grant)| line(world, &grant.handle(key), grant)).collect();
+pub(super) async fn list(world: &World) -> Report {
+    let users = match world.members() {
+        Some(_) => observe::ask_users(&Servers::voters(world), &world.host, false).await.into(),
+        None => Reading::Unknown("no quorum answers".to_owned()),
+    };
+    let mut lines =
+        Vec::from_iter(listing::clients(world, &users).into_iter().map(|client| line(world, client)));
     lines.sort();
     let mut results = Results::from([("count".to_owned(), lines.len().to_string())]);
-    if world.host.tls.port_trust.admits(&Anchor::ServerCaForClients) {
+    if listing::admits_others(world) {
         lines.push("and anybody with a certificate from the server CA".to_owned());
     }
     results.insert("output".to_owned(), lines.join("\n"));
@@ -30,18 +35,14 @@ pub(super) fn list(world: &World) -> Report {
 }
 
 /// One line of `list-clients`: the client's name, its kind, its rights, and when its certificate ends.
-fn line(world: &World, handle: &str, grant: &Grant) -> String {
-    let rights = match &grant.confined {
-        None => "not confined".to_owned(),
-        Some((_, prefixes)) if prefixes.is_empty() => "no keys".to_owned(),
-        Some((_, prefixes)) => format!("only {}", Vec::from_iter(prefixes.iter().cloned()).join(" ")),
-    };
-    let end = grant.leaf().map(|leaf| {
+fn line(world: &World, client: Listed) -> String {
+    let Listed { handle, holder, user, rights, certificate } = client;
+    let end = certificate.map(|leaf| {
         let word = if leaf.not_after_s < tls::seconds(world.now_s) { "expired" } else { "until" };
-        format!(", {word} {}", times::day(ca_schedule::admitted_until(world, &leaf, grant.holder).at_s))
+        format!(", {word} {}", times::day(ca_schedule::admitted_until(world, &leaf, holder).at_s))
     });
-    let user = if handle == grant.name { String::new() } else { format!(", as the user {}", grant.name) };
-    format!("{handle}: {}, {rights}{}{user}", grant.holder, end.unwrap_or_default())
+    let user = if handle == user { String::new() } else { format!(", as the user {user}") };
+    format!("{handle}: {holder}, {rights}{}{user}", end.unwrap_or_default())
 }
 
 pub(super) async fn revoke(world: &World, given: &Revoke, tools: &Tools) -> Result<Report> {

@@ -5,6 +5,7 @@
 pub mod grants;
 pub(crate) mod handed;
 pub mod last_steps;
+pub mod listing;
 pub mod people;
 pub(crate) mod port_trust;
 pub(crate) mod requests;

@@ -43,7 +43,7 @@ pub(super) fn knows_its_relations(w: &World) -> bool {
 }
 
 /// The client certificate that this unit has published on this relation.
-fn published(w: &World, one: &Related) -> Option<Certificate> {
+pub(super) fn published(w: &World, one: &Related) -> Option<Certificate> {
     Certificate::leaf(&client_certificates::published(w, one)?.certificate)
 }
 

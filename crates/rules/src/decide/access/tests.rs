@@ -5,7 +5,7 @@ mod clients;
 
 use std::collections::BTreeSet;
 
-use super::{grants, people, port_trust};
+use super::{grants, listing, people, port_trust};
 use crate::decide::Next;
 use crate::decide::rig::access::{Cluster, server_ca, signed};
 use crate::decide::rig::check::enforce;
@@ -239,4 +239,43 @@ fn a_change_of_the_server_ca_ends_all_connections_once_the_clients_have_had_thei
     assert_eq!(cluster.restarts, 0);
     cluster.wait(600);
     assert_eq!(cluster.restarts, 3);
+}
+
+/// The user and the rights that `list-clients` shows for this application.
+fn listed(w: &World, application: &str) -> String {
+    let all = listing::clients(w, &w.etcd.users);
+    let client = all.iter().find(|client| client.handle.starts_with(application)).unwrap();
+    format!("{}: {}", client.user, client.rights)
+}
+
+#[test]
+fn a_client_is_listed_as_confined_only_if_it_is() {
+    let mut cluster = Cluster::own(1);
+    cluster.relate("calico");
+    cluster.relate("proxy");
+    cluster.configure("client_access", "by_role");
+    cluster.set("client_prefixes", "calico=/calico/ proxy=/proxy/");
+    assert_eq!(listed(cluster.world(0), "calico"), "calico-db-2: only /calico/");
+    assert!(listed(cluster.world(0), "proxy").contains(": not confined"));
+
+    let mut w = cluster.world(0).clone();
+    w.etcd.users = Reading::Unknown("timed out".into());
+    assert!(listed(&w, "calico").contains("unconfirmed"));
+    cluster.users.is_on = false;
+    assert!(listed(cluster.world(0), "calico").contains(": not confined"));
+    cluster.users.is_on = true;
+    cluster.users.users.get_mut("calico-db-2").unwrap().insert("root".into());
+    assert!(listed(cluster.world(0), "calico").contains(": not confined"));
+}
+
+/// The server CA of this cluster issues no pairs for single relations.
+#[test]
+fn a_client_that_falls_back_to_the_shared_pair_is_listed_with_that_user() {
+    let mut cluster = Cluster::inherited(1);
+    cluster.wait(0);
+    cluster.relate("calico");
+    cluster.wait(0);
+    let w = cluster.world(0);
+    assert_eq!(w.peers.access.grants["db-2"].name, "calico-db-2");
+    assert_eq!(listed(w, "calico"), "client: not confined");
 }

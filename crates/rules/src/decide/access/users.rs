@@ -58,6 +58,12 @@ pub(super) fn is_operators(users: &Users, name: &str) -> bool {
         && !users.roles.contains_key(&format!("{ADDING}{name}"))
 }
 
+/// Whether etcd lets the client with this name use no keys beyond these prefixes.
+pub(super) fn confines(users: &Users, name: &str, prefixes: &BTreeSet<String>) -> bool {
+    let is_refused = !users.users.contains_key(name);
+    users.is_on && (is_refused || changes_to_keep(users, name, Some(prefixes)).is_empty())
+}
+
 /// Makes etcd's users and roles match the grants with `client_access=by_role`. Otherwise removes the charm's users and
 /// roles, once no server trusts a single certificate any more.
 pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
