@@ -187,9 +187,9 @@ restore-keys:
   additionalProperties: false
 checkup:
   description: |
-    Say what the cluster still lacks for production, with lines for the version of etcd, the number of voters,
-    availability zones, backups, monitoring, the client port, and this unit's disk and room. Each line is ok, or says
-    what to run. It changes nothing.
+    Say what the cluster still lacks for production: its options, alarms, voters and availability zones, backups,
+    monitoring, the client port, compaction, the version of etcd, and this unit's disk and room. Each check is ok, or
+    says what to run; the result steps lists the commands in the order in which to run them. It changes nothing.
   additionalProperties: false
 cis-benchmark:
   description: |

@@ -125,7 +125,7 @@ impl Action {
         match self.with_parameters(tools).await? {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
-            Action::Checkup => Ok(checkup::run(&world?.world).await),
+            Action::Checkup => Ok(checkup::run(&world?.world, tools).await),
             Action::CisBenchmark(given) => cis_benchmark::run(&world?.world, &given),
             Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
             Action::CreateBackup(given) => backups::create(&machine().await?.host, &given, tools).await,

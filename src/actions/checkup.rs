@@ -3,8 +3,15 @@
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
+use anyhow::{Context as _, Result, ensure};
+use etcd_charm_backups::catalog::listing::{self, Depth};
+
+use super::backups::Opened;
+use super::cluster::own_client;
+use super::compact;
 use super::report::{Report, Results};
-use crate::decide::reports::checkup::{self, Measured};
+use crate::decide::reports::checkup::{self, Check, Measured, Stored};
+use crate::juju::Tools;
 use crate::world::backups::Location;
 use crate::world::{Reading, World};
 
@@ -12,24 +19,53 @@ use crate::world::{Reading, World};
 const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400];
 /// For how long syncs are timed. A measurement that takes twice as long is given up.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The time limit for listing the backup store.
+const LISTING: Duration = Duration::from_secs(300);
 
-pub(super) async fn run(world: &World) -> Report {
+pub(super) async fn run(world: &World, tools: &Tools) -> Report {
     let data = world.host.disk.place.data.clone();
     let store = super::backups::settings(&world.host).map(|settings| settings.location.clone());
     let is_shared = move || match store {
         Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
         Some(Location::Bucket(_) | Location::Container(_)) | None => Ok(false),
     };
-    let sync = measure(move || sync_time(&data)).await;
-    let measured = Measured { sync, is_store_shared: measure(is_shared).await };
-    let all = checkup::all(world, &measured);
-    let open = all.iter().filter(|(_, advice)| advice.is_some()).count();
-    let line = |(topic, advice): (&str, Option<String>)| {
-        (format!("checks.{topic}"), advice.unwrap_or("ok".to_owned()))
+    let measured = Measured {
+        sync: measure(move || sync_time(&data)).await,
+        is_store_shared: measure(is_shared).await,
+        stored: stored(world, tools).await.into(),
+        kubernetes_compacts: kubernetes_compacts(world).await.into(),
     };
-    let mut results: Results = all.into_iter().map(line).collect();
-    results.insert("not-ok".to_owned(), open.to_string());
+    let checks = checkup::all(world, &measured);
+    let open = checks.iter().filter(|check| check.finding.is_some()).count();
+    let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
+    // Juju sorts the keys of results, so only a single value can show an order.
+    results.extend(checkup::steps(&checks).map(|steps| ("steps".to_owned(), steps)));
+    for Check { topic, finding } in checks {
+        results.insert(format!("checks.{topic}"), finding.map_or("ok".to_owned(), |it| it.to_string()));
+    }
     Report::of(results)
+}
+
+/// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.
+async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
+    let Opened { settings, store } = Opened::of(&world.host)?;
+    ensure!(!settings.recipients.is_empty(), "backups are not encrypted");
+    tools.progress("looking for plain text in the backup store").await;
+    let listing = tokio::time::timeout(LISTING, listing::source(&store, &settings.source, Depth::All));
+    let source = listing.await.context("the backup store takes too long to list")??;
+    let mut are_encrypted = Vec::new();
+    for timeline in &source.timelines {
+        let fulls = timeline.fulls.iter().chain(&timeline.unfinished).filter(|full| full.bytes.is_some());
+        are_encrypted.extend(fulls.map(|full| full.is_encrypted));
+        are_encrypted.extend(timeline.segments.iter().map(|segment| segment.is_encrypted));
+    }
+    let encrypted = are_encrypted.iter().filter(|is_encrypted| **is_encrypted).count();
+    Ok(Stored { encrypted, plain: are_encrypted.len() - encrypted })
+}
+
+async fn kubernetes_compacts(world: &World) -> Result<bool> {
+    ensure!(world.own_voter().is_some(), "this unit's member does not serve");
+    compact::is_done_by_kubernetes(&own_client(&world.host, world.cluster()).await?).await
 }
 
 /// Runs a measurement on a thread of its own and with a time limit, since a disk that hangs, or a share that has gone

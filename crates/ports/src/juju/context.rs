@@ -32,6 +32,11 @@ impl JujuVersion {
         self.major >= 3
     }
 
+    /// Whether operators can add secrets: since Juju 3.3.
+    pub fn has_user_secrets(self) -> bool {
+        (self.major, self.minor) >= (3, 3)
+    }
+
     /// Whether a secret's id can name its model, so that other models find it: since Juju 3.1.
     pub fn shares_secrets_across_models(self) -> bool {
         (self.major, self.minor) >= (3, 1)

@@ -1,250 +1,140 @@
-//! What a cluster still lacks for production: for each topic `ok`, or what to do.
+//! What a cluster still lacks for production, and in which order to mend it.
+//!
+//! Invariants: a topic is judged by what was observed, not by what the options ask for; unknown is never ok.
 
-use std::collections::BTreeMap;
+mod backups;
+mod cluster;
+mod database;
+mod exposure;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
 use std::time::Duration;
 
-use crate::decide::{backups, wording};
-use crate::etcd::{self, Channel, quota_bytes};
-use crate::options::WantedRelease;
-use crate::relations::Endpoint;
-use crate::relations::port_trust::Anchor;
-use crate::world::backups::Location;
-use crate::world::limits::FILLING_PERCENT;
-use crate::world::{Reading, World, room};
+use crate::world::{Reading, World};
 
-/// The longest time that a sync should take: etcd's own advice for the 99th percentile.
-const SYNC_MAX: Duration = Duration::from_millis(10);
-
-/// What the action measures on this unit.
-#[derive(Debug)]
+/// What the action finds out beyond the [`World`].
+#[derive(Debug, Clone)]
 pub struct Measured {
     /// The 99th percentile of the time for a write to reach the data's disk.
     pub sync: Reading<Duration>,
     /// The directory for backups is on a network file system.
     pub is_store_shared: Reading<bool>,
+    /// This application's full backups and segments in the backup store.
+    pub stored: Reading<Stored>,
+    /// An API server of Kubernetes has begun to compact the database.
+    pub kubernetes_compacts: Reading<bool>,
 }
 
-/// What the operator should do about a topic; `None` if it is in order.
-type Advice = Option<String>;
-
-/// Each topic with its advice.
-pub fn all(w: &World, measured: &Measured) -> Vec<(&'static str, Advice)> {
-    let application = w.unit.application();
-    let watches = |one: &crate::world::Related| {
-        matches!(one.endpoint, Endpoint::CosAgent | Endpoint::Prometheus | Endpoint::Nrpe)
-    };
-    let monitoring = (!w.related.iter().any(watches)).then(|| {
-        format!("nothing watches etcd: juju integrate {application}:cos-agent with a collector of COS")
-    });
-    let client_port = w.host.tls.port_trust.admits(&Anchor::ServerCaForClients).then(|| {
-        format!("anybody with a certificate of the server CA gets in: juju config {application} client_authority=own")
-    });
-    let plain = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http).then(|| {
-        format!("any user of a unit's machine gets in without TLS: juju config {application} bind_with_insecure_http=false")
-    });
-    let cluster = [("etcd", version(w)), ("voters", voters(w)), ("zones", zones(w))];
-    let rest = [
-        ("monitoring", monitoring),
-        ("client-port", plain.or(client_port)),
-        ("disk", disk(w, measured)),
-        ("room", room(w)),
-    ];
-    cluster.into_iter().chain(backups(w, measured)).chain(rest).collect()
+/// Counts of objects in the backup store.
+#[derive(Debug, Clone, Copy)]
+pub struct Stored {
+    /// Those that only a private key opens.
+    pub encrypted: usize,
+    /// Those that anybody with access to the store can read.
+    pub plain: usize,
 }
 
-/// The advice for a topic that cannot be judged without an answer from the cluster.
-fn unknown(w: &World) -> Advice {
-    Some(format!("unknown, since the cluster does not answer: juju run {} health", w.unit))
+/// Why a topic is not ok, and what to do. Displayed as one line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    /// What is wrong, and what the operator has to do that no command can.
+    problem: String,
+    /// Shell commands, to be run in this order.
+    commands: Vec<String>,
 }
 
-fn version(w: &World) -> Advice {
-    let Some(oldest) = w.etcd.versions.values().min() else { return unknown(w) };
-    let concern = etcd::concern(oldest, w.now_s)?;
-    let command = format!("juju config {}", w.unit.application());
-    let Some(next) = etcd::successor(oldest) else {
-        return Some(format!(
-            "{concern}: {command} channel={}",
-            Channel::stable(oldest.minor_version().next())
-        ));
-    };
-    // Many snap stores have no supported version, so the advice is a release.
-    Some(match w.options.as_ref().ok().and_then(|options| options.release.as_ref()) {
-        None => format!("{concern}; a release replaces the snap for good: {command} bin-source={next}"),
-        Some(WantedRelease::Upstream { sum: None, .. }) => format!("{concern}: {command} bin-source={next}"),
-        Some(_) => format!("{concern}: {command} bin-source={next} source-sum="),
-    })
+impl Finding {
+    fn new(problem: impl Into<String>) -> Finding {
+        Finding { problem: problem.into(), commands: Vec::new() }
+    }
+
+    /// For a topic that cannot be judged without an answer from the members.
+    fn unanswered(w: &World) -> Finding {
+        Finding::new("unknown, since not every member answers").run(w, "health")
+    }
+
+    /// For a topic that is ok by etcd's configuration file; `None` once the servers run on their files.
+    fn until_restarted(w: &World) -> Option<Finding> {
+        let is_due_elsewhere = w.peers.existing().any(|(_, peer)| peer.port_trust.is_restart_due);
+        let is_due =
+            is_due_elsewhere || w.host.server.restart_due.is_some() || w.host.whole_config().is_none();
+        is_due
+            .then(|| Finding::new("unknown, since a member has yet to load its configuration").see_status(w))
+    }
+
+    fn command(mut self, command: String) -> Finding {
+        self.commands.push(command);
+        self
+    }
+
+    fn config(self, w: &World, options: &str) -> Finding {
+        self.command(format!("juju config {} {options}", w.unit.application()))
+    }
+
+    fn run(self, w: &World, action: &str) -> Finding {
+        self.command(format!("juju run {} {action}", w.unit))
+    }
+
+    fn see_status(self, w: &World) -> Finding {
+        self.command(format!("juju status {}", w.unit.application()))
+    }
 }
 
-fn voters(w: &World) -> Advice {
-    let (Some(members), application) = (w.members(), w.unit.application()) else { return unknown(w) };
-    match wording::voters(members).count() {
-        count @ ..3 => Some(format!(
-            "with {count}, the loss of one stops the cluster: juju add-unit {application} -n {}",
-            3 - count
-        )),
-        count if count % 2 == 0 => {
-            Some(format!("{count} bear no more losses than {}: juju add-unit {application}", count - 1))
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let colon = if self.commands.is_empty() { "" } else { ": " };
+        write!(f, "{}{colon}{}", self.problem, self.commands.join(" && "))
+    }
+}
+
+/// One topic, and how it stands.
+#[derive(Debug)]
+pub struct Check {
+    /// Its key in the results.
+    pub topic: &'static str,
+    /// `None` if it is ok.
+    pub finding: Option<Finding>,
+}
+
+/// All topics, in the order in which to mend them.
+pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
+    let check = |topic, finding| Check { topic, finding };
+    vec![
+        // These hold up every other change.
+        check("options", cluster::options(w)),
+        check("alarms", cluster::alarms(w)),
+        check("voters", cluster::voters(w)),
+        check("zones", cluster::zones(w)),
+        check("disk", database::disk(w, measured)),
+        check("room", database::room(w)),
+        // The key comes before the store, which gets its first backup at once.
+        check("backups-encrypted", backups::encrypted(w, measured)),
+        check("backups-off-the-machines", backups::off_the_machines(w, measured)),
+        check("backups-taken", backups::taken(w)),
+        check("monitoring", exposure::monitoring(w)),
+        check("client-port", exposure::client_port(w)),
+        check("compaction", database::compaction(w, measured)),
+        // An upgrade should have backups behind it, and one to another minor version outdates a drill.
+        check("etcd", cluster::version(w)),
+        check("backups-drilled", backups::drilled(w)),
+    ]
+}
+
+/// The findings as a numbered list with each command on a line of its own; `None` if there are none. A finding that
+/// several topics share is listed once.
+pub fn steps(checks: &[Check]) -> Option<String> {
+    let mut listed = Vec::new();
+    let mut text = String::new();
+    for Check { topic, finding } in checks {
+        let Some(finding) = finding.as_ref().filter(|finding| !listed.contains(finding)) else { continue };
+        listed.push(finding);
+        text += &format!("{}. {topic}: {}\n", listed.len(), finding.problem);
+        for command in &finding.commands {
+            text += &format!("     {command}\n");
         }
-        _ => None,
     }
-}
-
-/// Advice if the loss of one zone would take the quorum, or if a voter's zone is unknown.
-fn zones(w: &World) -> Advice {
-    let (Some(members), application) = (w.members(), w.unit.application()) else { return unknown(w) };
-    let others = w.peers.existing().map(|(unit, peer)| (unit, &peer.record.zone));
-    let votes = |name: String| members.iter().any(|member| member.name == name && !member.learner);
-    let mut by_zone: BTreeMap<&String, Vec<String>> = BTreeMap::new();
-    for (unit, zone) in
-        [(&w.unit, &w.zone)].into_iter().chain(others).filter(|(unit, _)| votes(unit.member_name()))
-    {
-        let Some(zone) = zone else {
-            return Some(format!(
-                "unknown, since Juju names no zone for {unit}: see that no two units share a host or a rack"
-            ));
-        };
-        by_zone.entry(zone).or_default().push(unit.to_string());
-    }
-    let voters = wording::voters(members).count();
-    let (zone, units) = by_zone.iter().find(|(_, units)| voters - units.len() <= voters / 2)?;
-    Some(format!(
-        "the loss of the zone {zone} ({}) would take the quorum: juju add-unit {application} --to zone=ANOTHER, until three zones have as many voters",
-        units.join(", ")
-    ))
-}
-
-fn backups(w: &World, measured: &Measured) -> [(&'static str, Advice); 4] {
-    let application = w.unit.application();
-    let topics = ["backups-taken", "backups-off-the-machines", "backups-encrypted", "backups-drilled"];
-    let Some((service, settings)) =
-        w.host.daemons.backups.as_ref().and_then(|it| Some((it, it.settings.as_ref()?)))
-    else {
-        let advice = match backups::are_expected(w) {
-            true => format!("the store is not in use yet: juju status {application} says why"),
-            false => format!("there is no store: juju integrate {application} s3-integrator"),
-        };
-        return topics.map(|topic| (topic, Some(advice.clone())));
-    };
-    let taken = (!service.is_well(w.now_s)).then(|| {
-        let trouble =
-            service.trouble(w.now_s).map_or("they are not confirmed yet".to_owned(), |it| it.to_string());
-        format!("{trouble}: juju run {} health", w.unit)
-    });
-    let near = match (&settings.location, &measured.is_store_shared) {
-        (Location::Bucket(_) | Location::Container(_), _) | (_, Reading::Known(true)) => None,
-        (Location::Directory(path), Reading::Unknown(why)) => Some(format!("unknown: {path}: {why}")),
-        (Location::Directory(path), Reading::Known(false)) => Some(format!(
-            "{path} is on this machine: mount a share there, or juju config {application} --reset backup_directory and juju integrate {application} s3-integrator"
-        )),
-    };
-    let plain = settings
-        .recipients
-        .is_empty()
-        .then(|| format!("they are not: juju config {application} backup_recipients=age1…"));
-    let key = if settings.recipients.is_empty() || settings.keys.is_some() { "" } else { " identity=SECRET" };
-    let drilled = match service.report.as_ref().and_then(|it| it.figures.drill) {
-        Some((at_s, true)) if w.now_s.saturating_sub(at_s) < 14 * 86_400 => None,
-        _ => Some(format!(
-            "no drill has passed in the last two weeks: juju run {} verify-backup{key} --wait=30m",
-            w.unit
-        )),
-    };
-    let mut advice = [taken, near, plain, drilled].into_iter();
-    topics.map(|topic| (topic, advice.next().flatten()))
-}
-
-fn disk(w: &World, measured: &Measured) -> Advice {
-    match &measured.sync {
-        Reading::Known(time) if *time <= SYNC_MAX => None,
-        Reading::Known(time) => {
-            let (time_ms, unit) = (time.as_millis(), &w.unit);
-            let remedy = match w.storage {
-                None => format!("juju add-storage {unit} data=POOL, with a faster disk"),
-                Some(_) => format!("replace it: juju add-unit {}, with a faster disk", unit.application()),
-            };
-            Some(format!("a sync takes up to {time_ms} ms on {unit}, and etcd wants 10: {remedy}"))
-        }
-        Reading::Unknown(why) => Some(format!("unknown: cannot write beside etcd's data: {why}")),
-    }
-}
-
-/// Advice if a database is near its quota, or this unit's disk has no room for a database at its quota.
-fn room(w: &World) -> Advice {
-    let (Some(largest), Some(free)) = (w.etcd.largest_database_bytes, w.host.disk.room.free.known()) else {
-        return unknown(w);
-    };
-    let quota = quota_bytes(w.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
-    let used = largest.saturating_mul(100) / quota;
-    if used >= FILLING_PERCENT {
-        return Some(format!("a database uses {used}% of its quota: juju run {} maintain", w.unit));
-    }
-    let (log, place) = (w.host.disk.room.log_bytes, format!("{} on {}", w.host.disk.place.data, w.unit));
-    // A defragmentation makes a copy.
-    let needed = room::for_member(quota.saturating_mul(2), log).saturating_sub(largest + log);
-    room::shortage(place, needed, *free)
-        .map(|why| format!("for a database at its quota, {why}: enlarge that disk"))
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::decide::rig::worlds::{member, settled};
-
-    /// Of a cluster whose units are in these zones.
-    fn advice(zones: &[&str], topic: &str, sync_ms: u64) -> String {
-        let members: Vec<_> = (0..zones.len() as u32).map(|number| member(number, false)).collect();
-        let mut w = settled(0, &members);
-        let zone = |at: u32| Some(zones[at as usize].to_owned()).filter(|zone| !zone.is_empty());
-        w.zone = zone(0);
-        w.peers.units.iter_mut().for_each(|(unit, peer)| peer.record.zone = zone(unit.number()));
-        let measured = Measured {
-            sync: Reading::Known(Duration::from_millis(sync_ms)),
-            is_store_shared: Reading::Known(false),
-        };
-        all(&w, &measured).into_iter().find(|(name, _)| *name == topic).unwrap().1.unwrap_or("ok".to_owned())
-    }
-
-    #[test]
-    fn no_zone_may_hold_the_quorum_and_an_unknown_one_is_not_ok() {
-        assert_eq!(
-            [advice(&["a", "b", "c"], "zones", 1), advice(&["a", "a", "b", "b", "c"], "zones", 1)],
-            ["ok"; 2]
-        );
-        assert!(advice(&["a", "b", "b"], "zones", 1).contains("zone b (etcd/1, etcd/2)"));
-        assert!(advice(&["a", "a", "b", "c"], "zones", 1).contains("zone a"));
-        assert!(
-            advice(&["a", "", "c"], "zones", 1).starts_with("unknown, since Juju names no zone for etcd/1")
-        );
-    }
-
-    #[test]
-    fn an_outdated_etcd_is_told_a_version_that_it_can_go_to() {
-        let told = |running: &str, options: serde_json::Value| {
-            let mut w = settled(0, &[member(0, false)]);
-            w.etcd.versions = [(etcd::MemberId(100), running.parse().unwrap())].into();
-            w.options = crate::options::Options::parse(options.as_object().unwrap());
-            version(&w).unwrap().rsplit_once(": juju config etcd ").unwrap().1.to_owned()
-        };
-        assert_eq!(told("3.3.27", json!({})), "channel=3.4/stable");
-        assert_eq!(told("3.4.23", json!({})), "bin-source=3.5.33");
-        assert_eq!(told("3.6.4", json!({"bin-source": "3.6.4"})), "bin-source=3.6.14");
-        let tarball = json!({"bin-source": "/etcd.tar.gz", "source-sum": "0".repeat(64)});
-        assert_eq!(told("3.5.16", tarball), "bin-source=3.5.33 source-sum=");
-    }
-
-    #[test]
-    fn each_lack_comes_with_its_command() {
-        assert!(advice(&["a"], "voters", 1).ends_with("juju add-unit etcd -n 2"));
-        assert!(advice(&["a"; 4], "voters", 1).ends_with("juju add-unit etcd"));
-        assert!(
-            advice(&["a"], "disk", 25)
-                .contains("25 ms on etcd/0, and etcd wants 10: juju add-storage etcd/0 ")
-        );
-        for topic in ["backups-taken", "backups-drilled", "monitoring", "client-port", "etcd"] {
-            assert!(advice(&["a"], topic, 1).contains(": juju "), "{topic}");
-        }
-        assert_eq!(["voters", "disk", "room"].map(|topic| advice(&["a"; 3], topic, 10)), ["ok"; 3]);
-    }
+    (!listed.is_empty())
+        .then(|| text + "Let the units settle after each step, and run checkup again at the end.\n")
 }

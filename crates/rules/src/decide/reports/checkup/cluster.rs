@@ -1,0 +1,114 @@
+//! The checks of the options, the members and their version.
+
+use std::collections::BTreeMap;
+
+use super::Finding;
+use crate::decide::reports::status;
+use crate::decide::wording;
+use crate::etcd::{self, AlarmKind, Channel, Member};
+use crate::options::WantedRelease;
+use crate::world::World;
+use crate::world::naming::unit_of;
+
+/// Whether a quorum has confirmed the members, and each has reported its version and size.
+pub(super) fn all_answer(w: &World) -> bool {
+    w.members().is_some_and(|members| members.iter().all(|member| w.etcd.versions.contains_key(&member.id)))
+}
+
+pub(super) fn options(w: &World) -> Option<Finding> {
+    let reason = match &w.options {
+        Err(errors) => wording::wrong_options(errors),
+        Ok(_) => status::why_option_waits(w)?,
+    };
+    Some(Finding::new(reason.to_string()))
+}
+
+pub(super) fn alarms(w: &World) -> Option<Finding> {
+    let Some(raised) = w.etcd.alarms.known() else { return Some(Finding::unanswered(w)) };
+    let gravest = raised.iter().max_by_key(|alarm| alarm.kind == AlarmKind::Corrupt)?;
+    Some(match gravest.kind {
+        _ if gravest.fenced_by().is_some() => Finding::new("a restore has stopped all writes").see_status(w),
+        AlarmKind::Corrupt => Finding::new("members disagree about the data").run(w, "alarm-list"),
+        AlarmKind::NoSpace => {
+            Finding::new("the database is full and rejects writes").run(w, "maintain --wait=30m")
+        }
+    })
+}
+
+pub(super) fn voters(w: &World) -> Option<Finding> {
+    let Some(members) = w.members() else { return Some(Finding::unanswered(w)) };
+    let count = wording::voters(members).count();
+    if let Some(absent) = wording::voters(members).find(|member| !w.is_healthy(member.id)) {
+        return Some(Finding::new(format!("{} does not serve", absent.name)).see_status(w));
+    }
+    if w.peers.expected.as_ref().is_some_and(|units| units.len() > count) || !w.peers.leaving.is_empty() {
+        return Some(Finding::new("a unit has yet to join or leave").see_status(w));
+    }
+    let add_unit = format!("juju add-unit {}", w.unit.application());
+    if count < 3 {
+        let problem = format!("with {count}, the loss of one stops the cluster");
+        return Some(Finding::new(problem).command(format!("{add_unit} -n {}", 3 - count)));
+    }
+    let problem = format!("{count} bear no more losses than {}", count - 1);
+    count.is_multiple_of(2).then(|| Finding::new(problem).command(add_unit))
+}
+
+/// A finding if the loss of one zone would take the quorum, or if a voter's zone is unknown.
+pub(super) fn zones(w: &World) -> Option<Finding> {
+    let Some(members) = w.members() else { return Some(Finding::unanswered(w)) };
+    // The missing voters may well land in other zones, and a second command would add one too many.
+    if wording::voters(members).count() < 3 {
+        return voters(w);
+    }
+    let mut by_zone: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+    for member in wording::voters(members) {
+        let unit = unit_of(w, member);
+        let Some(zone) = zone_of(w, member) else {
+            return Some(Finding::new(format!(
+                "unknown, since Juju names no zone for {unit}: see that no two units share a host or a rack"
+            )));
+        };
+        by_zone.entry(zone).or_default().push(unit);
+    }
+    let voters = wording::voters(members).count();
+    let (zone, units) = by_zone.iter().find(|(_, units)| voters - units.len() <= voters / 2)?;
+    let problem = format!(
+        "the loss of the zone {zone} ({}) would take the quorum; spread the voters evenly over three zones",
+        units.join(", ")
+    );
+    Some(Finding::new(problem).command(format!("juju add-unit {} --to zone=ANOTHER", w.unit.application())))
+}
+
+fn zone_of<'a>(w: &'a World, member: &Member) -> Option<&'a String> {
+    if member.name == w.member_name() {
+        return w.zone.as_ref();
+    }
+    let (_, peer) = w.peers.existing().find(|(unit, _)| unit.member_name() == member.name)?;
+    peer.record.zone.as_ref()
+}
+
+pub(super) fn version(w: &World) -> Option<Finding> {
+    if !all_answer(w) {
+        return Some(Finding::unanswered(w));
+    }
+    let oldest =
+        w.etcd.versions.values().filter(|version| etcd::concern(version, w.now_s).is_some()).min()?;
+    let concern = etcd::concern(oldest, w.now_s)?;
+    let Some(next) = etcd::successor(oldest) else {
+        let channel = Channel::stable(oldest.minor_version().next());
+        return Some(Finding::new(concern).config(w, &format!("channel={channel}")));
+    };
+    // Many snap stores have no supported version, so the advice is a release.
+    let release = format!("bin-source={next}");
+    Some(match w.options.as_ref().map(|options| &options.release) {
+        Err(_) => Finding::new(format!("{concern}; correct the options first")),
+        Ok(None) => {
+            Finding::new(format!("{concern}; a release replaces the snap for good")).config(w, &release)
+        }
+        Ok(Some(WantedRelease::Upstream { version, .. })) if version >= next => {
+            Finding::new(format!("{concern}; {version} is not installed everywhere yet")).see_status(w)
+        }
+        Ok(Some(WantedRelease::Upstream { sum: None, .. })) => Finding::new(concern).config(w, &release),
+        Ok(Some(_)) => Finding::new(concern).config(w, &format!("{release} source-sum=")),
+    })
+}

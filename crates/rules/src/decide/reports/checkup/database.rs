@@ -1,0 +1,81 @@
+//! The checks of the database and of this unit's disk.
+
+use std::time::Duration;
+
+use super::{Finding, Measured, cluster};
+use crate::decide::reports::status;
+use crate::etcd::quota_bytes;
+use crate::world::limits::FILLING_PERCENT;
+use crate::world::{Reading, World, room};
+
+/// The longest time that a sync should take: etcd's own advice for the 99th percentile.
+const SYNC_MAX: Duration = Duration::from_millis(10);
+/// The quotas that are offered to a cluster whose disk is too small for its own, largest first.
+const SMALLER_QUOTAS: [u64; 4] = [4 << 30, 2 << 30, 1 << 30, 512 << 20];
+
+pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
+    let time_ms = match &measured.sync {
+        Reading::Known(time) if *time <= SYNC_MAX => return None,
+        Reading::Known(time) => time.as_millis(),
+        Reading::Unknown(why) => {
+            return Some(Finding::new(format!("unknown: cannot write beside etcd's data: {why}")));
+        }
+    };
+    let unit = &w.unit;
+    let slow = format!("a sync takes up to {time_ms} ms on {unit}, and etcd wants 10");
+    Some(match w.storage {
+        None => Finding::new(format!("{slow}; choose a pool of faster disks"))
+            .command(format!("juju add-storage {unit} data=POOL")),
+        Some(_) => Finding::new(format!("{slow}; replace that unit with one that has a faster disk")),
+    })
+}
+
+/// A finding if a database is near its quota, or this unit's disk has no room for a database at its quota.
+pub(super) fn room(w: &World) -> Option<Finding> {
+    if let Some(warning) = status::disk_filling(&w.host) {
+        return Some(Finding::new(warning.to_string()));
+    }
+    let Some(largest) = w.etcd.largest_database_bytes.filter(|_| cluster::all_answer(w)) else {
+        return Some(Finding::unanswered(w));
+    };
+    let (Some(file), Some(free)) = (w.host.whole_config(), w.host.disk.room.free.known()) else {
+        return Some(Finding::new("unknown, since etcd's files cannot be read").see_status(w));
+    };
+    let quota = quota_bytes(file.quota_backend_bytes);
+    let used = largest.saturating_mul(100) / quota;
+    if used >= FILLING_PERCENT {
+        let problem = format!(
+            "a database uses {used}% of its quota; raise quota_backend_bytes if this frees too little"
+        );
+        return Some(Finding::new(problem).run(w, "maintain --wait=30m"));
+    }
+    let log = w.host.disk.room.log_bytes;
+    let place = format!("{} on {}", w.host.disk.place.data, w.unit);
+    let shortage = |quota: u64| {
+        // A defragmentation makes a copy.
+        let needed = room::for_member(quota.saturating_mul(2), log).saturating_sub(largest + log);
+        room::shortage(&place, needed, *free)
+    };
+    let problem = format!("for a database at its quota, {}; enlarge that disk", shortage(quota)?);
+    let fitting = SMALLER_QUOTAS.into_iter().find(|quota| shortage(*quota).is_none() && largest <= quota / 2);
+    Some(match fitting {
+        Some(quota) => Finding::new(format!("{problem}, or lower the quota to {} MiB", quota >> 20))
+            .config(w, &format!("quota_backend_bytes={quota}")),
+        None => Finding::new(problem),
+    })
+}
+
+/// etcd keeps every value that a key has ever had until somebody compacts.
+pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
+    if w.host.compacts() {
+        return Finding::until_restarted(w);
+    }
+    let problem = "old revisions will fill the database unless a client compacts, as Kubernetes does after its first minutes";
+    match &measured.kubernetes_compacts {
+        Reading::Known(true) => None,
+        Reading::Known(false) => Some(
+            Finding::new(problem).config(w, "auto_compaction_mode=periodic auto_compaction_retention=1h"),
+        ),
+        Reading::Unknown(_) => Some(Finding::unanswered(w)),
+    }
+}
