@@ -24,6 +24,8 @@ mod booted;
 mod budgets;
 mod certificates;
 mod charmcraft;
+#[cfg(target_arch = "x86_64")]
+mod checkup;
 mod crashes;
 mod csr;
 mod dashboards;

@@ -263,15 +263,22 @@ tls.load_cert_chain("../site.crt", "../site.key")
 server.socket = tls.wrap_socket(server.socket, server_side=True)
 server.serve_forever()' >/dev/null 2>&1 </dev/null &"#;
 
+/// Lets `etcd/0` download etcd 3.5.33 from its own machine as if from upstream; returns the tarball's SHA-256.
+#[cfg(target_arch = "x86_64")]
+pub fn play_upstream(model: &Model) -> String {
+    let folder = folder();
+    let (_, sum) = upstream("3.5/candidate", folder.path());
+    bring(model, folder.path(), "etcd/0");
+    model.shell("etcd/0", PLAY_UPSTREAM);
+    wait_until("upstream's site", || !model.shell("etcd/0", "ss -Hltn sport = :443").is_empty());
+    sum
+}
+
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn a_version_alone_installs_upstreams_release() {
-    let folder = folder();
-    let (_, sum) = upstream("3.5/candidate", folder.path());
     let model = Model::with_cluster(PRESENT, 1);
-    bring(&model, folder.path(), "etcd/0");
-    model.shell("etcd/0", PLAY_UPSTREAM);
-    wait_until("upstream's site", || !model.shell("etcd/0", "ss -Hltn sport = :443").is_empty());
+    let sum = play_upstream(&model);
     model.etcdctl("etcd/0", "put kept here");
 
     model.configure("bin-source=3.5.99");

@@ -20,6 +20,12 @@ pub enum Bucket {
 impl Model {
     /// Deploys both and relates etcd. `objects`: an archive from [`Model::carry_away_objects`].
     pub fn make_bucket(&self, kind: Bucket, objects: Option<&Path>) {
+        self.deploy_bucket(kind, objects);
+        self.integrate("etcd", "s3-integrator");
+    }
+
+    /// The same, without the relation.
+    pub fn deploy_bucket(&self, kind: Bucket, objects: Option<&Path>) {
         let (variable, program, tls, track) = match kind {
             Bucket::MinioOnTrack2 => ("MINIO", "/usr/local/bin/minio", "tls=true", "track=2"),
             Bucket::SeaweedOnTrack1 => ("SEAWEEDFS", "/usr/local/bin/weed", "tls=false", "track=1"),
@@ -46,7 +52,6 @@ impl Model {
         let words =
             ["config", "s3-integrator"].into_iter().chain(keys).chain(options.iter().map(String::as_str));
         self.run(&words.collect::<Vec<_>>());
-        self.integrate("etcd", "s3-integrator");
     }
 
     /// Stops the server, and saves what it has in this file of the host.
