@@ -10,7 +10,7 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Error, Result, ensure};
-use etcd_charm_ports::etcd::{self, Client, Revision, Survey, Version};
+use etcd_charm_ports::etcd::{self, Client, Purpose, Revision, Survey, Version};
 use etcd_charm_ports::host::files;
 use tokio::task::spawn_blocking;
 
@@ -55,8 +55,8 @@ impl Rebuild<'_> {
             return self.unpack(plan).await.map(|()| plan.full.id);
         }
         let reached = self.write(plan, plan.revision, &Selection::All).await?;
-        let served = self.on_scratch(async |client| Ok(client.confirm_quorum().await?)).await?;
-        // A lease may run out on a busy machine.
+        let served = self.run_etcd(Purpose::Start, async |client| Ok(client.confirm_quorum().await?)).await?;
+        // A lease that runs out takes a revision.
         ensure!(served >= plan.revision, "etcd serves the rebuilt data at revision {served}");
         Ok(reached)
     }
@@ -112,11 +112,15 @@ impl Rebuild<'_> {
 
     /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
     pub async fn on_scratch<T>(&self, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
+        self.run_etcd(Purpose::Check, work).await
+    }
+
+    async fn run_etcd<T>(&self, purpose: Purpose, work: impl AsyncFnOnce(&Client) -> Result<T>) -> Result<T> {
         self.progress.say("checking the result in a scratch etcd");
         let bytes = self.database().metadata()?.len();
         room::check(self.scratch_dir, bytes)?;
         let (patience, data) = (2 * etcd::patience(bytes), self.scratch_dir.join("scratch"));
-        v3::on_scratch(self.programs, patience, &self.database(), &data, work).await
+        v3::on_scratch(self.programs, patience, &self.database(), &data, purpose, work).await
     }
 
     /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.

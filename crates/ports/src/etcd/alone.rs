@@ -42,7 +42,10 @@ pub fn replaced_by_start_alone(config: &str) -> Option<String> {
 pub enum Purpose {
     /// Its data will serve afterwards.
     Prepare,
-    /// It is only asked what it has, and its data is thrown away.
+    /// It only shows that etcd starts on the data, which is then thrown away. Short leases may run out at once.
+    Start,
+    /// It is asked what it has, and its data is thrown away. It takes up to ten seconds to elect itself, in return for
+    /// which no lease runs out soon.
     Check,
 }
 
@@ -82,6 +85,12 @@ pub fn start_private(
             ("election-timeout", 500.into()),
             // Every other entry is followed by a raft snapshot.
             ("snapshot-count", 1.into()),
+        ],
+        Purpose::Start => &[
+            // Even a lone member waits for up to an election timeout before it serves.
+            ("heartbeat-interval", 10.into()),
+            ("election-timeout", 100.into()),
+            ("unsafe-no-fsync", true.into()),
         ],
         Purpose::Check => &[
             // No lease is shorter than one and a half election timeouts.

@@ -133,7 +133,9 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
             client.defragment(PATIENCE).await?;
             Ok(found)
         };
-        let found = on_scratch(programs, PATIENCE, &path, &home.join("scratch"), look).await.unwrap();
+        let found = on_scratch(programs, PATIENCE, &path, &home.join("scratch"), etcd::Purpose::Check, look)
+            .await
+            .unwrap();
         assert!(found.0 == wanted.0, "{}: other keys at revision {revision}", binaries.version);
         assert_eq!((&found.1, found.2.revision, found.2.compacted), (&wanted.1, revision, compacted));
         assert!(compacted != wanted.2.compacted || found.2 == wanted.2, "{}: another hash", binaries.version);

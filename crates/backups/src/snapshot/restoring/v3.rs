@@ -91,6 +91,7 @@ pub async fn on_scratch<T>(
     patience: Duration,
     database: &Path,
     data: &Path,
+    purpose: etcd::Purpose,
     work: impl AsyncFnOnce(&Client) -> Result<T>,
 ) -> Result<T> {
     let home = ScratchDir::open(data).with_context(|| format!("cannot create {}", data.display()))?;
@@ -107,7 +108,7 @@ pub async fn on_scratch<T>(
         patience,
     };
     run_tool(&member, database, data, 0).await?;
-    Private { programs, data, scratch_dir, patience }.during(etcd::Purpose::Check, work).await
+    Private { programs, data, scratch_dir, patience }.during(purpose, work).await
 }
 
 /// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.

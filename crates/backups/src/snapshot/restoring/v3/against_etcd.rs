@@ -159,8 +159,9 @@ fn no_other_program_gets_the_ports_of_a_private_server_that_is_slow_to_start() {
             taken
         };
         let database = private::database(Path::new(&old.settings.data_dir));
-        let serve =
-            on_scratch(&tools, PATIENCE, &database, &data, async |it| Ok(it.confirm_quorum().await?));
+        let serve = on_scratch(&tools, PATIENCE, &database, &data, etcd::Purpose::Start, async |it| {
+            Ok(it.confirm_quorum().await?)
+        });
         let (served, taken) = tokio::join!(serve, take_ports);
         assert_eq!(served.unwrap(), 1, "{}", binaries.version);
         assert!(taken.iter().all(Result::is_err), "{taken:?}");
