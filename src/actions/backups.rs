@@ -185,7 +185,7 @@ pub(crate) struct Create {
 pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
     check_era(host)?;
     let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
-    let source = listing::source(&opened.store, &opened.settings.source, Depth::SinceLastFull).await?;
+    let source = listing::source(&opened.store, &opened.settings.source, Depth::LATEST).await?;
     let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
     ensure!(parameters.accept_loss || !is_missing, "{}", lineage::MISSING);
     let client = opened.client().await?;

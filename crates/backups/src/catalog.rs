@@ -1,6 +1,11 @@
 //! What a store holds of one application, as told by the [`names`](crate::format::names) of its objects. Pure.
 
+pub(crate) mod audit;
+pub(crate) mod batches;
+mod depth;
 pub mod flaws;
+pub mod folders;
+pub(crate) mod folding;
 pub mod history;
 pub mod listing;
 pub mod overview;
@@ -62,9 +67,26 @@ pub struct Source {
     pub is_lost: bool,
     /// The flaws that the operator has accepted, each by the last revision before it.
     pub accepted: Vec<i64>,
+    /// Listings [merge](folding) the segments.
+    pub is_folded: bool,
 }
 
 impl Source {
+    /// A source that is not listed yet, and whose segments will be merged.
+    pub(crate) fn folded(name: &str) -> Source {
+        Source { name: name.to_owned(), is_folded: true, ..Source::default() }
+    }
+
+    /// Whether older parts of the change log are not listed. They look like holes.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.timelines.iter().any(|timeline| timeline.listed_from > 0)
+    }
+
+    /// How many whole pages the listed segments fill in this kind of store.
+    pub(crate) fn pages<F: folders::Folders>(&self) -> u32 {
+        self.timelines.iter().map(|timeline| (timeline.objects / F::PAGE) as u32).sum()
+    }
+
     /// The full name in the store of an object in this folder.
     pub fn path(&self, object: &str) -> String {
         format!("{}/{object}", self.name)
@@ -109,24 +131,63 @@ pub struct Timeline {
     pub segments: Vec<Segment>,
     /// The timeline's writer has recorded a revision twice, so its machine was set back while it ran.
     pub is_forked: bool,
-    /// The size of the change log in coarse stretches: the last revision of each, and its bytes.
-    pub log_bytes: Vec<(i64, u64)>,
+    /// Segments that end before this revision are not listed.
+    pub listed_from: i64,
+    /// How many segments were listed, merged or not.
+    pub objects: usize,
+    /// The size of the change log in coarse stretches.
+    pub log_sizes: Vec<LogSize>,
+}
+
+/// The size of a stretch of change log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogSize {
+    pub last_revision: i64,
+    pub bytes: u64,
+}
+
+/// Marks `damaged` among segments that are listed up to its last revision.
+fn mark_damaged(segments: &mut [Segment], damaged: Segment) {
+    for segment in segments.iter_mut().rev().take_while(|it| it.last.revision == damaged.last.revision) {
+        segment.is_damaged |= *segment == damaged;
+    }
 }
 
 impl Timeline {
     pub fn empty(id: TimelineId) -> Timeline {
-        let (fulls, unfinished, segments, log_bytes) = Default::default();
-        Timeline { id, origin: None, fulls, unfinished, segments, is_forked: false, log_bytes }
+        Timeline {
+            id,
+            origin: None,
+            fulls: Vec::new(),
+            unfinished: Vec::new(),
+            segments: Vec::new(),
+            is_forked: false,
+            listed_from: 0,
+            objects: 0,
+            log_sizes: Vec::new(),
+        }
     }
 
-    /// Adds the next segment, which ends with the revision `last`, to `log_bytes`. It counts as 4 KiB at least, since
-    /// even the smallest takes a block and a request.
-    pub fn count(&mut self, last: i64, bytes: u64) {
-        let bytes = bytes.max(4 << 10);
-        match self.log_bytes.last_mut().filter(|(_, so_far)| *so_far < 16 << 20) {
-            Some(stretch) => *stretch = (last, stretch.1.saturating_add(bytes)),
-            None => self.log_bytes.push((last, bytes)),
-        }
+    /// Whether the timeline has a writer, or is of format 1.
+    fn may_have_log(&self) -> bool {
+        self.id.is_proved() || self.id.era.is_none()
+    }
+
+    /// Forgets the change log, which is about to be listed from this revision on.
+    fn restart_log(&mut self, listed_from: i64) {
+        self.segments.clear();
+        self.is_forked = false;
+        self.listed_from = listed_from;
+        self.objects = 0;
+        self.log_sizes.clear();
+    }
+
+    /// Counts the next segment, as 4 KiB at least, since even the smallest takes a block and a request.
+    pub(crate) fn count(&mut self, last_revision: i64, bytes: u64) {
+        let open_stretch = self.log_sizes.pop_if(|size| size.bytes < 16 << 20);
+        let bytes = bytes.max(4 << 10).saturating_add(open_stretch.map_or(0, |size| size.bytes));
+        self.log_sizes.push(LogSize { last_revision, bytes });
+        self.objects += 1;
     }
 
     /// Sorts the segments, and marks all from a fork on as damaged: nobody can tell which of those belong together.
@@ -138,22 +199,6 @@ impl Timeline {
             self.segments[fork..].iter_mut().for_each(|segment| segment.is_damaged = true);
             self.is_forked = true;
         }
-    }
-
-    /// Merges neighbouring segments but the last, so that a week of change log takes next to no memory. The merged ones
-    /// name no object, and have no sums.
-    pub fn fold(&mut self) {
-        let last = self.segments.pop();
-        self.segments.dedup_by(|next, merged| {
-            let joins =
-                next.first.revision == merged.last.revision + 1 && next.is_damaged == merged.is_damaged;
-            if joins {
-                (merged.last, merged.sums) = (next.last, None);
-            }
-            joins
-        });
-        self.segments.extend(last);
-        self.segments.shrink_to_fit();
     }
 
     /// The last revision of the last segment; 0 if there is none.
@@ -185,6 +230,11 @@ pub(crate) mod tests {
     use etcd_charm_ports::etcd::ClusterId;
 
     use super::*;
+
+    /// Runs a listing on a model of a store, which never waits or fails.
+    pub fn at_once<T>(listing: impl Future<Output = anyhow::Result<T>>) -> T {
+        futures_util::FutureExt::now_or_never(listing).unwrap().unwrap()
+    }
 
     /// Revision N happens N seconds after 1970.
     pub fn point(revision: i64) -> Point {
@@ -236,13 +286,5 @@ pub(crate) mod tests {
         assert_eq!((forked.is_forked, forked.tip(), forked.highest()), (true, Some(tip(3)), 12));
         let of_format_1 = timeline(TimelineId::parse("c-1").unwrap(), &[1], &[(4, 9), (4, 5)]);
         assert!(!of_format_1.is_forked, "it has several writers");
-    }
-
-    #[test]
-    fn folding_keeps_the_holes_and_the_last_segment() {
-        let mut folded = timeline(id(1), &[], &[(2, 3), (4, 5), (7, 8), (9, 9), (10, 12)]);
-        folded.fold();
-        let left: Vec<_> = folded.segments.iter().map(|it| (it.first.revision, it.last.revision)).collect();
-        assert_eq!((left, folded.tip()), (vec![(2, 5), (7, 9), (10, 12)], Some(tip(12))));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The service tells the `Coordinator` what it has seen, and asks it what to do. Each module answers one question:
 //!
-//! - `listing_schedule`: when is the store listed?
+//! - `listing_schedule`: when is the store listed, and how much of it?
 //! - `findings`: what does a listing say about this member's history?
 //! - `role`: which unit writes the change log? This is the state machine; start here.
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
@@ -33,6 +33,7 @@ use self::findings::Findings;
 pub(crate) use self::findings::{Found, ListingStart};
 pub(crate) use self::jobs::Job;
 use self::jobs::JobTimers;
+pub(crate) use self::listing_schedule::Audit;
 use self::listing_schedule::ListingSchedule;
 use self::recording::Recorder;
 pub(crate) use self::recording::{Start, WatchEnd};
@@ -92,13 +93,14 @@ impl Coordinator {
         let must_step_down = saved
             .position
             .is_some_and(|(timeline, _)| timeline.cluster != settings.cluster || !settings.has_log());
+        let listings = ListingSchedule::new(saved.now());
         let mut coordinator = Coordinator {
             member_absent_at: saved.now(),
             settings,
             saved,
             clock,
             member: None,
-            listings: ListingSchedule::default(),
+            listings,
             findings: None,
             proved_tip: None,
             vacant_since: None,
@@ -123,7 +125,7 @@ impl Coordinator {
         self.saved.clocks.time(self.clock)
     }
 
-    fn now(&self) -> ServiceTime {
+    pub fn now(&self) -> ServiceTime {
         self.saved.now()
     }
 

@@ -10,6 +10,7 @@
 mod against_etcd;
 mod jobs;
 mod lister;
+mod pruner;
 mod recorder;
 mod shared;
 mod spool;
@@ -89,7 +90,8 @@ async fn serve(shared: &Shared, stop: impl Future<Output = ()>) {
         tokio::join!(
             poll_member(shared),
             list_new_objects(shared, lister),
-            list_all_objects(shared, lister),
+            audit(shared, lister),
+            pruner::run(shared, lister),
             upload(shared),
             report(shared)
         )
@@ -169,19 +171,23 @@ async fn list_new_objects(shared: &Shared, lister: &Lister<'_>) {
             shared.coordinator().list_again();
         }
         if shared.coordinator().is_listing_due() {
-            shared.note(Task::ListNew, lister.quickly().await);
+            shared.note(Task::ListNew, lister.list_new().await);
             shared.note(Task::Save, shared.save());
         }
         sleep(SECOND / 4).await;
     }
 }
 
-/// Lists all of the store whenever that is due.
-async fn list_all_objects(shared: &Shared, lister: &Lister<'_>) {
+/// Lists the store from scratch whenever that is due.
+async fn audit(shared: &Shared, lister: &Lister<'_>) {
     loop {
-        sleep(15 * SECOND).await;
-        let is_wanted = shared.coordinator().is_complete_listing_due();
-        shared.note(Task::ListAll, if is_wanted { lister.thoroughly().await } else { Ok(()) });
+        let due = shared.coordinator().due_audit();
+        let outcome = match due {
+            Some(depth) => lister.audit(depth).await.map(drop),
+            None => Ok(()),
+        };
+        shared.note(Task::Audit, outcome);
+        sleep(if due.is_some() { 15 * SECOND } else { SECOND }).await;
     }
 }
 

@@ -3,12 +3,14 @@
 #[cfg(test)]
 mod against_a_relay;
 mod azure;
+mod directory;
 mod lists;
 mod route;
 mod s3;
 
 use std::fs::File;
 use std::io::Read as _;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -29,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Bytes that are uploaded at a time: the least that S3 accepts.
 const PART: u64 = 5 << 20;
 /// How many objects one page of an S3 listing has.
-const PAGE: usize = 1000;
+pub(crate) const PAGE: usize = 1000;
 /// The most objects in a folder; a week of change log has at most 152,000.
 const OBJECTS_MAX: usize = 2_000_000;
 /// The most entries that are read from one directory.
@@ -197,28 +199,73 @@ impl Store {
         Ok(sum)
     }
 
-    /// Tells `found` the name and size of each object in a folder whose name sorts after `after`, in any order.
-    pub async fn list(&self, folder: &str, after: &str, mut found: impl FnMut(&str, u64)) -> Result<()> {
-        let path = self.path(folder);
-        let listed = async {
-            // SeaweedFS lists nothing after the name of the folder itself.
-            let mut objects = match after {
-                "" => self.objects.list(Some(&path)),
-                _ => self.objects.list_with_offset(Some(&path), &path.clone().join(after)),
-            };
-            let mut begun = Instant::now();
-            for count in 1..=OBJECTS_MAX {
-                let Some(object) = self.ask_since(begun, objects.try_next()).await? else { return Ok(()) };
-                if count % PAGE == 0 {
-                    begun = Instant::now();
-                }
-                if object.location.parent().as_ref() == Some(&path) {
-                    found(object.location.filename().unwrap_or_default(), object.size);
+    /// Tells `found` the name and size of each object in a folder whose name sorts after `after`, in that order.
+    pub async fn list(
+        &self,
+        folder: &str,
+        after: &str,
+        found: impl FnMut(&str, u64) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let listed = match &self.directory {
+            Some((root, _)) => self.list_files(&root.join(folder), after, found).await,
+            None => self.list_objects(&self.path(folder), after, found).await,
+        };
+        listed.with_context(|| format!("cannot list {folder}"))
+    }
+
+    async fn list_objects(
+        &self,
+        folder: &Path,
+        after: &str,
+        mut found: impl FnMut(&str, u64) -> ControlFlow<()>,
+    ) -> Result<()> {
+        // SeaweedFS lists nothing after the name of the folder itself.
+        let mut objects = match after {
+            "" => self.objects.list(Some(folder)),
+            _ => self.objects.list_with_offset(Some(folder), &folder.clone().join(after)),
+        };
+        let mut begun = Instant::now();
+        for count in 1..=OBJECTS_MAX {
+            let Some(object) = self.ask_since(begun, objects.try_next()).await? else { return Ok(()) };
+            if count % PAGE == 0 {
+                begun = Instant::now();
+            }
+            let name = object.location.filename().unwrap_or_default();
+            // Azurite ignores the offset.
+            let is_wanted = name > after && object.location.parent().as_ref() == Some(folder);
+            if is_wanted && found(name, object.size).is_break() {
+                return Ok(());
+            }
+        }
+        Err(anyhow!("it has more than {OBJECTS_MAX} objects"))
+    }
+
+    async fn list_files(
+        &self,
+        folder: &std::path::Path,
+        after: &str,
+        mut found: impl FnMut(&str, u64) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let mut after = after.to_owned();
+        for _ in 0..OBJECTS_MAX / directory::BATCH {
+            let path = folder.to_owned();
+            let read =
+                move |_, _| Ok(directory::first_names(&path, directory::BATCH, |name| *name > *after)?);
+            let names = self.in_directory(read).await?.unwrap_or_default();
+            // On a share each size is a request, so each page has its own time limit.
+            for page in names.chunks(PAGE).map(<[String]>::to_vec) {
+                let path = folder.to_owned();
+                let files = self.in_directory(move |_, _| Ok(directory::files(&path, page)?)).await?;
+                for file in files.unwrap_or_default() {
+                    if found(&file.name, file.bytes).is_break() {
+                        return Ok(());
+                    }
                 }
             }
-            Err(anyhow!("it has more than {OBJECTS_MAX} objects"))
-        };
-        listed.await.with_context(|| format!("cannot list {folder}"))
+            let Some(last) = names.get(directory::BATCH - 1) else { return Ok(()) };
+            after = last.clone();
+        }
+        Err(anyhow!("it has more than {OBJECTS_MAX} objects"))
     }
 
     /// The names of the folders and of the objects directly in a folder, sorted.
@@ -252,19 +299,19 @@ impl Store {
     }
 
     /// Tidies this application's folder in a directory. Empty folders go, and so does what writers that were killed
-    /// over a day ago have left: the library writes to `NAME#1` first, and never lists such files.
+    /// over a day ago have left: the library writes to `NAME#1` first.
     pub async fn sweep(&self) -> Result<()> {
         let sweep = |_, own: PathBuf| {
             for timeline in entries(&own)?.0.iter().map(|name| own.join(name)) {
                 for folder in ["full", "log"].map(|name| timeline.join(name)) {
-                    let names = files::list(&folder)?;
-                    for file in names.iter().filter(|name| name.contains('#')).map(|name| folder.join(name)) {
+                    let names = directory::first_names(&folder, PAGE, |name| name.contains('#'))?;
+                    for file in names.iter().map(|name| folder.join(name)) {
                         if is_left_over(&file) {
                             files::remove_if_exists(file)?;
                         }
                     }
-                    // A writer that has just made it is about to use it.
-                    if names.is_empty() && is_left_over(&folder) {
+                    // A writer that has just made it is about to use it. Only an empty one can be removed.
+                    if is_left_over(&folder) {
                         let _ = std::fs::remove_dir(folder);
                     }
                 }

@@ -47,8 +47,9 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
         hashing.hash_at(taken.map(|id| id.revision)).await.context("cannot get the cluster's hash")?;
 
     rebuild.progress.say(format!("waiting until the store has revision {}", wanted.revision));
-    let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
-    listing::await_revision(store, &mut source, wanted.revision, Depth::SinceLastFull).await?;
+    let depth = Depth::since_revision(wanted.revision);
+    let mut source = listing::source(store, &settings.source, depth).await?;
+    listing::await_revision(store, &mut source, wanted.revision, depth).await?;
     let lineage = member::lineage(client, &source, settings, u32::MAX).await?;
     let newest = history::newest(&source).filter(|_| lineage != Lineage::Foreign);
     let newest = newest.context("the cluster's present history has no backup yet")?;
@@ -67,7 +68,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
 /// is a usual drill. Otherwise only a failure is recorded: a pass must not stand in for a comparison of hashes.
 pub async fn of_backup(rebuild: &Rebuild<'_>, taker: Taker<'_>, id: Point) -> Result<Drilled> {
     let Taker { settings, store, client, .. } = taker;
-    let source = listing::source(store, &settings.source, Depth::All).await?;
+    let source = listing::source(store, &settings.source, Depth::since_revision(id.revision)).await?;
     let histories = history::all(&source);
     let history = histories.iter().find(|history| history.fulls.iter().any(|full| full.id == id));
     let history =

@@ -84,7 +84,7 @@ impl Taker<'_> {
         store
             .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)
             .await?;
-        let listed = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        let listed = listing::source(store, &settings.source, Depth::LATEST).await?;
         ensure!(listed.fulls().any(|other| *other == full), "the store does not list {name}");
         Ok(full)
     }
@@ -109,7 +109,7 @@ impl Taker<'_> {
     /// without a log. The member is asked all the while, so a restart on other data ends the wait.
     async fn timeline(&self, id: Point) -> Result<TimelineId> {
         let (Taker { settings, store, client, .. }, since) = (*self, Instant::now());
-        let mut source = listing::source(store, &settings.source, Depth::SinceLastFull).await?;
+        let mut source = listing::source(store, &settings.source, Depth::LATEST).await?;
         loop {
             let saved = state_file::read(self.work);
             // A new backup would hide that the earlier ones are gone.
@@ -134,7 +134,7 @@ impl Taker<'_> {
             if since.elapsed() > Duration::from_secs(10) {
                 self.progress.say(format!("waiting until the log has revision {}", id.revision));
             }
-            listing::update(store, &mut source, Depth::SinceLastFull).await?;
+            listing::update(store, &mut source, Depth::LATEST).await?;
         }
     }
 }

@@ -42,29 +42,6 @@ pub fn all(source: &Source) -> Vec<History<'_>> {
     all
 }
 
-/// Updates `known` from `outline`, a new listing of the application's folder that has the timelines without their
-/// content. Returns the timelines whose content has to be listed: new ones, and those of the newest history that may
-/// have grown.
-pub(crate) fn update_outline(known: &mut Source, mut outline: Source) -> Vec<TimelineId> {
-    let mut stale = Vec::new();
-    for timeline in &mut outline.timelines {
-        match known.timelines.iter().position(|it| it.id == timeline.id) {
-            Some(at) => *timeline = Timeline { origin: timeline.origin, ..known.timelines.swap_remove(at) },
-            None => stale.push(timeline.id),
-        }
-    }
-    outline.timelines.sort_by_key(|timeline| timeline.id);
-    *known = outline;
-    let parts = newest(known).map(|history| history.parts).unwrap_or_default();
-    let has_new_ones = !stale.is_empty();
-    let may_grow =
-        |(part, last): &&(&Timeline, i64)| has_new_ones || part.tip().is_none_or(|tip| tip.revision < *last);
-    stale.extend(parts.iter().filter(may_grow).map(|(part, _)| part.id));
-    stale.sort();
-    stale.dedup();
-    stale
-}
-
 impl<'a> History<'a> {
     /// The history that ends with `timeline`, found by following its parents for as long as each is continued.
     pub fn of(source: &'a Source, timeline: &'a Timeline) -> History<'a> {

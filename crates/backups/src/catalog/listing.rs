@@ -1,29 +1,27 @@
-//! Reads the [`catalog`](crate::catalog) from a store.
+//! Reads the [`catalog`](crate::catalog) from a store. The simulation runs the same code on its model of a store.
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_ports::json;
+use futures_util::future::try_join_all;
 
-use super::{FORMAT, Manifest, Source, Timeline, history};
-use crate::format::names::{
-    self, ACCEPTED, DAMAGED, Drill, Full, LOST, MEMBER, Origin, Point, Segment, TimelineId,
-};
+pub use super::depth::Depth;
+use super::folders::{Folders, LogObject};
+use super::folding::Cuts;
+use super::{FORMAT, Manifest, Source, Timeline, history, mark_damaged};
+use crate::format::names::{self, Full, TimelineId};
 use crate::store::Store;
 
 /// The most bytes that are read of a manifest; enough for the most recipients that the option accepts.
 const MANIFEST_MAX: u64 = 64 << 10;
-/// The most timelines of an application. Each costs two requests.
-const TIMELINES_MAX: usize = 10_000;
 /// A working change log has every revision within this time.
 const CATCHING_UP: Duration = Duration::from_secs(20);
-
-/// How much of a timeline's change log is listed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Depth {
-    All,
-    SinceLastFull,
-}
+/// How many timelines are listed at a time.
+const AT_ONCE: usize = 8;
+/// After how many requests the segments of a folded source are merged.
+const PAGES_PER_FOLD: usize = 8;
 
 /// The folders of all applications.
 pub async fn sources(store: &Store) -> Result<Vec<String>> {
@@ -33,28 +31,51 @@ pub async fn sources(store: &Store) -> Result<Vec<String>> {
 }
 
 /// Lists what an application has in the store. Nothing outside that application's folder is read.
-pub async fn source(store: &Store, name: &str, depth: Depth) -> Result<Source> {
-    let mut source = Source { name: name.to_owned(), ..Source::default() };
-    update(store, &mut source, depth).await?;
-    Ok(source)
+pub async fn source(store: &impl Folders, name: &str, depth: Depth) -> Result<Source> {
+    updated(store, Source { name: name.to_owned(), ..Source::default() }, depth).await
 }
 
-/// Adds to `source` what is new in the store. This misses segments that have gone, and most changes outside the newest
-/// history.
-pub async fn update(store: &Store, source: &mut Source, depth: Depth) -> Result<()> {
+/// Like [`source`], but merges the segments as they arrive.
+pub(crate) async fn folded(store: &impl Folders, name: &str, depth: Depth) -> Result<Source> {
+    updated(store, Source::folded(name), depth).await
+}
+
+/// Adds to `source` what is new in the store, and what it lacks of `depth`. This misses older segments that have gone,
+/// and most changes outside the newest history.
+pub async fn update(store: &impl Folders, source: &mut Source, depth: Depth) -> Result<()> {
     // An error must not leave a timeline that looks as if it had been listed.
-    let (mut updated, outline) = (source.clone(), outline(store, &source.name).await?);
-    let stale = history::update_outline(&mut updated, outline);
-    for timeline in updated.timelines.iter_mut().filter(|timeline| stale.contains(&timeline.id)) {
-        let folder = source.path(&timeline.id.to_string());
-        list_fulls(store, &folder, timeline).await?;
-        let last_full = timeline.fulls.iter().rfind(|full| full.is_whole() && depth == Depth::SinceLastFull);
-        let from = last_full.map_or(0, |full| full.id.revision).max(timeline.log_end() + 1);
-        list_log(store, &folder, timeline, from).await?;
-    }
-    updated.sort();
-    *source = updated;
+    *source = updated(store, source.clone(), depth).await?;
     Ok(())
+}
+
+/// What one of the service's regular listings asks the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Only the end of the newest log, if that has grown or ends with the cluster's `revision`: one request.
+    Tip { revision: i64 },
+    /// Also new timelines, full backups, drills and marks: three requests.
+    News,
+}
+
+/// Adds to `source` what is new within `scope`.
+pub(crate) async fn poll(store: &impl Folders, source: &mut Source, scope: Scope) -> Result<()> {
+    let cuts = source.is_folded.then(|| Cuts::of(source));
+    if let Scope::Tip { revision } = scope
+        && let Some(newest) = source.timelines.last_mut()
+        && !newest.segments.is_empty()
+    {
+        let log = Log { store, source: &source.name, cuts };
+        let mut extended = newest.clone();
+        let has_known_end = log.extend(&mut extended).await?;
+        let end = extended.log_end();
+        if has_known_end && !extended.is_forked && (end > newest.log_end() || end == revision) {
+            *newest = extended;
+            return Ok(());
+        }
+    }
+    // All that has come since the last listing is new, even if it already lies before a full backup.
+    let known = source.timelines.iter().map(Timeline::highest).max();
+    update(store, source, known.map_or(Depth::LATEST, Depth::since_revision)).await
 }
 
 /// Lists again until the newest history can be restored up to this revision, or a working change log would have got
@@ -70,67 +91,118 @@ pub async fn await_revision(store: &Store, source: &mut Source, revision: i64, d
     Ok(())
 }
 
-/// An application's own objects, and its timelines without their content.
-async fn outline(store: &Store, name: &str) -> Result<Source> {
-    let (folders, objects) = store.children(name).await?;
-    let origins: Vec<Origin> = objects.iter().filter_map(|object| Origin::parse(object)).collect();
-    let mut ids: Vec<TimelineId> = folders.iter().filter_map(|folder| TimelineId::parse(folder)).collect();
-    ids.extend(origins.iter().map(|origin| origin.timeline));
-    ids.sort();
-    ids.dedup();
-    ensure!(ids.len() <= TIMELINES_MAX, "{name} has more than {TIMELINES_MAX} timelines");
-    let origin = |id| origins.iter().find(|origin| origin.timeline == id).copied();
-    let after = |prefix: &'static str| objects.iter().filter_map(move |object| object.strip_prefix(prefix));
-    Ok(Source {
-        name: name.to_owned(),
-        timelines: ids.into_iter().map(|id| Timeline { origin: origin(id), ..Timeline::empty(id) }).collect(),
-        drills: objects.iter().filter_map(|object| Drill::parse(object)).collect(),
-        members: after(MEMBER).filter_map(|id| id.parse().ok()).collect(),
-        is_lost: objects.iter().any(|object| object == LOST),
-        accepted: after(ACCEPTED).filter_map(|revision| revision.parse().ok()).collect(),
-    })
-}
-
-async fn list_fulls(store: &Store, folder: &str, timeline: &mut Timeline) -> Result<()> {
-    let (id, mut objects, mut manifests, mut damaged) = (timeline.id, Vec::new(), Vec::new(), Vec::new());
-    let found = |name: &str, bytes| {
-        objects.extend(Full::of_object(id, name, bytes));
-        manifests.extend(name.strip_suffix(".json").and_then(Point::parse));
-        damaged
-            .extend(name.strip_suffix(DAMAGED).and_then(|name| Full::of_object(id, name, 0)).map(|it| it.id));
-    };
-    store.list(&format!("{folder}/full"), "", found).await?;
-    manifests.sort();
-    objects.sort();
-    let of_manifest = |point: &Point| match objects.binary_search_by_key(point, |object| object.id) {
-        Ok(place) => Full { is_damaged: damaged.contains(point), ..objects[place] },
-        Err(_) => Full { timeline: id, id: *point, is_encrypted: false, bytes: None, is_damaged: false },
-    };
-    timeline.fulls = manifests.iter().map(of_manifest).collect();
-    objects.retain(|object| manifests.binary_search(&object.id).is_err());
-    timeline.unfinished = objects;
-    Ok(())
-}
-
-/// Adds the segments that have this revision or a later one.
-async fn list_log(store: &Store, folder: &str, timeline: &mut Timeline, from: i64) -> Result<()> {
-    let (id, segments, mut damaged) = (timeline.id, &mut timeline.segments, Vec::new());
-    let mut sizes = Vec::new();
-    let found = |name: &str, bytes| {
-        let segment = Segment::parse(id, name);
-        sizes.extend(segment.map(|it| (it.last.revision, bytes)));
-        segments.extend(segment);
-        damaged.extend(name.strip_suffix(DAMAGED).and_then(|name| Segment::parse(id, name)));
-    };
-    store.list(&format!("{folder}/log"), &format!("{from:019}"), found).await?;
-    sizes.sort_unstable();
-    sizes.into_iter().for_each(|(last, bytes)| timeline.count(last, bytes));
-    damaged.sort();
-    for segment in &mut timeline.segments {
-        segment.is_damaged |= damaged.binary_search(segment).is_ok();
+async fn updated<F: Folders>(store: &F, mut source: Source, depth: Depth) -> Result<Source> {
+    let outline = store.outline(&source.name).await?;
+    let stale = merge_outline(&mut source, outline);
+    for some in source.timelines.chunks_mut(AT_ONCE) {
+        let wanted = some.iter_mut().filter(|timeline| stale.contains(&timeline.id));
+        try_join_all(wanted.map(|timeline| store.list_fulls(&source.name, timeline))).await?;
     }
-    timeline.sort();
-    Ok(())
+
+    // A page of revisions costs at most one more request.
+    let first_revision = |timeline| depth.first_revision(&source, timeline, F::PAGE as i64);
+    let firsts: Vec<i64> = source.timelines.iter().map(first_revision).collect();
+    let log = Log { store, source: &source.name, cuts: source.is_folded.then(|| Cuts::of(&source)) };
+    // Whole logs are listed one by one, since each takes memory meanwhile.
+    let at_once = if depth == Depth::All { 1 } else { AT_ONCE };
+    let mut begun = Vec::new();
+    for (timeline, first) in source.timelines.iter_mut().zip(firsts) {
+        if timeline.may_have_log() && (stale.contains(&timeline.id) || first < timeline.listed_from) {
+            begun.push(log.update(timeline, first));
+        }
+        if begun.len() == at_once {
+            try_join_all(begun.drain(..)).await?;
+        }
+    }
+    try_join_all(begun).await?;
+    source.sort();
+    Ok(source)
+}
+
+/// Updates `known` from `outline`, which has the timelines without their content. Returns the timelines whose content
+/// has to be listed: new ones, and those of the newest history that may have grown.
+fn merge_outline(known: &mut Source, mut outline: Source) -> Vec<TimelineId> {
+    let mut stale = Vec::new();
+    for timeline in &mut outline.timelines {
+        match known.timelines.iter().position(|it| it.id == timeline.id) {
+            Some(at) => *timeline = Timeline { origin: timeline.origin, ..known.timelines.swap_remove(at) },
+            None => stale.push(timeline.id),
+        }
+    }
+    outline.timelines.sort_by_key(|timeline| timeline.id);
+    *known = Source { is_folded: known.is_folded, ..outline };
+    let has_new_ones = !stale.is_empty();
+    let Some(newest) = history::newest(known) else { return stale };
+    // A part that has ended before the last full backup may lack its log for good, because that has expired.
+    let last_full = newest.whole_fulls().next_back().map_or(0, |full| full.id.revision);
+    for (part, last) in newest.parts {
+        let has_expired = part.segments.is_empty() && !part.fulls.is_empty() && last < last_full;
+        let lacks_end = part.tip().is_none_or(|tip| tip.revision < last);
+        if has_new_ones || lacks_end && !has_expired {
+            stale.push(part.id);
+        }
+    }
+    stale
+}
+
+/// Lists the change logs of one application.
+struct Log<'a, F> {
+    store: &'a F,
+    source: &'a str,
+    /// Where segments stay apart, if the others are merged.
+    cuts: Option<Cuts>,
+}
+
+impl<F: Folders> Log<'_, F> {
+    /// Makes the timeline's log current, from the revision `first` on at least.
+    async fn update(&self, timeline: &mut Timeline, first: i64) -> Result<()> {
+        let is_deep_enough = !timeline.segments.is_empty() && timeline.listed_from <= first;
+        if is_deep_enough && self.extend(timeline).await? {
+            return Ok(());
+        }
+        timeline.restart_log(first);
+        self.extend(timeline).await?;
+        // A log that ends long before its last full backup must still show its tip.
+        if timeline.segments.is_empty() && first > 0 {
+            timeline.restart_log(0);
+            self.extend(timeline).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the segments after the timeline's last one. Returns whether the store still has that one.
+    async fn extend(&self, timeline: &mut Timeline) -> Result<bool> {
+        let id = timeline.id;
+        let known_end = timeline.log_end();
+        let from = known_end.max(timeline.listed_from);
+        let mut has_known_end = false;
+        let found = |object| {
+            match object {
+                LogObject::Damaged(segment) => mark_damaged(&mut timeline.segments, segment),
+                LogObject::Segment { segment, .. } if segment.last.revision == known_end => {
+                    has_known_end = true
+                }
+                LogObject::Segment { segment, bytes } => {
+                    if self.cuts.is_some() && timeline.objects.is_multiple_of(PAGES_PER_FOLD * F::PAGE) {
+                        self.tidy(timeline);
+                    }
+                    timeline.count(segment.last.revision, bytes);
+                    timeline.segments.push(segment);
+                }
+            }
+            ControlFlow::Continue(())
+        };
+        self.store.list_log(self.source, id, from, found).await?;
+        self.tidy(timeline);
+        Ok(has_known_end)
+    }
+
+    fn tidy(&self, timeline: &mut Timeline) {
+        timeline.sort();
+        if let Some(cuts) = &self.cuts {
+            cuts.fold(timeline);
+        }
+    }
 }
 
 /// Reads a full backup's manifest. The outer error says that it cannot be fetched from the store, the inner one that

@@ -4,6 +4,7 @@ use super::Coordinator;
 use super::lineage::{self, Answer, Lineage};
 use super::listing_schedule::Attempt;
 use super::view::View;
+use crate::catalog::listing::Scope;
 use crate::catalog::{Manifest, Source, Timeline};
 use crate::format::names::{Segment, Tip};
 use crate::time::ServiceTime;
@@ -11,6 +12,7 @@ use crate::time::ServiceTime;
 /// The state of this unit when a listing began, against which the listing's result is judged.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ListingStart {
+    pub scope: Scope,
     at: ServiceTime,
     /// The last revision of this unit's open timeline that had gone to the store.
     sent: Option<i64>,
@@ -45,10 +47,12 @@ pub(super) struct Findings {
 impl Coordinator {
     /// Notes that a listing begins. `spool` has the segments that wait on this unit.
     pub fn begin_listing(&mut self, spool: &[Segment]) -> ListingStart {
-        self.listings.begin();
+        let scope = self.listing_scope();
+        self.listings.begin(scope, self.now());
         let open = self.open_timeline();
         let open_id = open.map(|own| own.id());
         ListingStart {
+            scope,
             at: self.now(),
             sent: open.map(|own| own.first_unsent(spool) - 1),
             has_backlog: spool.iter().any(|segment| Some(segment.timeline) != open_id),
@@ -82,8 +86,7 @@ impl Coordinator {
         let Found { source, manifest, answer } = found;
         self.check_own_timelines(source, spool);
 
-        let mut view =
-            View::of(source, &self.settings, &self.saved, self.view(), self.time().latest.as_millis());
+        let mut view = View::of(source, &self.settings, &self.saved, self.view(), self.time().latest);
         view.manifest = manifest;
         view.lineage = answer.map(|answer| self.lineage(source, answer));
         self.proved_tip = match (view.lineage, answer) {
@@ -101,7 +104,7 @@ impl Coordinator {
         self.confirm_stored(&findings);
 
         if let Some(before) = &self.findings {
-            self.listings.compare(&before.view, &findings.view);
+            self.listings.compare(&before.view, &findings.view, self.saved.now());
         }
         self.listings.end(Attempt::Succeeded(self.now()));
         self.findings = Some(findings.clone());

@@ -73,6 +73,13 @@ pub(super) struct JobTimers {
     fulls_taken_at: Vec<ServiceTime>,
 }
 
+impl JobTimers {
+    /// Whether some unit is about to add a full backup or a drill to the store.
+    pub fn is_any_due(&self) -> bool {
+        self.full_due_since.is_some() || self.drill_due_since.is_some()
+    }
+}
+
 /// How many of the units that use this store come before this one, and how many after it.
 #[derive(Default)]
 struct Rank {
@@ -139,7 +146,8 @@ impl Coordinator {
     pub fn due_read_back(&self) -> Option<Job> {
         let store = &self.saved.store;
         let is_due = store.read_until.is_some() || self.now() >= store.read_back_due;
-        let has_turn = self.settings.has_log() && self.is_in_charge() && self.ready().is_some();
+        let is_listed = self.ready().is_some_and(|(view, _)| !view.is_partial);
+        let has_turn = self.settings.has_log() && self.is_in_charge() && is_listed;
         (is_due && has_turn).then_some(Job::ReadBack)
     }
 
@@ -150,7 +158,7 @@ impl Coordinator {
             return None;
         }
         let Some(manifest) = &view.manifest else { return Some(FullReason::DamagedManifest) };
-        if view.due_s.map(Timestamp::from_secs).is_some_and(|due| due <= self.time().latest) {
+        if view.full_due.is_some_and(|due| due <= self.time().latest) {
             return Some(FullReason::Scheduled);
         }
         if !self.settings.has_log() && full.timeline.era < Some(self.era()) {

@@ -80,6 +80,11 @@ impl Lag {
         earlier.map_or(Timestamp::ZERO, |sighting| sighting.until_wall)
     }
 
+    /// The revision that the last read has returned.
+    pub fn revision(&self) -> Option<i64> {
+        self.sightings.last().map(|sighting| sighting.revision)
+    }
+
     /// Since when the cluster is known to have been beyond this revision.
     pub fn beyond_since(&self, revision: i64) -> Option<ServiceTime> {
         self.sightings.iter().find(|sighting| sighting.revision > revision).map(|sighting| sighting.since)

@@ -39,6 +39,10 @@ impl Coordinator {
 
     /// Until when the last confirmation vouches for the backups, by this machine's clock.
     fn well_until(&self) -> Option<Timestamp> {
+        // The log that is not listed yet may have a hole.
+        if self.view().is_some_and(|view| view.is_partial) {
+            return None;
+        }
         let lag = self.saved.lag.at_most(self.now())?;
         Some(self.clock.wall + WELL_LAG_MAX.saturating_sub(lag) - ROUNDING)
     }
@@ -99,7 +103,7 @@ impl Coordinator {
         } else {
             "unknown".to_owned()
         };
-        match self.view().map_or(0, |view| view.flaws.len()) {
+        match self.view().map_or(0, |view| view.known_flaws().len()) {
             0 => state,
             1 => format!("{state}, with a hole"),
             count => format!("{state}, with {count} holes"),

@@ -18,7 +18,6 @@ use super::recording::Recorder;
 use super::saved_state::OwnTimeline;
 use super::view::View;
 use crate::format::names::{Link, Origin, Segment, TimelineId, Tip};
-use crate::time::Timestamp;
 
 /// A working change log has every write in the store within this time.
 const STORED_WITHIN: Duration = Duration::from_secs(10);
@@ -188,7 +187,7 @@ fn has_had_writer(view: &View) -> bool {
 /// What a unit does with its own timeline once the store's log is current without it.
 fn give_way(own: OwnTimeline, findings: &Findings, spool: &[Segment]) -> Transition {
     let first = own.first_unsent(spool);
-    let covers_flaw = findings.view.flaws.iter().any(|(flaw, _)| flaw.after < own.end && first <= flaw.until);
+    let covers_flaw = findings.view.flaws.iter().any(|flaw| flaw.after < own.end && first <= flaw.until);
     let may_fill_hole = first <= own.end && (findings.has_hole || covers_flaw);
     if !may_fill_hole {
         Transition::Discard
@@ -285,7 +284,7 @@ impl Coordinator {
         // An origin that continues no timeline is dated no earlier than the end of the last history. If this unit's
         // clock is behind the one that dated that end, the new revisions are dated before their origin, and `restore
         // time=` refuses those times.
-        let at = self.view().map_or(now, |view| now.max(Timestamp::from_millis(view.last_ms)));
+        let at = self.view().map_or(now, |view| now.max(view.last_named));
         let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
         let link = if is_foreign { Link::Replaces } else { Link::Follows };
         Origin { timeline, tip, at_ms: at.as_millis(), parent: self.saved.last, link }

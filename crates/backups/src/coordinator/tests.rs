@@ -67,7 +67,17 @@ fn scene(unit: u64) -> Scene {
     Scene { unit, settings: settings(id(1).cluster, 0), source, manifest: manifest(), revision: 200 }
 }
 
-fn at(seconds: u64) -> ClockReading {
+pub fn member(unit: u64) -> Member {
+    Member {
+        id: MemberId(unit),
+        minor: manifest().minor().unwrap(),
+        db_bytes: 570 << 21,
+        users: manifest().users,
+        voters: (0..3).map(MemberId).collect(),
+    }
+}
+
+pub fn at(seconds: u64) -> ClockReading {
     ClockReading { uptime: Uptime::from_millis(seconds * 1000), wall: Timestamp::from_secs(seconds) }
 }
 
@@ -81,14 +91,7 @@ impl Scene {
 
     fn ask(&self, coordinator: &mut Coordinator, now_s: u64) {
         coordinator.tick(at(now_s));
-        let member = Member {
-            id: MemberId(self.unit),
-            minor: manifest().minor().unwrap(),
-            db_bytes: 570 << 21,
-            users: manifest().users,
-            voters: (0..3).map(MemberId).collect(),
-        };
-        coordinator.member_answers(coordinator.begin_read(), member, self.revision);
+        coordinator.member_answers(coordinator.begin_read(), member(self.unit), self.revision);
     }
 
     fn list(&self, coordinator: &mut Coordinator, now_s: u64) {

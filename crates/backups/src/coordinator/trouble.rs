@@ -142,12 +142,11 @@ impl Coordinator {
             return Some(Warning::UnusableIdentity(why.to_owned()));
         }
         if let Some(view) = self.view() {
-            let unaccepted = view.flaws.iter().filter(|(_, is_accepted)| !is_accepted);
-            let losses: Vec<Flaw> = unaccepted.map(|(flaw, _)| flaw.clone()).collect();
+            let losses: Vec<Flaw> = view.open_flaws().cloned().collect();
             if !losses.is_empty() {
                 return Some(Warning::Losses(losses));
             }
-            if view.full.is_some() && view.due_s.is_none() {
+            if view.full.is_some() && view.full_due.is_none() {
                 return Some(Warning::ScheduleEnded);
             }
         }
@@ -198,7 +197,7 @@ impl Coordinator {
         }
         // A history that has just been continued from an early tip may not have the last backup.
         let view = self.view()?;
-        Some(Timestamp::from_secs(view.due_s?.max(view.taken_s)))
+        Some(view.full_due?.max(view.full_taken))
     }
 }
 

@@ -1,5 +1,7 @@
 //! What the service keeps of its last listing of the store. Pure.
 
+use std::time::Duration;
+
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::options::Calendar;
 use etcd_charm_rules::world::backups::Settings;
@@ -10,8 +12,7 @@ use crate::catalog::flaws::{self, Flaw};
 use crate::catalog::history::{self, History, Span};
 use crate::catalog::{Manifest, Source};
 use crate::format::names::{Drill, Full, TimelineId, Tip};
-
-const HOUR_MS: u64 = 3_600_000;
+use crate::time::Timestamp;
 
 /// The summary of one listing. The fields from `newest` on are about the newest history.
 #[derive(Debug, Clone, Default)]
@@ -20,18 +21,20 @@ pub(crate) struct View {
     pub members: Vec<MemberId>,
     /// The store has the mark that it has lost all backups.
     pub is_lost: bool,
-    /// How many flaws the operator has accepted.
-    pub accepted: usize,
-    /// The flaws within the window, each with whether the operator has accepted it.
-    pub flaws: Vec<(Flaw, bool)>,
+    /// Older parts of the change log are not listed yet.
+    pub is_partial: bool,
+    /// The flaws that the operator has accepted, each by the last revision before it.
+    pub accepted: Vec<i64>,
+    /// The flaws within the window, and whatever is not listed of it.
+    pub flaws: Vec<Flaw>,
     /// How many full backups are not encrypted, although new ones are.
     pub plain: usize,
-    /// When the last full backup of any history was taken (Unix time, in seconds).
-    pub taken_s: u64,
+    /// When the last full backup of any history was taken.
+    pub full_taken: Timestamp,
     pub newest: Option<TimelineId>,
     pub tip: Option<Tip>,
-    /// The latest time that an object of the newest timeline names, in milliseconds since 1970.
-    pub last_ms: u64,
+    /// The latest time that an object of the newest timeline names.
+    pub last_named: Timestamp,
     /// How the newest timeline is related to this unit's member; `None` if the member did not answer.
     pub lineage: Option<Lineage>,
     pub last_span: Option<Span>,
@@ -41,15 +44,22 @@ pub(crate) struct View {
     pub log_bytes: u64,
     /// The manifest of `full`, unless it is damaged.
     pub manifest: Option<Manifest>,
-    /// When the next full backup is due (Unix time, in seconds).
-    pub due_s: Option<u64>,
+    /// When the next full backup is due.
+    pub full_due: Option<Timestamp>,
     pub drills: Vec<Drill>,
 }
 
 /// The last whole full backup that is dated less than an hour ahead. One from further in the future was taken by a
 /// clock that was wrong, and would stay the last.
-pub(crate) fn last_full(history: &History<'_>, now_ms: u64) -> Option<Full> {
-    history.whole_fulls().rfind(|full| full.id.at_ms < now_ms + HOUR_MS).copied()
+pub(crate) fn last_full(history: &History<'_>, now: Timestamp) -> Option<Full> {
+    history
+        .whole_fulls()
+        .rfind(|full| Timestamp::from_millis(full.id.at_ms) < now + Duration::from_hours(1))
+        .copied()
+}
+
+fn next_in_schedule(settings: &Settings, after: Timestamp) -> Option<Timestamp> {
+    Calendar::parse(&settings.schedule)?.next(after.as_secs()).map(Timestamp::from_secs)
 }
 
 impl View {
@@ -60,41 +70,53 @@ impl View {
         settings: &Settings,
         saved: &SavedState,
         before: Option<&View>,
-        now_ms: u64,
+        now: Timestamp,
     ) -> View {
         let histories = history::all(source);
-        let flaws = match settings.log_window_s {
-            0 => Vec::new(),
-            window_s => {
-                flaws::since(&histories, saved.first_landmark(), now_ms.saturating_sub(window_s * 1000))
-            }
-        };
         let is_plain = |full: &&Full| !full.is_encrypted && !settings.recipients.is_empty();
-        let taken_ms = source.fulls().map(|full| full.id.at_ms).filter(|it| *it <= now_ms).max();
+        let taken = source.fulls().map(|full| Timestamp::from_millis(full.id.at_ms));
         let mut view = View {
             members: source.members.clone(),
             is_lost: source.is_lost,
-            accepted: source.accepted.len(),
-            flaws: flaws.iter().map(|flaw| (flaw.clone(), source.accepted.contains(&flaw.after))).collect(),
+            is_partial: source.is_partial(),
+            accepted: source.accepted.clone(),
             plain: source.fulls().filter(is_plain).count(),
-            taken_s: taken_ms.unwrap_or(0) / 1000,
+            full_taken: taken.filter(|at| *at <= now).max().unwrap_or_default(),
             ..View::default()
         };
+        if settings.has_log() {
+            let start = now - settings.log_window();
+            view.flaws = flaws::since(&histories, saved.first_landmark(), start.as_millis());
+        }
+
         let Some(newest) = histories.first() else { return view };
-        (view.newest, view.tip) = (Some(newest.id()), newest.timeline.tip());
-        view.last_ms = newest.timeline.points().map(|point| point.at_ms).max().unwrap_or(0);
-        (view.last_span, view.drills) = (newest.spans().pop(), newest.drills());
-        view.full = last_full(newest, now_ms);
-        let stretches = newest.parts.iter().flat_map(|(part, _)| &part.log_bytes);
-        let later = stretches.filter(|(last, _)| view.full.is_some_and(|full| *last > full.id.revision));
-        view.log_bytes = later.fold(0, |all, (_, bytes)| bytes.saturating_add(all));
-        view.due_s = match before.filter(|before| before.full == view.full) {
-            Some(before) => before.due_s,
-            None => {
-                view.full.and_then(|full| Calendar::parse(&settings.schedule)?.next(full.id.at_ms / 1000))
-            }
+        view.newest = Some(newest.id());
+        view.tip = newest.timeline.tip();
+        let named = newest.timeline.points().map(|point| Timestamp::from_millis(point.at_ms));
+        view.last_named = named.max().unwrap_or_default();
+        view.last_span = newest.spans().pop();
+        view.drills = newest.drills();
+        view.full = last_full(newest, now);
+
+        let Some(full) = view.full else { return view };
+        let sizes = newest.parts.iter().flat_map(|(part, _)| &part.log_sizes);
+        let later = sizes.filter(|size| size.last_revision > full.id.revision);
+        view.log_bytes = later.map(|size| size.bytes).fold(0, u64::saturating_add);
+        view.full_due = match before {
+            Some(before) if before.full == view.full => before.full_due,
+            _ => next_in_schedule(settings, Timestamp::from_millis(full.id.at_ms)),
         };
         view
+    }
+
+    /// The flaws, once they can be told from what is merely not listed.
+    pub fn known_flaws(&self) -> &[Flaw] {
+        if self.is_partial { &[] } else { &self.flaws }
+    }
+
+    /// The known flaws that the operator has not accepted.
+    pub fn open_flaws(&self) -> impl Iterator<Item = &Flaw> {
+        self.known_flaws().iter().filter(|flaw| !self.accepted.contains(&flaw.after))
     }
 
     /// The highest revision that can be restored; 0 if there is none.

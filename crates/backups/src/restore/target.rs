@@ -6,6 +6,7 @@ use super::by_time::{self, Present, Read};
 use super::plan::{self, Plan};
 use crate::catalog::Timeline;
 use crate::catalog::history::History;
+use crate::catalog::listing::Depth;
 use crate::format::names::{Link, Point};
 use crate::time::Timestamp;
 
@@ -20,6 +21,19 @@ pub enum Until {
     Time(u64),
     /// Up to the last revision in the store.
     End,
+}
+
+impl Until {
+    /// How much of the change log has to be listed. `base` is the full backup that the operator has named, if any.
+    pub fn depth(self, base: Option<Point>) -> Depth {
+        let base = base.map_or(i64::MAX, |base| base.revision);
+        match self {
+            Until::Backup | Until::End => Depth::since_revision(base),
+            Until::Revision(revision) => Depth::since_revision(revision.min(base)),
+            // A segment of any age may show that a clock was wrong about this time.
+            Until::Time(_) => Depth::All,
+        }
+    }
 }
 
 /// The cluster of the application whose backups these are, if a member of it answers.

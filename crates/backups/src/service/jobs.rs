@@ -1,4 +1,4 @@
-//! The service's long work, one job at a time: full backups, retention, drills and reading back.
+//! The service's long work, one job at a time: full backups, drills and reading back.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,9 @@ use super::lister::Lister;
 use super::shared::{Shared, Task};
 use crate::backup::drill;
 use crate::backup::full::Taker;
-use crate::backup::read_back::{self, Object};
-use crate::catalog::listing::{self, Depth};
-use crate::catalog::retention;
+use crate::backup::read_back::{self, Unread};
+use crate::catalog::listing::Depth;
 use crate::coordinator::Job;
-use crate::format::names::MEMBER;
 use crate::progress::Progress;
 use crate::restore::rebuild::Rebuild;
 
@@ -44,7 +42,7 @@ impl Backoff {
 
 pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
     let mut backoffs = [Task::Full, Task::Drill, Task::ReadBack].map(|task| (task, Backoff::default()));
-    let mut unread = Vec::new();
+    let mut unread = Unread::default();
     loop {
         tokio::time::sleep(Duration::from_millis(500)).await;
         for (task, backoff) in &mut backoffs {
@@ -58,8 +56,7 @@ pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
                 Some(Job::Full(_)) => {
                     let taken = work(shared, lister, *task).await.context("cannot take a full backup");
                     // Old backups are deleted after a failure too: a store that is full would otherwise stay so.
-                    shared
-                        .note(Task::Prune, prune(shared, lister).await.context("cannot delete old backups"));
+                    shared.pruning_due.notify_one();
                     taken
                 }
             };
@@ -85,10 +82,10 @@ fn due(shared: &Shared, task: Task) -> Option<Job> {
     }
 }
 
-/// Takes a full backup or does a drill, if that is still due after all of the store has been listed.
+/// Takes a full backup or does a drill, if that is still due after an audit of the recent log.
 async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
     // Another unit or an action may have done the job since the last listing.
-    lister.thoroughly().await?;
+    lister.audit(Depth::LATEST).await?;
     let Some(job) = due(shared, task) else { return Ok(()) };
     let store = &*shared.store()?;
     let client = &shared.client().await?;
@@ -114,49 +111,30 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
             None => tracing::info!("the drill has passed at revision {}", drilled.revision),
         }
     }
-    lister.quickly().await
+    shared.coordinator().list_again();
+    lister.list_new().await
 }
 
-/// Deletes expired objects and the marks of former members, and only ever in this application's folder.
-async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
-    let store = shared.store()?;
-    let source = listing::source(&store, &shared.settings.source, Depth::All).await?;
-    let Some(policy) = shared.coordinator().policy(&source) else { return Ok(()) };
-    let mut has_deleted = false;
-    for object in retention::expired(&source, policy).flat_map(|expired| expired.objects()) {
-        store.delete(&source.path(&object)).await?;
-        has_deleted = true;
-    }
-    let members = shared.client().await?.members().await?;
-    for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
-        store.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
-    }
-    store.sweep().await?;
-    drop(source);
-    if has_deleted { lister.thoroughly().await } else { Ok(()) }
-}
-
-/// Reads objects back for a few seconds. `unread` is what is left of the round; if it is empty, the store is listed to
-/// fill it.
-async fn read(shared: &Shared, lister: &Lister<'_>, unread: &mut Vec<Object>) -> Result<()> {
+/// Reads objects back for a few seconds. If `unread` is empty, the store is listed to fill it.
+async fn read(shared: &Shared, lister: &Lister<'_>, unread: &mut Unread) -> Result<()> {
     let store = shared.store()?;
     let name = &shared.settings.source;
     let since = Instant::now();
-    if unread.is_empty() {
-        let source = listing::source(&store, name, Depth::All).await?;
-        *unread = read_back::left(&source, shared.coordinator().saved.store.read_until);
+    if unread.objects.is_empty() {
+        let after = shared.coordinator().saved.store.read_until;
+        *unread = read_back::unread(&*store, &lister.source().await, after).await?;
     }
     while since.elapsed() < READING
-        && let Some(object) = unread.pop()
+        && let Some(object) = unread.objects.pop()
     {
         // An object that cannot be read is reported, but must not hold up the round.
         shared.coordinator().read_back(Some(object.place()));
         if read_back::check(&store, name, object).await? {
-            lister.thoroughly().await?;
+            shared.coordinator().audit_again();
         }
     }
-    if unread.is_empty() {
-        unread.shrink_to_fit();
+    if unread.objects.is_empty() && !unread.has_more {
+        *unread = Unread::default();
         shared.coordinator().read_back(None);
     }
     Ok(())

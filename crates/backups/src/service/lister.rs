@@ -3,14 +3,15 @@
 use anyhow::Result;
 use tokio::sync::Mutex;
 
-use super::shared::{Shared, random_writer};
+use super::shared::{Shared, Task, random_writer};
 use crate::catalog::listing::{self, Depth};
-use crate::catalog::{Manifest, Source, Timeline, history};
-use crate::coordinator::{Found, ListingStart, view};
+use crate::catalog::{Manifest, Source, audit, history};
+use crate::coordinator::{Audit, Found, ListingStart, view};
 use crate::format::names::{Full, LOST, MEMBER};
 use crate::member;
+use crate::store::Store;
 
-/// Lists the store, and keeps what the listings have found so far. The lock keeps a quick listing from replacing what a
+/// Lists the store, and keeps what the listings have found so far. The lock keeps a listing from replacing what a
 /// later one has found.
 pub(super) struct Lister<'a> {
     shared: &'a Shared,
@@ -18,31 +19,44 @@ pub(super) struct Lister<'a> {
 }
 
 struct Known {
-    /// This application's objects, with the segments of each timeline merged by `Timeline::fold`.
+    /// This application's objects, with merged segments.
     source: Source,
-    /// The full backup whose manifest was read last, and that manifest unless it is damaged.
-    manifest: Option<(Full, Option<Manifest>)>,
+    /// The full backup whose manifest was read last.
+    manifest_of: Option<Full>,
+    /// That manifest, unless it is damaged.
+    manifest: Option<Manifest>,
 }
 
 impl<'a> Lister<'a> {
     pub fn new(shared: &'a Shared) -> Lister<'a> {
-        let source = Source { name: shared.settings.source.clone(), ..Source::default() };
-        Lister { shared, known: Mutex::new(Known { source, manifest: None }) }
+        let source = Source::folded(&shared.settings.source);
+        Lister { shared, known: Mutex::new(Known { source, manifest_of: None, manifest: None }) }
     }
 
-    /// Lists all of this application's folder, which may take minutes. The quick listings go on meanwhile.
-    pub async fn thoroughly(&self) -> Result<()> {
-        let mut source =
-            listing::source(&*self.shared.store()?, &self.shared.settings.source, Depth::All).await?;
-        self.shared.coordinator().listed_completely(&source);
-        source.timelines.iter_mut().for_each(Timeline::fold);
-        *self.known.lock().await = Known { source, manifest: None };
-        self.quickly().await
+    /// What the listings have found so far.
+    pub async fn source(&self) -> Source {
+        self.known.lock().await.source.clone()
+    }
+
+    /// Lists this application's folder from scratch, and returns what that has found. It may take minutes, during which
+    /// the regular listings go on.
+    pub async fn audit(&self, depth: Depth) -> Result<Source> {
+        let shared = self.shared;
+        let begun_at = shared.coordinator().now();
+        let found = listing::folded(&*shared.store()?, &shared.settings.source, depth).await?;
+        let mut known = self.known.lock().await;
+        let outcome = audit::correct(&mut known.source, found.clone());
+        known.manifest_of = None;
+        shared.coordinator().audited(depth, Audit { begun_at, pages: found.pages::<Store>(), outcome });
+        drop(known);
+        shared.note(Task::ListNew, self.list_new().await);
+        Ok(found)
     }
 
     /// Lists what is new, passes the result to `Coordinator`, and writes a mark that the store lacks.
-    pub async fn quickly(&self) -> Result<()> {
-        let (shared, mut known) = (self.shared, self.known.lock().await);
+    pub async fn list_new(&self) -> Result<()> {
+        let shared = self.shared;
+        let mut known = self.known.lock().await;
         let start = shared.coordinator().begin_listing(&shared.spool.waiting());
         if let Err(error) = self.look(&mut known, start).await {
             shared.coordinator().listing_fails();
@@ -53,20 +67,25 @@ impl<'a> Lister<'a> {
     }
 
     async fn look(&self, known: &mut Known, start: ListingStart) -> Result<()> {
-        let (shared, store) = (self.shared, self.shared.store()?);
-        listing::update(&store, &mut known.source, Depth::All).await?;
-        known.source.timelines.iter_mut().for_each(Timeline::fold);
-        let (source, now_ms) = (&known.source, shared.coordinator().time().latest.as_millis());
-        let full = history::newest(source).and_then(|newest| view::last_full(&newest, now_ms));
-        if let Some(full) = full.filter(|full| known.manifest.as_ref().is_none_or(|(read, _)| read != full)) {
-            known.manifest = Some((full, listing::manifest(&store, &source.name, &full).await?.ok()));
-        }
-        let manifest = full.and_then(|_| known.manifest.clone()?.1);
+        let shared = self.shared;
+        let store = &*shared.store()?;
+        listing::poll(store, &mut known.source, start.scope).await?;
+        let source = &known.source;
+        let now = shared.coordinator().time().latest;
+        let full = history::newest(source).and_then(|newest| view::last_full(&newest, now));
+        known.manifest = match full {
+            None => None,
+            Some(_) if full == known.manifest_of => known.manifest.take(),
+            Some(full) => listing::manifest(store, &source.name, &full).await?.ok(),
+        };
+        known.manifest_of = full;
         // The member is asked after the store, so it can be behind the store only if its data was set back.
         let tip = shared.coordinator().tip_to_prove(source);
-        let answer =
-            async { member::answer(&shared.client().await?, tip, &shared.settings).await }.await.ok();
-        let found = Found { source, manifest, answer };
+        let answer = match shared.client().await {
+            Ok(client) => member::answer(&client, tip, &shared.settings).await.ok(),
+            Err(_) => None,
+        };
+        let found = Found { source, manifest: known.manifest.clone(), answer };
         shared.coordinator().end_listing(start, found, &shared.spool.waiting(), random_writer());
         Ok(())
     }
@@ -74,11 +93,10 @@ impl<'a> Lister<'a> {
     /// Writes the mark that this member uses the store, or that the store has lost all backups. After such a loss a
     /// directory on which nothing is mounted gets neither, and so stays without backups.
     async fn mark(&self, source: &Source) -> Result<()> {
-        let (shared, store) = (self.shared, self.shared.store()?);
-        let (is_missing, own) = {
-            let coordinator = shared.coordinator();
-            (coordinator.misses_backups(), coordinator.member_id())
-        };
+        let shared = self.shared;
+        let store = shared.store()?;
+        let is_missing = shared.coordinator().misses_backups();
+        let own = shared.coordinator().member_id();
         let name = match own.filter(|own| !source.members.contains(own)) {
             _ if is_missing && store.may_be_unmounted().await? => return Ok(()),
             _ if is_missing => LOST.to_owned(),

@@ -11,12 +11,14 @@ use etcd_charm_rules::world::backups::{BackupReport, BackupService, Settings};
 use super::cluster::{Cluster, State};
 use super::shelf::{self, Entry, Shelf};
 use super::stage::{Link, MINUTE, Stage, TICK};
-use crate::catalog::{Source, Timeline, flaws, history, retention};
+use crate::catalog::listing::{self, Depth};
+use crate::catalog::tests::at_once;
+use crate::catalog::{Source, Timeline, audit, batches, flaws, history, retention};
 use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
 use crate::coordinator::saved_state::SavedState;
 use crate::coordinator::tests::{manifest, settings};
-use crate::coordinator::{Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
+use crate::coordinator::{Audit, Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
 use crate::format::names::{Drill, Point, Segment, Tip};
 use crate::restore::plan;
 use crate::time::Timestamp;
@@ -218,7 +220,7 @@ impl<'a> Turn<'a> {
         );
         Process {
             coordinator,
-            known: Source::default(),
+            known: Source::folded(""),
             look: None,
             watch: None,
             snapshot: None,
@@ -255,17 +257,20 @@ impl<'a> Turn<'a> {
     }
 
     fn look(&mut self, process: &mut Process) {
+        if process.look.is_none()
+            && self.reaches_store()
+            && let Some(depth) = process.coordinator.due_audit()
+        {
+            self.audit(process, depth);
+        }
         let (coordinator, now) = (&mut process.coordinator, self.stage.now);
         if process.look.is_none() && coordinator.is_listing_due() {
-            let mut source =
-                if coordinator.is_complete_listing_due() { Source::default() } else { process.known.clone() };
-            let (end, is_thorough) =
-                (now + TICK * u32::from(self.random.u8(..4) == 0), source.timelines.is_empty());
+            let end = now + TICK * u32::from(self.random.u8(..4) == 0);
             let start = coordinator.begin_listing(&self.spool());
             process.look = Some(match self.stage.machines[self.unit].link {
                 Link::Works => {
-                    self.shelf.update(&mut source);
-                    is_thorough.then(|| coordinator.listed_completely(&source));
+                    let mut source = process.known.clone();
+                    at_once(listing::poll(self.shelf, &mut source, start.scope));
                     (start, end, Some(source))
                 }
                 Link::Refuses => (start, now, None),
@@ -279,9 +284,8 @@ impl<'a> Turn<'a> {
         }
     }
 
-    fn end_listing(&mut self, process: &mut Process, start: ListingStart, mut source: Source) {
+    fn end_listing(&mut self, process: &mut Process, start: ListingStart, source: Source) {
         let (coordinator, own) = (&mut process.coordinator, MemberId(self.unit as u64));
-        source.timelines.iter_mut().for_each(Timeline::fold);
         // A watch that has broken says so at once.
         if process.watch.as_ref().is_some_and(|(to, ..)| !self.is_still(*to)) {
             self.record(process);
@@ -375,10 +379,21 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Looks at everything now, as each chore does first.
-    fn look_thoroughly(&mut self, process: &mut Process) {
-        let (start, source) = (process.coordinator.begin_listing(&self.spool()), self.shelf.list());
-        process.coordinator.listed_completely(&source);
+    /// Like `Lister::audit`, without the regular listing that follows.
+    fn audit(&self, process: &mut Process, depth: Depth) -> Source {
+        let found = at_once(listing::folded(&*self.shelf, "", depth));
+        let outcome = audit::correct(&mut process.known, found.clone());
+        let audit = Audit { begun_at: process.coordinator.now(), pages: found.pages::<Shelf>(), outcome };
+        process.coordinator.audited(depth, audit);
+        found
+    }
+
+    /// Lists what is new without any delay, as the jobs do between their steps.
+    fn list_now(&mut self, process: &mut Process) {
+        process.coordinator.list_again();
+        let start = process.coordinator.begin_listing(&self.spool());
+        let mut source = process.known.clone();
+        at_once(listing::poll(self.shelf, &mut source, start.scope));
         process.look = None;
         self.end_listing(process, start, source);
     }
@@ -387,7 +402,8 @@ impl<'a> Turn<'a> {
         let is_due =
             process.coordinator.due_full_backup().is_some() || process.coordinator.due_drill(true).is_some();
         if process.snapshot.is_none() && is_due && self.reaches_store() {
-            self.look_thoroughly(process);
+            self.audit(process, Depth::LATEST);
+            self.list_now(process);
             if process.coordinator.due_full_backup().is_some() {
                 process.snapshot =
                     snapshot(self.stage, self.unit, process.coordinator.time().latest.as_millis(), false);
@@ -397,18 +413,25 @@ impl<'a> Turn<'a> {
         }
         self.place(&mut process.snapshot).then_some(())?;
         process.coordinator.took_full();
-        self.look_thoroughly(process);
-        let source = self.shelf.list();
+        let source = self.audit(process, Depth::All);
+        self.list_now(process);
         let expired: Vec<_> = retention::expired(&source, process.coordinator.policy(&source)?).collect();
         let before = (!expired.is_empty()).then(|| self.shelf.clone())?;
-        expired.into_iter().for_each(|object| self.shelf.delete(object));
-        self.look_thoroughly(process);
+        for merged in expired {
+            let delete = async |batch: Vec<_>| {
+                batch.into_iter().for_each(|object| self.shelf.delete(object));
+                Ok(())
+            };
+            at_once(batches::unfold(&before, "", merged, delete));
+        }
+        self.audit(process, Depth::LATEST);
+        self.list_now(process);
         Some(before)
     }
 
     /// Rebuilds the last revision that the store has, in place of waiting for the present one.
     fn drill(&mut self, process: &mut Process) {
-        let (source, member) = (self.shelf.list(), self.member().unwrap());
+        let (source, member) = (self.shelf.list_to(Depth::LATEST), self.member().unwrap());
         let newest = history::newest(&source).unwrap();
         let plan = plan::to_revision(&newest, newest.last_restorable(), None).unwrap();
         if plan.revision < member.first {
@@ -418,7 +441,7 @@ impl<'a> Turn<'a> {
         let has_passed = is_same || !self.stage.options.has_log();
         let (at_ms, scope) = (process.coordinator.time().latest.as_millis(), manifest().scope());
         self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
-        self.look_thoroughly(process);
+        self.list_now(process);
     }
 
     /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is in the store now.
@@ -427,7 +450,7 @@ impl<'a> Turn<'a> {
             |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
         let Some(snapshot) = waiting.take().filter(is_on) else { return false };
         let (source, member, settings, saved) =
-            (self.shelf.list(), self.member().unwrap(), self.settings(), &self.disk.saved);
+            (self.shelf.list_to(Depth::LATEST), self.member().unwrap(), self.settings(), &self.disk.saved);
         let (is_missing, has_log) = (saved.misses_backups(&settings, &source), settings.log_window_s > 0);
         let home =
             lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision).filter(|_| has_log);

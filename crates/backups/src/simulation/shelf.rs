@@ -2,9 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::ControlFlow;
 
 use super::cluster::{Cluster, State};
+use crate::catalog::folders::{Folders, LogObject};
+use crate::catalog::folding::Cuts;
+use crate::catalog::listing::{self, Depth};
 use crate::catalog::retention::Expired;
+use crate::catalog::tests::at_once;
 use crate::catalog::{Source, Timeline, history};
 use crate::coordinator;
 use crate::coordinator::lineage::{self, Answer, Lineage};
@@ -77,7 +82,7 @@ pub fn answer(member: &Cluster, tip: Option<Tip>) -> Answer {
 impl fmt::Display for Shelf {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for mut timeline in self.list().timelines {
-            timeline.fold();
+            Cuts::default().fold(&mut timeline);
             let fulls: Vec<i64> = timeline.fulls.iter().map(|full| full.id.revision).collect();
             let log: Vec<_> =
                 timeline.segments.iter().map(|it| it.first.revision..=it.last.revision).collect();
@@ -85,6 +90,45 @@ impl fmt::Display for Shelf {
             writeln!(f, "  {origin} {fulls:?} {log:?}")?;
         }
         writeln!(f)
+    }
+}
+
+impl Folders for Shelf {
+    /// The logs of a simulation are short, and must still take several pages.
+    const PAGE: usize = 16;
+
+    async fn outline(&self, _: &str) -> anyhow::Result<Source> {
+        let bare = |timeline: &Timeline| Timeline { origin: timeline.origin, ..Timeline::empty(timeline.id) };
+        Ok(Source {
+            timelines: self.names.timelines.iter().map(bare).collect(),
+            drills: self.names.drills.clone(),
+            members: self.names.members.clone(),
+            is_lost: self.names.is_lost,
+            accepted: self.names.accepted.clone(),
+            ..Source::default()
+        })
+    }
+
+    async fn list_fulls(&self, _: &str, timeline: &mut Timeline) -> anyhow::Result<()> {
+        timeline.fulls.clone_from(&self.names.timeline(timeline.id).unwrap().fulls);
+        Ok(())
+    }
+
+    async fn list_log(
+        &self,
+        _: &str,
+        timeline: TimelineId,
+        from: i64,
+        mut found: impl FnMut(LogObject) -> ControlFlow<()>,
+    ) -> anyhow::Result<()> {
+        let Some(stored) = self.names.timeline(timeline) else { return Ok(()) };
+        let first = stored.segments.partition_point(|segment| segment.last.revision < from);
+        for &segment in &stored.segments[first..] {
+            if found(LogObject::Segment { segment, bytes: 1 }).is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -118,7 +162,9 @@ impl Shelf {
         if !self.logs.contains_key(&segment) {
             entries.iter().for_each(|entry| *self.logged.entry(entry.state).or_default() += 1);
             self.logs.insert(segment, entries);
-            self.folder(segment.timeline).segments.push(segment);
+            let segments = &mut self.folder(segment.timeline).segments;
+            let place = segments.partition_point(|other| other.last.revision <= segment.last.revision);
+            segments.insert(place, segment);
         }
     }
 
@@ -157,27 +203,17 @@ impl Shelf {
         }
     }
 
-    /// Like `listing::update`.
-    pub fn update(&self, source: &mut Source) {
-        let bare = |timeline: &Timeline| Timeline { origin: timeline.origin, ..Timeline::empty(timeline.id) };
-        let Source { timelines, drills, members, is_lost, accepted, .. } = &self.names;
-        let (drills, members, accepted) = (drills.clone(), members.clone(), accepted.clone());
-        let timelines = timelines.iter().map(bare).collect();
-        let outline = Source { name: String::new(), timelines, drills, members, is_lost: *is_lost, accepted };
-        let stale = history::update_outline(source, outline);
-        for timeline in source.timelines.iter_mut().filter(|timeline| stale.contains(&timeline.id)) {
-            let (stored, end) = (self.names.timeline(timeline.id).unwrap(), timeline.log_end());
-            timeline.fulls.clone_from(&stored.fulls);
-            timeline.segments.extend(stored.segments.iter().filter(|segment| segment.last.revision > end));
-            timeline.sort();
-        }
+    /// Everything that is there, without the code that lists it.
+    pub fn list(&self) -> Source {
+        let mut source = self.names.clone();
+        source.timelines.iter_mut().for_each(Timeline::sort);
         source.sort();
+        source
     }
 
-    pub fn list(&self) -> Source {
-        let mut source = Source::default();
-        self.update(&mut source);
-        source
+    /// What an action sees.
+    pub fn list_to(&self, depth: Depth) -> Source {
+        at_once(listing::source(self, "", depth))
     }
 
     pub fn fulls(&self) -> impl Iterator<Item = State> {
@@ -203,7 +239,12 @@ impl Shelf {
     }
 
     pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
-        let (source, mut read) = (self.list(), by_time::Read::new());
+        let until = match wish {
+            Wish::Revision(revision) => Until::Revision(revision),
+            Wish::Time(at) => Until::Time(at.as_millis()),
+            Wish::Latest => Until::End,
+        };
+        let source = self.list_to(until.depth(None));
         let histories = history::all(&source);
         let living = member.map(|member| {
             let settings = coordinator::tests::settings(member.id, member.era);
@@ -211,23 +252,19 @@ impl Shelf {
             let is_proved = source.timelines.last().map(lineage) == Some(Lineage::Proved);
             Living { cluster: member.id, revision: member.revision(), is_proved }
         });
-        let until = match wish {
-            Wish::Revision(revision) => Until::Revision(revision),
-            Wish::Latest => Until::End,
-            Wish::Time(at) => {
-                let stretch = |(revision, entry): (i64, &Entry)| Stretch {
-                    first: Point { revision, at_ms: entry.after_ms },
-                    last: Point { revision, at_ms: entry.at_ms },
-                };
-                for segment in by_time::to_read(&histories, at) {
-                    read.insert(
-                        segment,
-                        (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
-                    );
-                }
-                Until::Time(at.as_millis())
+        let mut read = by_time::Read::new();
+        if let Wish::Time(at) = wish {
+            let stretch = |(revision, entry): (i64, &Entry)| Stretch {
+                first: Point { revision, at_ms: entry.after_ms },
+                last: Point { revision, at_ms: entry.at_ms },
+            };
+            for segment in by_time::to_read(&histories, at) {
+                read.insert(
+                    segment,
+                    (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
+                );
             }
-        };
+        }
         let (plan, warning) = target::choose(&histories, until, None, living, &read)?;
         Ok(Restored { path: self.rebuild(&plan), warning })
     }

@@ -6,7 +6,9 @@ use std::ops::RangeInclusive;
 use etcd_charm_ports::times;
 
 use crate::catalog::history::History;
+use crate::catalog::listing::Depth;
 use crate::format::names::{Link, Point, Segment};
+use crate::time::Timestamp;
 
 /// The most holes that are named.
 const HOLES_MAX: usize = 10;
@@ -113,6 +115,14 @@ fn holes(histories: &[History<'_>], history: &History<'_>) -> BTreeSet<Hole> {
         }
     }
     holes
+}
+
+/// How much of the change log [`around`] needs for revisions that follow this full backup.
+pub fn depth_around(backup: Point) -> Depth {
+    Depth::Since {
+        revision: backup.revision,
+        time: Timestamp::from_millis(backup.at_ms.saturating_sub(BEFORE_MS)),
+    }
 }
 
 /// The segments with the revisions after `after` and up to `last`, and with the time around those.
