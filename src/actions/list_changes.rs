@@ -2,8 +2,10 @@
 
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_backups::catalog::history;
+use etcd_charm_backups::catalog::listing::Depth;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::log_reader::Reader;
+use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::changes::Changes;
 use etcd_charm_backups::undo::command::Commands;
 use etcd_charm_backups::undo::period;
@@ -57,7 +59,8 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let (window, mut changes) = (since_ms..=until_ms, Changes::new(selection));
     let reading = async {
         progress.say("listing the log");
-        let (source, living) = StoredState::latest(&given.source).source(&opened, world).await?;
+        let depth = Depth::since_time(Timestamp::from_millis(since_ms));
+        let (source, living) = StoredState::latest(&given.source).source(&opened, world, depth).await?;
         let found = period::find(&history::all(&source), &window, living.map(|it| it.revision));
         let (found, scratch_dir) = (found.map_err(Error::msg)?, scratch_dir()?);
         let reader = Reader {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_backups::catalog::history::{self, History};
-use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_backups::catalog::listing;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::log_reader::Reader;
 use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
@@ -112,8 +112,10 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         if let Some(Through::Revision(last)) = through {
             ensure!(last > revision, "through: {last} is not after revision {revision}; nothing was changed");
         }
+        let depth = period::depth_around(provenance.plan.full.id);
+        listing::update(&opened.store, &mut provenance.source, depth).await.context("nothing was changed")?;
         if is_own_log && opened.settings.log_window_s > 0 {
-            listing::await_revision(&opened.store, &mut provenance.source, begun, Depth::All).await?;
+            listing::await_revision(&opened.store, &mut provenance.source, begun, depth).await?;
         }
         let except = Target::prefixes(&given.except);
         let request = Request {

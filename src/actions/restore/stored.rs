@@ -146,11 +146,20 @@ impl StoredState {
         backup_id(&self.backup_id)
     }
 
+    fn depth(&self) -> Result<Depth> {
+        Ok(self.until()?.depth(self.backup()?))
+    }
+
     /// What the store has of the application that is meant, and the state of the running cluster, if these are its
     /// backups and this unit's member answers.
-    pub async fn source(&self, opened: &Opened<'_>, world: &World) -> Result<(Source, Option<Living>)> {
-        let mut source = self.find(opened, self.backup()?).await?;
-        let living = living(opened, &mut source, self.until()?, world).await?;
+    pub async fn source(
+        &self,
+        opened: &Opened<'_>,
+        world: &World,
+        depth: Depth,
+    ) -> Result<(Source, Option<Living>)> {
+        let mut source = self.find(opened, self.backup()?, depth).await?;
+        let living = living(opened, &mut source, self.until()?, depth, world).await?;
         Ok((source, living))
     }
 
@@ -180,7 +189,7 @@ impl StoredState {
         let (opened, version) = (Opened::of(&world.host)?, &installed(world)?);
         let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
-        let (source, living) = self.source(&opened, world).await?;
+        let (source, living) = self.source(&opened, world, self.depth()?).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         rebuild.write(&plan, plan.revision, selection).await?;
         Ok(Provenance { source, plan, living, warning })
@@ -199,7 +208,7 @@ impl StoredState {
         let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
         let rebuild =
             Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress: &progress };
-        let (backup, (source, living)) = (self.backup()?, self.source(&opened, world).await?);
+        let (backup, (source, living)) = (self.backup()?, self.source(&opened, world, self.depth()?).await?);
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
         let given_up = match living {
@@ -235,19 +244,18 @@ impl StoredState {
 
     /// Lists the source to restore from: the one that is named, or else this application's. If none is named and this
     /// application lacks `backup`, the other sources are searched for it.
-    async fn find(&self, opened: &Opened<'_>, backup: Option<Point>) -> Result<Source> {
+    async fn find(&self, opened: &Opened<'_>, backup: Option<Point>, depth: Depth) -> Result<Source> {
         let (store, named) = (&opened.store, self.source.trim_matches('/'));
         let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
         ensure!(named.is_empty() || names::is_source(named), unknown());
         let first = if named.is_empty() { &opened.settings.source } else { named };
-        let source = listing::source(store, first, Depth::All).await?;
+        let source = listing::source(store, first, depth).await?;
         ensure!(named.is_empty() || !source.timelines.is_empty(), unknown());
         let has_it =
             |source: &Source, id| source.timelines.iter().flat_map(|it| &it.fulls).any(|full| full.id == id);
         let Some(id) = backup.filter(|id| !has_it(&source, *id)) else { return Ok(source) };
         for name in if named.is_empty() { others(opened).await? } else { Vec::new() } {
-            if let Some(source) =
-                listing::source(store, &name, Depth::All).await.ok().filter(|it| has_it(it, id))
+            if let Some(source) = listing::source(store, &name, depth).await.ok().filter(|it| has_it(it, id))
             {
                 return Ok(source);
             }
@@ -286,7 +294,13 @@ async fn given_up(
     let (mut places, mut reached) = (Tally::default(), plan.revision);
     let count = async {
         if plan.timeline.is_proved() {
-            listing::await_revision(rebuild.store, &mut source, living.revision, Depth::All).await?;
+            listing::await_revision(
+                rebuild.store,
+                &mut source,
+                living.revision,
+                Depth::since_revision(plan.revision),
+            )
+            .await?;
         }
         let later: Vec<_> = history::newest(&source).iter().flat_map(|it| it.chain(plan.revision)).collect();
         let take = |revision: etcd::Revision| {
@@ -327,6 +341,7 @@ async fn living(
     opened: &Opened<'_>,
     source: &mut Source,
     until: Until,
+    depth: Depth,
     world: &World,
 ) -> Result<Option<Living>> {
     let Opened { settings, store } = opened;
@@ -353,7 +368,7 @@ async fn living(
         Until::Backup => None,
     };
     if let Some(wanted) = wanted.filter(|_| settings.log_window_s > 0) {
-        listing::await_revision(store, source, wanted, Depth::All).await?;
+        listing::await_revision(store, source, wanted, depth).await?;
     }
     let is_proved = match confirmed.filter(|_| matches!(until, Until::Time(_) | Until::End)) {
         Some((_, client)) => {
