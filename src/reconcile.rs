@@ -57,6 +57,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
     let (world, reason) = loop {
         let facts = observe::facts(context, event.clone(), tools).await?;
         let (world, reason) = Run::new(&facts, tools).settle().await?;
+        let (world, reason) = explained(world, reason).await;
         let reason = status::alarm_first(&world, reason);
         match publish::publish(world, reason, tools).await? {
             Published::Told(world, reason) => break (world, reason),
@@ -78,6 +79,21 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
         Some(why) => Err(anyhow::Error::msg(why)),
         None => hook.keep(),
     }
+}
+
+/// If members are in trouble, tries their ports and lets the rules word the status again. That can take seconds, which
+/// a run cannot afford after every step.
+async fn explained(world: World, reason: Reason) -> (World, Reason) {
+    if world.etcd.is_all_well() {
+        return (world, reason);
+    }
+    let world = observe::with_contacts(world).await;
+    let reason = match decide::next(&world) {
+        Next::Done(reason) => reason,
+        Next::Wait(waiting) => waiting.reason(),
+        Next::Do(_) => reason,
+    };
+    (world, reason)
 }
 
 /// Time between one wait and the next, including observations, which take longer than the pauses if a server

@@ -137,7 +137,7 @@ async fn report(look: &Local) -> Result<Report> {
     let is_explained = has_sick && look.etcd.alarms.known().is_none();
     let failure = if let Some(cause) = without_quorum {
         Some(format!(
-            "the cluster has no quorum: {cause}; bring the missing machines back, or if they are lost for good, run the action recover-quorum"
+            "the cluster has no quorum: {cause}; bring the missing members back; after the next update-status, juju status names the cause and what to do"
         ))
     } else if !look.etcd.has_no_alarms() && !is_explained {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))

@@ -44,6 +44,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
         seen = call.look_again().await?;
     }
     let Seen { facts, world } = once_answering(seen, tools).await?;
+    let world = observe::with_contacts(world).await;
     let is_alone =
         world.members().is_some_and(|members| members.len() == 1) && world.host.half_done().is_none();
     if is_alone && cut_off.is_some_and(|recovery| recovery.kept.try_exists().unwrap_or(false)) {
@@ -175,8 +176,8 @@ fn surveyed(world: &World, heard: &Heard, without: &BTreeSet<UnitName>) -> Resul
 }
 
 fn done(world: &World) -> Results {
-    let next = "remove the lost units (juju remove-unit --force) and add new ones; units that come back rejoin on their own";
-    Results::from([("recovered".to_owned(), world.member_name()), ("next".to_owned(), next.to_owned())])
+    let next = recovery_plan::afterwards(world);
+    Results::from([("recovered".to_owned(), world.member_name()), ("next".to_owned(), next)])
 }
 
 #[cfg(test)]

@@ -69,6 +69,7 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
         bail!(why);
     }
     let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
+    let world = observe::with_contacts(world).await;
     if let Some(why) = restore_plan::why_not(&world).or_else(|| users::changes_for_restored(&world).err()) {
         bail!(why);
     }

@@ -35,6 +35,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         largest_database_bytes: None,
         fragmented: BTreeSet::new(),
         rivals: BTreeSet::new(),
+        contacts: Reading::Unknown("they were not tried".to_owned()),
         alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
         users: Reading::Unknown("it was not asked".to_owned()),
         v2_store: V2Store::not_asked(),

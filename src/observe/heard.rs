@@ -1,28 +1,26 @@
 //! Asks every member that this unit's server remembers, and every unit that has published itself.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::timeout;
 
+use super::contacts::{Shown, contacts};
 use super::etcd::status_at;
 use crate::etcd::{self, ClusterId, MemberStatus};
-use crate::network;
-use crate::world::{Heard, Peer, World};
-
-/// A machine that is up accepts or refuses a connection at once.
-const THERE: Duration = Duration::from_secs(3);
+use crate::world::contact::Contact;
+use crate::world::{Heard, World};
 
 /// What they answer now.
 pub async fn heard(world: &World) -> Heard {
-    let tried = world.peers.visible().map(|(unit, peer)| async move { is_there(peer).await.then_some(unit) });
-    let (answers, there) = tokio::join!(answers(world), join_all(tried));
+    let nothing = Shown::default();
+    let (answers, contacts) = tokio::join!(answers(world), contacts(world, &nothing));
+    let units = world.peers.visible().map(|(unit, _)| unit.clone());
     let database = world.host.disk.place.database();
     Heard {
         answers,
-        there: there.into_iter().flatten().cloned().collect(),
+        there: units
+            .filter(|unit| contacts.get(&unit.member_name()).is_some_and(Contact::is_there))
+            .collect(),
         revision: etcd::describe(&database).map_or(0, |contents| contents.revision),
     }
 }
@@ -51,26 +49,6 @@ fn of_cluster(status: MemberStatus, cluster: Option<ClusterId>) -> Result<Member
     }
 }
 
-/// Whether its machine accepts or refuses a connection: whatever its server does, its data may be there.
-async fn is_there(peer: &Peer) -> bool {
-    let urls = peer.record.client_url.iter().chain(&peer.record.peer_url);
-    let told = urls.filter_map(|url| url.split_once("://").map(|(_, place)| place.to_owned()));
-    let bare = peer.record.address.iter().chain(&peer.ingress).map(|address| place_of(address));
-    let tried = told.chain(bare).map(|place| async move {
-        match timeout(THERE, network::connect(&place)).await {
-            Ok(Ok(_)) => true,
-            Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
-            Err(_) => false,
-        }
-    });
-    join_all(tried).await.contains(&true)
-}
-
-/// The default address of etcd's peer listener.
-fn place_of(address: &str) -> String {
-    if address.contains(':') { format!("[{address}]:2380") } else { format!("{address}:2380") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,16 +62,5 @@ mod tests {
         assert_eq!(of_cluster(answer.clone(), None), Ok(answer.clone()));
         let told = of_cluster(answer, Some(ClusterId(0xd2))).unwrap_err();
         assert_eq!(told, "cluster c1 has this address now");
-    }
-
-    #[tokio::test]
-    async fn a_machine_is_there_whatever_its_server_does() {
-        let mut peer = Peer::default();
-        assert!(!is_there(&peer).await);
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        peer.record.client_url = Some(format!("https://{}", listener.local_addr().unwrap()));
-        assert!(is_there(&peer).await, "its server does not answer");
-        drop(listener);
-        assert!(is_there(&peer).await, "its server is down");
     }
 }

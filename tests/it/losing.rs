@@ -59,7 +59,18 @@ fn a_unit_whose_etcd_cannot_start_does_not_block_others() {
         model.shown("etcd/1").starts_with("active")
     });
     model.settle(3);
+    a_closed_port_is_named_and_its_member_is_not_given_up(&model);
     model.assert_no_hook_failed();
+}
+
+fn a_closed_port_is_named_and_its_member_is_not_given_up(model: &Model) {
+    let rule = "ipproto tcp sport 2379 blackhole";
+    model.harm("etcd/1", &format!("ip rule add {rule}"));
+    let told =
+        "(port 2379: no answer, port 2380: open); check that no firewall closes port 2379 between the units";
+    wait_until("etcd/0 to name the port", || model.check("etcd/0").shown("etcd/0").ends_with(told));
+    model.shell("etcd/1", &format!("ip rule del {rule}"));
+    model.check_all().settle(3);
 }
 
 /// Overwrites the start of the database, which etcd reads at its next start, and starts the server as systemd

@@ -25,7 +25,7 @@ pub mod etcd;
 pub mod host;
 pub mod json;
 pub mod juju;
-mod lists;
+pub mod lists;
 pub mod network;
 pub mod paths;
 pub mod process;

@@ -5,6 +5,7 @@
 //! step the world is observed again, so no rule needs to know what another has done.
 
 pub mod access;
+mod advice;
 pub(crate) mod backups;
 pub mod ca_schedule;
 pub mod certificates;

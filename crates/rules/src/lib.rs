@@ -32,4 +32,4 @@ pub mod state;
 pub mod step;
 pub mod world;
 
-use etcd_charm_ports::{digest, etcd, host, json, juju, paths, times, tls, yaml};
+use etcd_charm_ports::{digest, etcd, host, json, juju, lists, paths, times, tls, yaml};

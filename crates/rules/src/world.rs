@@ -12,6 +12,7 @@ pub mod changes;
 pub mod ciphers;
 mod clients;
 mod config_file;
+pub mod contact;
 mod credentials;
 mod data;
 mod etcd;

@@ -1,11 +1,12 @@
 //! What several rules tell an operator in the same words.
 
-use crate::etcd::Member;
+use super::advice;
+use crate::etcd::{Member, PortAnswer, host_of};
 use crate::juju::UnitName;
 use crate::options::OptionError;
 use crate::reason::{HealthReason, KnownPeers, OptionReason, PauseReason, Reason, VersionReason};
 use crate::step::StepKind;
-use crate::world::naming::{name_and_address, unit_of};
+use crate::world::naming::name_and_address;
 use crate::world::{Membership, World};
 
 /// The first of these steps that this run has given up on. One that was refused only temporarily needs no
@@ -35,12 +36,33 @@ pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
     }
     let others = w.peers.units.values().filter(|peer| peer.record.member.is_some()).count();
     let known = KnownPeers(stored.max(others + 1));
-    paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says: says.to_owned() }.into()))
+    let says = with_closed_ports(w, says);
+    let remedy = advice::about_quorum(w);
+    paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says, remedy }.into()))
 }
 
 /// The status without a quorum while a member is paused: resuming it loses nothing, so that comes before any recovery.
 pub(super) fn paused_quorum(w: &World) -> Option<Reason> {
     Some(PauseReason::NoQuorum { unit: w.awaited_pause()?.clone() }.into())
+}
+
+/// This cause, and what the ports of other units' members answer. It stands in for a list of the sick.
+pub(super) fn with_closed_ports(w: &World, cause: &str) -> String {
+    let mut text = cause.to_owned();
+    for (unit, _) in w.peers.existing().filter(|(_, peer)| peer.record.was_member()) {
+        let name = unit.member_name();
+        if let Some(contact) = w.contact(&name).filter(|it| !it.are_both(PortAnswer::Open)) {
+            text += &format!("; {name} at {} ({contact})", host_of(&contact.target.client));
+        }
+    }
+    text
+}
+
+/// Why this member is unhealthy, with what its ports answer unless both are open.
+pub(super) fn trouble(w: &World, member: &Member) -> Option<String> {
+    let why = w.why_unhealthy(member.id)?;
+    let contact = w.contact(&member.name).filter(|it| !it.are_both(PortAnswer::Open));
+    Some(contact.map_or_else(|| why.to_owned(), |contact| format!("{why} ({contact})")))
 }
 
 /// Unhealthy voters of a confirmed cluster.
@@ -53,8 +75,8 @@ pub(super) fn sick_members(w: &World) -> Option<Reason> {
     }
     let reason = match sick_without_unit(w, members) {
         None => {
-            let units = Vec::from_iter(sick_voters(w, members).map(|(member, _)| unit_of(w, member)));
-            HealthReason::Sick { known, sick, units: units.join(" ") }
+            let all = Vec::from_iter(sick_voters(w, members).map(|(member, _)| member));
+            HealthReason::Sick { known, sick, remedy: advice::about_members(w, &all) }
         }
         Some(member) => {
             HealthReason::SickWithoutUnit { known, sick, name: member.name.clone(), id: member.id }
@@ -70,7 +92,8 @@ fn sick_without_unit<'a>(w: &World, members: &'a [Member]) -> Option<&'a Member>
         names.any(|name| name == member.name) || member.name == w.member_name()
     };
     let mut sick = voters(members).filter(|member| w.why_unhealthy(member.id).is_some());
-    sick.find(|member| !is_seen(member)).filter(|_| w.peers.expected.is_none())
+    sick.find(|member| !is_seen(member) && advice::may_be_lost(w, &member.name))
+        .filter(|_| w.peers.expected.is_none())
 }
 
 /// `etcd2 (10.0.0.3) unreachable, …`. Learners are still joining and not counted as unhealthy; departing
@@ -81,9 +104,9 @@ pub(super) fn list_of_sick(w: &World, members: &[Member]) -> String {
 }
 
 /// The unhealthy voters that are neither paused nor being removed, each with its trouble.
-fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = (&'a Member, &'a str)> {
+fn sick_voters<'a>(w: &'a World, members: &'a [Member]) -> impl Iterator<Item = (&'a Member, String)> {
     let stay = voters(members).filter(|member| !w.is_leaving(member) && !w.is_member_paused(member));
-    stay.filter_map(|member| Some((member, w.why_unhealthy(member.id)?)))
+    stay.filter_map(|member| Some((member, trouble(w, member)?)))
 }
 
 pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {

@@ -1,22 +1,30 @@
 //! Reasons about health, quorum and alarms.
 
-use super::phrases::{AGAIN, IF_LOST, KnownPeers};
+use super::phrases::{AGAIN, KnownPeers};
 use super::table::reasons;
 use crate::etcd::MemberId;
 use crate::juju::UnitName;
-use crate::world::restart_safety::CHECK_MACHINE;
 
 reasons! {
     /// Why the cluster as a whole is unhealthy.
     pub enum HealthReason;
 
     Sick {
-        known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable",
-        units: String = "etcd/2"
+        known: KnownPeers = "3 known peers",
+        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no answer)", remedy: String
     }
-        Blocked: "UnHealthy with {known}: {sick}; {CHECK_MACHINE} {units}",
-        meaning: "one member does not answer, the others serve",
-        remedy: "start that machine, or [replace it](../how-to/replace-a-lost-machine.md)";
+        Blocked: "UnHealthy with {known}: {sick}; {remedy}",
+        meaning: "the cluster serves, but this unit cannot use that member. With `no answer`, its machine is down or \
+            a firewall drops the packets; with `refused`, its etcd is stopped or a firewall rejects them",
+        remedy: "follow the status; units need both ports of each other. If the machine is lost, [replace \
+            it](../how-to/replace-a-lost-machine.md). The status advises that only if nothing answers at its address";
+    PeerPortClosed {
+        who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no answer", remedy: String
+    }
+        Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
+        meaning: "that member runs, but this unit's member cannot talk to it, so one of them cannot join or follow",
+        remedy: "open `management_port` between all units, in both directions; if a certificate is rejected, check \
+            the clocks and that unit's status";
     SickWithoutUnit {
         known: KnownPeers = "3 known peers", sick: String = "etcd2 (10.0.0.3) unreachable",
         name: String = "etcd2", id: MemberId
@@ -27,16 +35,18 @@ reasons! {
         meaning: "nothing proves that the unit is gone, so its member stays",
         remedy: "find the cause in `juju debug-log`; if the machine is gone for good, remove the member as \
             the status says";
-    NoQuorum { known: KnownPeers = "3 known peers", why: String }
-        Blocked: "UnHealthy with {known}: no quorum; {why}; {IF_LOST}",
+    NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: String }
+        Blocked: "UnHealthy with {known}: no quorum; {why}; {remedy}",
         meaning: "half of the members or more do not answer: no writes, no safe reads",
-        remedy: "bring the other members' machines back; if they are lost for good, [recover the \
-            quorum](../how-to/recover-lost-quorum.md)";
-    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String }
-        Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {IF_LOST}",
+        remedy: "follow the status to bring the other members back. If their machines or their data are lost for \
+            good, [recover the quorum](../how-to/recover-lost-quorum.md); the status advises that only if too few of \
+            them show a sign of life";
+    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: String }
+        Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {remedy}",
         meaning: "this unit's etcd was started without a quorum, and does not answer until there is one",
-        remedy: "bring the other members' machines back; if they are lost for good, [recover the \
-            quorum](../how-to/recover-lost-quorum.md)";
+        remedy: "follow the status to bring the other members back. If their machines or their data are lost for \
+            good, [recover the quorum](../how-to/recover-lost-quorum.md); the status advises that only if too few of \
+            them show a sign of life";
     AlarmsUnknown { known: KnownPeers = "3 known peers", cause: String }
         Blocked: "UnHealthy with {known}: alarms cannot be listed: {cause}; {AGAIN}",
         meaning: "the members answer, but cannot list the alarms",
@@ -57,10 +67,9 @@ reasons! {
             machines were set back to an earlier state together",
         remedy: "stop the clients, run `snapshot` on each unit and fetch the files, remove the unit you can \
             do without (`juju remove-unit etcd/1 --force`), and write back the data that only it had";
-    PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0" }
+    PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0", remedy: String }
         Blocked: "This unit's data predates the recovery of the quorum on {on}, and the recovered cluster \
-            does not answer: bring {unit} back, and this unit joins it on its own; if it is lost for good, \
-            juju remove-unit {unit} --force, then run the action recover-quorum here",
+            does not answer: bring {unit} back, and this unit joins it on its own; {remedy}",
         meaning: "this member came back after the quorum was recovered without it, and the recovered cluster \
             does not answer. etcd stays stopped, since its writes would be lost",
         remedy: "follow the status: bring the unit named there back, or if it is lost for good, remove it \
@@ -87,9 +96,8 @@ reasons! {
             `juju storage` lists detached storage with the data, [attach that](../how-to/use-storage.md) \
             instead: it also has the last writes. Only if there is none of these, remove the application and \
             deploy it again";
-    RestoreUnderWay { unit: UnitName = "etcd/0" }
-        Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until it has ended; if that \
-            unit cannot finish it, run the action alarm-disarm here",
+    RestoreUnderWay { unit: UnitName = "etcd/0", remedy: &'static str }
+        Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until it has ended; {remedy}",
         meaning: "that unit has fenced the cluster, so that no write is acknowledged and then lost with it",
         remedy: "nothing; if the action was killed, that unit's next hook finishes or undoes it. If its machine \
             is lost, `alarm-disarm` lets the previous data serve again";

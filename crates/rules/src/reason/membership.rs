@@ -3,7 +3,6 @@
 use super::table::reasons;
 use crate::etcd::Version;
 use crate::juju::UnitName;
-use crate::world::restart_safety::CHECK_MACHINE;
 
 reasons! {
     /// What a unit that joins or leaves is waiting for.
@@ -31,9 +30,8 @@ reasons! {
         Waiting: "Waiting for {unit} to start the cluster",
         meaning: "one unit starts the cluster, the others join it",
         remedy: "nothing; if that unit is gone for good, remove it";
-    AwaitsLeavingFounder { unit: UnitName = "etcd/0" }
-        Waiting: "Waiting for {unit}, which was to start the cluster and is being removed; if its machine is \
-            lost: juju remove-unit --force {unit}",
+    AwaitsLeavingFounder { unit: UnitName = "etcd/0", remedy: String }
+        Waiting: "Waiting for {unit}, which was to start the cluster and is being removed; {remedy}",
         meaning: "that unit may have started a cluster, so no other does until it is gone",
         remedy: "nothing; if its machine is lost, run the command in the status";
     AwaitsTurn { who: String = "etcd1" }
@@ -41,8 +39,8 @@ reasons! {
         meaning: "units join one at a time. One that is named like `etcd/4 (10.0.0.9)` has asked to join, \
             but its etcd has not started yet; after a minute it loses its turn and joins later",
         remedy: "nothing; if it lasts, check that unit's status, and remove it if it is lost";
-    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", unit: String = "etcd/1" }
-        Waiting: "Joining: another unit joins first: {who} {why}; {CHECK_MACHINE} {unit}",
+    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", remedy: String }
+        Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
         meaning: "units join one at a time, and that one has stopped half-way",
         remedy: "start that machine, or remove its unit";
     NoAddressToJoin
@@ -53,12 +51,11 @@ reasons! {
         Waiting: "Joining: no member has published its address yet",
         meaning: "a cluster was started, but this unit does not know where",
         remedy: "nothing; if it lasts, check the other units' statuses";
-    AwaitsRestoredCluster { why: &'static str = "has not published its address yet" }
-        Waiting: "Joining: the restored cluster {why}; if its unit is lost for good, run the action restore on \
-            the leader again",
+    AwaitsRestoredCluster { why: &'static str = "has not published its address yet", remedy: &'static str }
+        Waiting: "Joining: the restored cluster {why}; {remedy}",
         meaning: "a snapshot was restored on another unit. This unit's member belongs to the previous cluster, \
             and stays stopped with its data until the restored one answers",
-        remedy: "nothing, or follow the status";
+        remedy: "nothing; if the unit that ran the restore is lost for good, run `restore` on the leader again";
     AddressTaken { who: String = "etcd1" }
         Waiting: "Joining: the cluster has {who} at this unit's address: give that unit its own address, or \
             remove it",
@@ -91,9 +88,9 @@ reasons! {
         meaning: "that unit is being removed",
         remedy: "nothing";
     OtherCannotLeave {
-        who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", unit: UnitName = "etcd/2"
+        who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", remedy: String
     }
-        Blocked: "{who} {why} and being removed; if its machine is lost: juju remove-unit --force {unit}",
+        Blocked: "{who} {why} and being removed; {remedy}",
         meaning: "that machine cannot remove its own member; the leader does so once the others have a \
             quorum without it",
         remedy: "if the machine is lost, run the command in the status";

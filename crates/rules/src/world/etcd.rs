@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::contact::Contact;
 use super::{Reading, V2Store};
 use crate::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
 use crate::juju::UnitName;
@@ -17,6 +18,8 @@ pub struct Etcd {
     pub permission: Permission,
     /// What each member answered when asked directly.
     pub health: BTreeMap<MemberId, Health>,
+    /// What the others' ports answer, by member name. They are tried only when there is trouble to explain.
+    pub contacts: Reading<BTreeMap<String, Contact>>,
     /// The version of each member that answered.
     pub versions: BTreeMap<MemberId, Version>,
     /// The size of the largest database among them; `None` if none answered.

@@ -11,9 +11,6 @@ use crate::relations::ca_trust::UnitTrust;
 /// After this many seconds without a raft leader, no election is going on any more.
 const ELECTED_S: u64 = 20;
 
-/// What ends the wait for a member that is down. The name of its unit follows.
-pub const CHECK_MACHINE: &str = "check that machine; if it is lost for good, run juju remove-unit --force";
-
 /// Why the server is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestartKind {
@@ -74,8 +71,11 @@ pub fn why_not_restart(w: &World) -> Option<String> {
         let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
         // The status names unhealthy voters with their remedy, but not learners.
         let is_learning = member.learner && member.is_started();
-        let remedy =
-            if is_learning { format!("; {CHECK_MACHINE} {}", unit_of(w, member)) } else { String::new() };
+        let remedy = if is_learning {
+            format!("; check the machine and the status of {}", unit_of(w, member))
+        } else {
+            String::new()
+        };
         Some(format!("{name} {}{remedy}", w.why_unhealthy(member.id)?))
     })
 }
@@ -181,7 +181,7 @@ mod tests {
         w.etcd.health.insert(sick, Health::Unhealthy("has not started".into()));
         assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) has not started"));
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), member(2, true)]);
-        assert!(why_not_restart(&w).unwrap().ends_with("run juju remove-unit --force etcd/2"));
+        assert!(why_not_restart(&w).unwrap().ends_with("check the machine and the status of etcd/2"));
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! the recovered cluster answers. A unit that joins later has an id that no mark names, so it is never
 //! mistaken for an earlier one. While a unit of a later recovery exists, no earlier unit can be recovered.
 
+use crate::decide::advice;
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};
 use crate::relations::recovery_mark::RecoveryMark;
@@ -56,7 +57,8 @@ pub fn later_unit(w: &World) -> Option<(&UnitName, RecoveryMark)> {
     let said = w.peers.visible().filter_map(|(unit, peer)| Some((unit, peer.record.mark.clone()?)));
     let agreed = w.peers.cluster.mark.iter().map(|agreed| (&agreed.unit, agreed.clone()));
     let later = said.chain(agreed).filter(|(unit, one)| w.peers.may_exist(unit) && one.number > number);
-    later.max_by_key(|(_, one)| one.number)
+    // As long as one of them is alive, the recovered cluster is not lost.
+    later.max_by_key(|(unit, one)| (!advice::may_be_lost(w, &unit.member_name()), one.number))
 }
 
 /// Units that serve as separate clusters, as their recoveries or their servers' answers show.
@@ -76,7 +78,13 @@ pub(crate) fn why_down(w: &World) -> Reason {
         return reason;
     }
     match later_unit(w) {
-        Some((unit, mark)) => HealthReason::PredatesRecovery { on: mark.unit, unit: unit.clone() }.into(),
+        Some((unit, mark)) => {
+            let give_up = format!(
+                "if it is lost for good, juju remove-unit {unit} --force, then run the action recover-quorum here"
+            );
+            let remedy = advice::if_lost(w, unit, &give_up);
+            HealthReason::PredatesRecovery { on: mark.unit, unit: unit.clone(), remedy }.into()
+        }
         None => HealthReason::PredatesLostRecovery.into(),
     }
 }

@@ -17,7 +17,7 @@ use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, leaving};
 use crate::decide::versions::outdated;
-use crate::decide::wording;
+use crate::decide::{advice, wording};
 use crate::juju::UnitName;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::state::recovery::Premises;
@@ -44,7 +44,8 @@ pub struct Plan {
 /// Why there is nothing to recover here, whatever the other units answer.
 pub fn why_not(world: &World) -> Option<String> {
     let refused = || etcd_users::why_refused(world).map(|refused| format!("nothing was changed: {refused}"));
-    why_not_here(world).or_else(|| outdated::why_data_stays(world)).or_else(refused).or_else(|| {
+    let not_here = why_not_here(world).map(|why| advice::checked(world, why));
+    not_here.or_else(|| outdated::why_data_stays(world)).or_else(refused).or_else(|| {
         let members = counted(world.members()?.len());
         Some(format!(
             "a quorum of the {members} answers, so there is nothing to recover; run the health action"
@@ -58,7 +59,7 @@ pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, Str
     let not_agreed = || Some(format!("nothing was changed: {}", why_not_agreed(world, &survey, consent)?));
     let not_lost = || why_not_lost(world, heard, &survey, &consent.without);
     if let Some(why) = why_not(world).or_else(not_lost).or_else(not_agreed) {
-        return Err(why);
+        return Err(advice::checked(world, why));
     }
     let revision = revision::above(world, revision::highest(world, heard));
     #[cfg(any(test, feature = "testing"))]
@@ -93,14 +94,30 @@ pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String
     Some(why)
 }
 
+/// What the operator does once the quorum is recovered.
+pub fn afterwards(world: &World) -> String {
+    let removal = removal_of_lost(world).map(|command| format!("remove the lost units ({command}) and "));
+    let next = format!(
+        "{}add new units as needed; units that come back rejoin on their own",
+        removal.unwrap_or_default()
+    );
+    advice::checked(world, next)
+}
+
+/// The command that removes the units that show no sign of life, if there are any.
+fn removal_of_lost(world: &World) -> Option<String> {
+    let units = world.peers.visible().map(|(unit, _)| unit).filter(|unit| world.peers.may_exist(unit));
+    let lost = units.filter(|unit| advice::may_be_lost(world, &unit.member_name()));
+    let lost = Vec::from_iter(lost.map(UnitName::to_string));
+    (!lost.is_empty()).then(|| format!("juju remove-unit --force {}", lost.join(" ")))
+}
+
 /// Why this unit cannot be the survivor, at least for now.
 fn why_not_here(world: &World) -> Option<String> {
     let is_recovered = world.host.member.recovery.as_ref().is_some_and(|recovery| !recovery.is_half_done());
     if is_recovered && world.members().is_some() {
-        return Some(
-            "the interrupted recovery is finished, and this unit serves again: remove the lost units (juju remove-unit --force) and add new ones"
-                .to_owned(),
-        );
+        let next = afterwards(world);
+        return Some(format!("the interrupted recovery is finished, and this unit serves again: {next}"));
     }
     if let Some(why) = world.why_paused().or_else(|| world.host.why_half_done()) {
         return Some(why);
@@ -121,10 +138,13 @@ fn why_not_here(world: &World) -> Option<String> {
             "this unit's data belongs to the cluster from before a restore; run the action on a unit of the restored cluster, or run restore on the leader again"
                 .to_owned(),
         ),
-        Data::Present if history::why_set_back(world, &world.host).is_some() => Some(
-            "this unit's data was set back to an earlier state; run the action on another unit, or if all others are lost for good, remove them (juju remove-unit --force)"
-                .to_owned(),
-        ),
+        Data::Present if history::why_set_back(world, &world.host).is_some() => {
+            let why = "this unit's data was set back to an earlier state; run the action on another unit";
+            Some(match removal_of_lost(world) {
+                Some(command) => format!("{why}, or remove those that are lost for good ({command})"),
+                None => why.to_owned(),
+            })
+        }
         // In its last hooks a departing unit no longer sees the others, which go on without it.
         Data::Present if leaving::is_dispensable(world) => {
             Some("this unit's member has left the cluster; run the action on a unit that stays".to_owned())
@@ -167,8 +187,9 @@ fn why_not_lost(
     }
     if let Some((unit, mark)) = recovery_marks::later_unit(world) {
         return Some(format!(
-            "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; if it is lost for good, remove it (juju remove-unit {unit} --force), then run this action again",
-            mark.unit
+            "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; {}, then run this action again",
+            mark.unit,
+            advice::about_obstacle(world, unit)
         ));
     }
     if present > voters / 2 && voters > 0 {
@@ -179,8 +200,14 @@ fn why_not_lost(
     }
     // A second cluster would cost the first one its members, and with them everything written there since.
     if let Some(unit) = survey.with_quorum() {
+        if advice::has_stopped_to_leave(world, unit) {
+            return Some(format!(
+                "nothing was changed: {unit} reported a quorum before its etcd stopped, and is being removed: to give up its data, finish that (juju remove-unit {unit} --force), then run this action again"
+            ));
+        }
         return Some(format!(
-            "nothing was changed: {unit} reports a quorum, from which this unit is only cut off: check the network between them; if {unit} is lost for good, remove it (juju remove-unit {unit} --force), then run this action again"
+            "nothing was changed: {unit} reports a quorum, from which this unit is only cut off: check the network between them; {}, then run this action again",
+            advice::about_obstacle(world, unit)
         ));
     }
     let is_busy =
@@ -195,7 +222,7 @@ fn why_not_lost(
 /// Why the recovery would, or could, lose data that the operator has not given up.
 fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<String> {
     let Consent { is_confirmed, without } = consent;
-    let voters = voters(world, survey);
+    let voters = advice::voter_count(world, survey.logs.len());
     if let Some((unit, why)) = survey.unknown(without).next() {
         let told = format!("the log of {unit} cannot be compared: {why}");
         return Some(match *unit == world.unit {
@@ -252,15 +279,6 @@ fn given_up<'a>(without: &'a BTreeSet<UnitName>, more: impl IntoIterator<Item = 
 
 fn named(units: &BTreeSet<&UnitName>) -> String {
     units.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
-}
-
-/// How many members vote. If this unit's server does not answer, its database may lack promotions, and Juju the
-/// units that were removed.
-fn voters(world: &World, survey: &Survey) -> usize {
-    match wording::voters(world.last_known()).count() {
-        0 => world.host.member.roster.known().map_or(0, |roster| roster.voters.len()).max(survey.logs.len()),
-        remembered => remembered,
-    }
 }
 
 fn counted(members: usize) -> String {

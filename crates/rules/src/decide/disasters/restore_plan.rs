@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{loss, restoring, revision};
+use crate::decide::advice;
 use crate::decide::server::service;
 use crate::decide::versions::outdated;
 use crate::etcd::{OnDisk, Permission, quota_bytes};
@@ -85,6 +86,7 @@ pub fn why_not(w: &World) -> Option<String> {
         .or_else(|| w.host.why_half_done())
         .or_else(|| why_not_on_this_data(w))
         .or_else(|| why_others_are_busy(w))
+        .map(|why| advice::checked(w, why))
 }
 
 fn why_not_on_this_data(w: &World) -> Option<String> {
@@ -94,7 +96,8 @@ fn why_not_on_this_data(w: &World) -> Option<String> {
         }
         Data::Empty if !loss::is_total(w) => match loss::who_may_have_data(w) {
             Some((unit, why)) if w.peers.cluster.cluster.is_some() => format!(
-                "this unit has no data, and {unit} may have some: {why}; bring it back, or remove it if it is lost for good (juju remove-unit {unit} --force)"
+                "this unit has no data, and {unit} may have some: {why}; bring it back; {}",
+                advice::about_obstacle(w, &unit)
             ),
             _ => "this unit has no member: wait until it is active".to_owned(),
         },
@@ -115,7 +118,8 @@ fn why_others_are_busy(w: &World) -> Option<String> {
         restoring::fences(w).into_iter().find(|unit| *unit != w.unit && w.peers.may_exist(unit))
     {
         return Some(format!(
-            "a restore is under way on {unit}: wait until it has ended, or if {unit} is lost for good, remove it (juju remove-unit {unit} --force); then run restore again"
+            "a restore is under way on {unit}: wait until it has ended; {}; then run restore again",
+            advice::about_obstacle(w, &unit)
         ));
     }
     // A learner that is down, or has no quorum, never votes: waiting for it would not end.

@@ -15,14 +15,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::decide::server::starting;
-use crate::decide::{Next, Waiting};
+use crate::decide::{Next, Waiting, advice};
 use crate::etcd::{Alarm, ClusterId, MemberStatus, Permission};
 use crate::juju::UnitName;
 use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
-use crate::world::{Data, Membership, OwnServer, Place, SetAside, World};
+use crate::world::{Data, Membership, OwnServer, Peer, Place, SetAside, World};
 
 const STARTING: &str = "it is reading the restored data";
 
@@ -82,7 +82,13 @@ pub(crate) fn fences(w: &World) -> BTreeSet<UnitName> {
 
 /// The status while the cluster is fenced. A member that is missing then is the one that is being restored.
 pub(crate) fn under_way(w: &World) -> Option<Reason> {
-    Some(HealthReason::RestoreUnderWay { unit: fences(w).pop_first()? }.into())
+    let unit = fences(w).pop_first()?;
+    let remedy = if advice::may_be_lost(w, &unit.member_name()) {
+        "if that unit is lost for good, run the action alarm-disarm here"
+    } else {
+        "if the action was interrupted, that unit's next hook finishes or undoes it"
+    };
+    Some(HealthReason::RestoreUnderWay { unit, remedy }.into())
 }
 
 /// A departing unit leaves with the data that the others know about.
@@ -148,12 +154,24 @@ pub(crate) fn leave_old_cluster(w: &World, own: ClusterId) -> Option<Next> {
 
 /// The old data may be the only copy, so it stays in place until the restored cluster answers.
 pub(crate) fn await_restored(w: &World) -> Next {
+    // Until the restored cluster's unit has published its member, it may be any of them.
+    let is_restored = |peer: &Peer| peer.record.cluster == w.peers.cluster.cluster;
+    let is_published = w.peers.all().any(is_restored);
+    let mut units = w.peers.visible().filter(|(_, peer)| is_restored(peer) || !is_published);
+    let remedy = match units.find(|(unit, _)| !advice::may_be_lost(w, &unit.member_name())) {
+        Some(_) => "see the status of the unit that ran the restore, and check the network to it",
+        None => "if its unit is lost for good, run the action restore on the leader again",
+    };
     match w.etcd.membership {
         // The hook that brings the address comes after the one that announces the restore.
-        Membership::NobodyToAsk => {
-            Next::done(MembershipReason::AwaitsRestoredCluster { why: "has not published its address yet" })
-        }
-        _ => Next::Wait(Waiting::Cluster(MembershipReason::AwaitsRestoredCluster { why: "does not answer" })),
+        Membership::NobodyToAsk => Next::done(MembershipReason::AwaitsRestoredCluster {
+            why: "has not published its address yet",
+            remedy,
+        }),
+        _ => Next::Wait(Waiting::Cluster(MembershipReason::AwaitsRestoredCluster {
+            why: "does not answer",
+            remedy,
+        })),
     }
 }
 

@@ -100,7 +100,7 @@ impl Survey {
 }
 
 /// Data from before a restore, or from before a recovery that this unit has followed, does not count.
-fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
+pub(crate) fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
     let number = |mark: &Option<RecoveryMark>| mark.as_ref().map_or(0, |one| one.number);
     let exists = world.peers.may_exist(unit);
     let is_replaced =

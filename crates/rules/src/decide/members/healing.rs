@@ -7,7 +7,7 @@
 
 use time::OffsetDateTime;
 
-use crate::decide::Next;
+use crate::decide::{Next, advice};
 use crate::etcd::Member;
 use crate::reason::{DataReason, Warning};
 use crate::state::healed::Healed;
@@ -44,8 +44,7 @@ fn blocked(damage: &str, why: &str) -> Next {
 /// What to do if no quorum can give this member its data again.
 fn without_quorum(w: &World) -> String {
     if w.peers.all().any(|peer| peer.unread.is_some() || peer.record.address.is_some()) {
-        let remedy = "bring them back, or run the action recover-quorum on the best survivor";
-        return format!("the other members have no quorum: {remedy}");
+        return format!("the other members have no quorum: {}", advice::about_quorum(w));
     }
     let data = &w.host.disk.place.data;
     format!("no other unit reports a member: move {data}/member elsewhere, then run the action restore")

@@ -19,12 +19,12 @@ use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
 use crate::decide::server::{addresses, ports, service, starting};
 use crate::decide::versions::{install, outdated, version_skew};
-use crate::decide::{Next, Waiting, certificates, wording};
+use crate::decide::{Next, Waiting, advice, certificates, wording};
 use crate::etcd::{Member, MemberId};
 use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Removal, Step, StepKind};
-use crate::world::naming::{called, is_at_unit, name_and_address, unit_of};
+use crate::world::naming::{called, is_at_unit, name_and_address};
 use crate::world::orphans::may_retire;
 use crate::world::{Data, Membership, OwnServer, Peer, Service, SetAside, World};
 
@@ -148,7 +148,10 @@ pub(crate) fn bootstrap(w: &World) -> Next {
     match (&cluster.bootstrap_unit, &cluster.token) {
         (Some(unit), Some(_)) if *unit == w.unit => service::start_new_cluster(w),
         (Some(unit), _) if w.peers.leaving.contains(unit) => {
-            Next::done(MembershipReason::AwaitsLeavingFounder { unit: unit.clone() })
+            Next::done(MembershipReason::AwaitsLeavingFounder {
+                unit: unit.clone(),
+                remedy: advice::about_leaver(w, unit),
+            })
         }
         (Some(unit), _) => Next::done(MembershipReason::AwaitsFounder { unit: unit.clone() }),
         (None, _) if w.leads() => Next::done(MembershipReason::Preparing),
@@ -164,7 +167,7 @@ fn join(w: &World) -> Next {
         Membership::Confirmed(members) => members,
         Membership::NobodyToAsk => return Next::done(MembershipReason::NobodyToJoin),
         Membership::Unconfirmed { cause, .. } => {
-            let reason = MembershipReason::Joining { cause: cause.clone() };
+            let reason = MembershipReason::Joining { cause: wording::with_closed_ports(w, cause) };
             return if awaits_successor(w) {
                 Next::done(reason)
             } else {
@@ -213,9 +216,9 @@ fn await_turn(w: &World, other: &Member) -> Next {
     if is_lost && w.attempts.failed(StepKind::RemoveMember).is_none() {
         return Next::Do(Step::RemoveMember { member: other.id, reason: Removal::NeverHeardOf });
     }
-    if let Some(why) = w.why_unhealthy(other.id).filter(|_| other.is_started()) {
-        let (who, why, unit) = (name_and_address(other), why.to_owned(), unit_of(w, other));
-        return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why, unit }));
+    if let Some(why) = wording::trouble(w, other).filter(|_| other.is_started()) {
+        let (who, remedy) = (name_and_address(other), advice::about_members(w, &[other]));
+        return Next::Wait(Waiting::Cluster(MembershipReason::AwaitsSickLearner { who, why, remedy }));
     }
     Next::Wait(Waiting::Turn(called(w, other)))
 }
@@ -378,6 +381,7 @@ mod tests {
         let mut w = ready(3);
         (w.etcd.membership, w.peers.cluster.cluster) = (Membership::Confirmed(three()), Some(CLUSTER));
         w.attempts.failed.insert(StepKind::AddLearner, "waiting until all members are connected".into());
+        w.etcd.health.extend([100, 101].map(|id| (MemberId(id), Health::Healthy)));
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
         let told = crate::decide::rig::worlds::done(next(&w)).to_string();
         assert!(told.contains("etcd2 (10.0.0.3) unreachable; check that machine"), "{told}");

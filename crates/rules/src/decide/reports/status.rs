@@ -10,9 +10,9 @@ use crate::decide::members::{healing, leaving, paused};
 use crate::decide::server::{addresses, defragmentation, fallback, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
-    list_of_sick, mute_without_quorum, paused_quorum, sick_members, voters, wrong_options,
+    list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
 };
-use crate::decide::{Next, Waiting, access, backups, ca_schedule, certificates};
+use crate::decide::{Next, Waiting, access, advice, backups, ca_schedule, certificates};
 use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
@@ -42,11 +42,11 @@ pub(crate) fn next(w: &World) -> Next {
 /// If its machine is lost, it will never remove itself.
 fn departure(w: &World, leaver: &Member) -> Reason {
     let unit = w.peers.leaving.iter().find(|unit| unit.member_name() == leaver.name);
-    match (w.why_unhealthy(leaver.id), unit) {
+    match (trouble(w, leaver), unit) {
         (Some(why), Some(unit)) if !w.is_member_paused(leaver) => MembershipReason::OtherCannotLeave {
             who: name_and_address(leaver),
-            why: why.to_owned(),
-            unit: unit.clone(),
+            why,
+            remedy: advice::about_leaver(w, unit),
         }
         .into(),
         _ => MembershipReason::OtherLeaves { name: leaver.name.clone() }.into(),
@@ -86,6 +86,13 @@ fn of(w: &World) -> Reason {
 /// everybody's data. A departing unit reports them as long as its member is needed, since it may be the only
 /// one that sees them.
 pub fn alarm_first(w: &World, reason: Reason) -> Reason {
+    let reason = after_grave_trouble(w, reason);
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::advice::enforce(w, &reason.to_string());
+    reason
+}
+
+fn after_grave_trouble(w: &World, reason: Reason) -> Reason {
     if (w.event.is_leaving() && !leaving::is_needed(w)) || ownership::foreign(w).is_some() {
         return reason;
     }
@@ -96,7 +103,7 @@ pub fn alarm_first(w: &World, reason: Reason) -> Reason {
         let says_more = reason.kind() == StatusKind::Blocked && (is_locked_out || !reason.is_unhealthy());
         return if says_more { reason.after(Some(restore)) } else { restore };
     }
-    let grave = [lost_quorum(w), raised_alarm(w)].into_iter().flatten();
+    let grave = [advice::closed_peer_port(w), lost_quorum(w), raised_alarm(w)].into_iter().flatten();
     grave.fold(reason, |reason, grave| {
         if reason.kind() == StatusKind::Active || *reason.first() == grave {
             return grave;
@@ -126,7 +133,8 @@ fn without_quorum(w: &World) -> Option<Reason> {
             let known = KnownPeers(voters(last_known).count());
             let sick = list_of_sick(w, last_known);
             let why = if sick.is_empty() { cause.clone() } else { sick };
-            paused_quorum(w).or(Some(HealthReason::NoQuorum { known, why }.into()))
+            let remedy = advice::about_quorum(w);
+            paused_quorum(w).or(Some(HealthReason::NoQuorum { known, why, remedy }.into()))
         }
     }
 }

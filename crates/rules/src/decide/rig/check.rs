@@ -4,6 +4,7 @@
 
 mod access;
 pub(crate) mod actions;
+pub(crate) mod advice;
 mod data;
 mod members;
 mod outdated;
@@ -48,10 +49,12 @@ pub(crate) fn verdict(w: &World, next: &Next) -> Verdict {
         Next::Wait(waiting) => {
             check_patience(waiting)?;
             members::check_end_of_hook(w, &waiting.reason())?;
+            advice::check(w, &waiting.to_string())?;
             words::check(&waiting.reason().status())
         }
         Next::Done(reason) => {
             members::check_end_of_hook(w, reason)?;
+            advice::check(w, &reason.to_string())?;
             words::check(&reason.status())
         }
     }

@@ -12,13 +12,14 @@ use proptest::prelude::*;
 
 use self::choices::{Juju, Machine, Other, Scene};
 use self::twists::{FOUND, TOLD};
-use super::worlds::{ready, written};
+use super::worlds::{answer_ports, ready, written};
 use crate::decide::members::pause_plan;
 use crate::decide::{Next, next};
+use crate::etcd::PortAnswer::{Open, Refused, Rejects, Silent};
 use crate::state::recovery::Recovery;
 use crate::step::StepKind;
-use crate::world::World;
 use crate::world::recoveries::may_predate_recovery;
+use crate::world::{Reading, World};
 
 impl Scene {
     /// Unit `own` of a settled cluster with these others.
@@ -31,6 +32,7 @@ impl Scene {
             attempts: vec![],
             run_age_s: 0,
             twists: vec![],
+            ports: None,
         }
     }
 
@@ -60,6 +62,10 @@ impl Scene {
         });
         w.attempts.run_age_s = self.run_age_s;
         self.twists.iter().for_each(|twist| (twist.change)(&mut w));
+        match self.ports {
+            Some([client, peer]) => answer_ports(&mut w, client, peer),
+            None => w.etcd.contacts = Reading::Unknown("they were not tried".into()),
+        }
         w
     }
 }
@@ -97,12 +103,14 @@ pub(crate) fn scenes() -> impl Strategy<Value = Scene> {
     let run_age_s = prop::sample::select(vec![0, 3, 25, 55, 600]);
     let twist = prop_oneof![prop::sample::select(&TOLD[..]), prop::sample::select(&FOUND[..])];
     let twists = prop::collection::vec(twist, 0..4);
-    (0..5u32, cluster::juju(), others, machine::machine(), few, run_age_s, twists).prop_map(
-        |(own, juju, mut others, machine, attempts, run_age_s, twists)| {
+    let ports = vec![[Silent; 2], [Refused; 2], [Rejects; 2], [Silent, Open], [Open, Silent]];
+    let ports = prop::option::weighted(0.8, prop::sample::select(ports));
+    (0..5u32, cluster::juju(), others, machine::machine(), few, run_age_s, twists, ports).prop_map(
+        |(own, juju, mut others, machine, attempts, run_age_s, twists, ports)| {
             others.retain(|other| other.number != own);
             others.sort_by_key(|other| other.number);
             others.dedup_by_key(|other| other.number);
-            Scene { own, juju, others, machine, attempts, run_age_s, twists }
+            Scene { own, juju, others, machine, attempts, run_age_s, twists, ports }
         },
     )
 }

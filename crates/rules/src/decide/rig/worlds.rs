@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::*;
-use crate::etcd::{ClusterId, Member, MemberId, MemberStatus};
+use crate::etcd::{ClusterId, Member, MemberId, MemberStatus, PortAnswer};
 use crate::event::Event;
 use crate::host::Installed;
 use crate::host::disk::{Free, Inodes};
@@ -17,6 +17,7 @@ use crate::relations::csr::{CsrReplies, Refusals};
 use crate::state::snapd_options::{Hold, SnapdRecord};
 use crate::step::Step;
 use crate::tls::Bundle;
+use crate::world::contact::{Contact, targets};
 use crate::world::*;
 use crate::world::{Daemons, Disk, OwnMember, Owner, Server, Software, Source, Tls, Volume};
 
@@ -91,6 +92,7 @@ pub fn first_hook(number: u32) -> World {
             largest_database_bytes: None,
             fragmented: BTreeSet::new(),
             rivals: BTreeSet::new(),
+            contacts: Reading::Known(BTreeMap::new()),
             alarms: Reading::Known(vec![]),
             users: Reading::Unknown("it was not asked".into()),
             v2_store: V2Store::Off,
@@ -399,4 +401,10 @@ pub fn consumer(relation: &str) -> Related {
         said: vec![],
         said_by_application: Reading::Known(Databag::new()),
     }
+}
+
+/// The ports of all other units and members answer like this.
+pub fn answer_ports(w: &mut World, client: PortAnswer, peer: PortAnswer) {
+    let contact = |target| Contact { target, client, peer, answers_elsewhere: false };
+    w.etcd.contacts = Reading::Known(targets(w).into_iter().map(|(name, it)| (name, contact(it))).collect());
 }

@@ -275,6 +275,8 @@ fn a_departing_unit_reports_an_alarm_first_while_its_member_is_needed() {
 fn a_departing_survivor_says_how_to_recover_the_quorum() {
     let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
     w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
+    assert!(!shown(&w).contains("recover-quorum"), "the others answer");
+    w.etcd.health.clear();
     let told = shown(&w);
     assert!(told.starts_with("blocked UnHealthy with 3 known peers: no quorum; "), "{told}");
     assert!(told.ends_with("recover-quorum on the best survivor; Leaving: timed out"), "{told}");

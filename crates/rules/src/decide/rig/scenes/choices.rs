@@ -1,6 +1,7 @@
 //! The choices that make a scene.
 
 use super::twists::Twist;
+use crate::etcd::PortAnswer;
 use crate::event::Event;
 use crate::state::recovery;
 use crate::step::StepKind;
@@ -17,6 +18,8 @@ pub(crate) struct Scene {
     pub attempts: Vec<(StepKind, bool)>,
     pub run_age_s: u64,
     pub(super) twists: Vec<Twist>,
+    /// What the others answer at their client and peer ports, if they were tried.
+    pub ports: Option<[PortAnswer; 2]>,
 }
 
 /// The events that make a difference.

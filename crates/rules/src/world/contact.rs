@@ -1,0 +1,98 @@
+//! What the ports of the other units and members answer. It only chooses the words of a status or a refusal: no step
+//! depends on it, so a hook finds it out once, at its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use super::World;
+use crate::etcd::{PortAnswer, host_of, port_of, url};
+
+/// Where to try a unit or a member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Target {
+    /// The URL of its client port.
+    pub client: String,
+    /// The URL of its peer port.
+    pub peer: String,
+    /// URLs at the further addresses of its unit, which may have moved.
+    pub elsewhere: BTreeSet<String>,
+}
+
+/// What it has answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contact {
+    /// Where it was tried.
+    pub target: Target,
+    /// At its client port.
+    pub client: PortAnswer,
+    /// At its peer port.
+    pub peer: PortAnswer,
+    /// Whether a further address has answered.
+    pub answers_elsewhere: bool,
+}
+
+impl Contact {
+    /// Whether its machine accepts or refuses a connection: whatever its server does, its data may be there.
+    pub fn is_there(&self) -> bool {
+        self.client != PortAnswer::Silent || self.peer != PortAnswer::Silent || self.answers_elsewhere
+    }
+
+    /// Whether both ports have answered this.
+    pub fn are_both(&self, answer: PortAnswer) -> bool {
+        self.client == answer && self.peer == answer
+    }
+}
+
+/// `port 2379: no answer, port 2380: open`. It follows the client port's address, so only another one is named.
+impl fmt::Display for Contact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Contact { target, client, peer, .. } = self;
+        let client_port = port_of(&target.client).unwrap_or_default();
+        let peer_port = port_of(&target.peer).unwrap_or_default();
+        let peer_host = host_of(&target.peer);
+        if peer_host != host_of(&target.client) {
+            write!(f, "port {client_port}: {client}, port {peer_port} of {peer_host}: {peer}")
+        } else if client == peer {
+            write!(f, "ports {client_port} and {peer_port}: {client}")
+        } else {
+            write!(f, "port {client_port}: {client}, port {peer_port}: {peer}")
+        }
+    }
+}
+
+/// Every other unit and member whose address is known, by member name. The cluster's own URLs go before a unit's.
+pub fn targets(w: &World) -> BTreeMap<String, Target> {
+    let client_port = w.options.as_ref().map_or(2379, |options| options.port);
+    let peer_port = w.options.as_ref().map_or(2380, |options| options.management_port);
+    let mut all = BTreeMap::new();
+    for member in w.last_known() {
+        if let (Some(client), Some(peer)) = (member.client_urls.first(), member.peer_urls.first()) {
+            let target = Target { client: client.clone(), peer: peer.clone(), elsewhere: BTreeSet::new() };
+            all.insert(member.name.clone(), target);
+        }
+    }
+    for (unit, peer) in w.peers.visible() {
+        let record = &peer.record;
+        let published = record.client_url.iter().chain(&record.peer_url).map(|url| host_of(url));
+        let hosts =
+            Vec::from_iter(record.address.iter().chain(&peer.ingress).map(String::as_str).chain(published));
+        let Some(host) = hosts.first() else { continue };
+        let target = all.entry(unit.member_name()).or_insert_with(|| Target {
+            client: record.client_url.clone().unwrap_or_else(|| url(host, client_port)),
+            peer: record.peer_url.clone().unwrap_or_else(|| url(host, peer_port)),
+            elsewhere: BTreeSet::new(),
+        });
+        let tried = [host_of(&target.client), host_of(&target.peer)];
+        let further = hosts.iter().filter(|host| !tried.contains(host));
+        target.elsewhere = further.flat_map(|host| [url(host, client_port), url(host, peer_port)]).collect();
+    }
+    all.remove(&w.member_name());
+    all
+}
+
+impl World {
+    /// What the unit or member with this member name has answered, if it was tried.
+    pub fn contact(&self, name: &str) -> Option<&Contact> {
+        self.etcd.contacts.known()?.get(name)
+    }
+}

@@ -1,0 +1,82 @@
+//! Tries both ports of every other unit and member.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::etcd::{Credentials, PortAnswer, probe};
+use crate::host::files;
+use crate::paths::port_trust::{MEMBER, PEERS};
+use crate::world::contact::{Contact, Target, targets};
+use crate::world::{Host, Reading, World};
+
+/// A machine that is up accepts or refuses a connection at once. This leaves time to repeat a lost packet.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// What this unit shows at each port. Without credentials, a port is only connected to.
+#[derive(Default)]
+pub(super) struct Shown {
+    client: Option<Credentials>,
+    peer: Option<Credentials>,
+}
+
+/// This world, with what the others' ports answer to the certificates that the charm and its member use.
+pub async fn with_contacts(mut world: World) -> World {
+    let shown = Shown { client: world.host.client_credentials(), peer: member_credentials(&world.host) };
+    world.etcd.contacts = Reading::Known(contacts(&world, &shown).await);
+    world
+}
+
+/// The answers, by member name.
+pub(super) async fn contacts(world: &World, shown: &Shown) -> BTreeMap<String, Contact> {
+    let tried =
+        targets(world).into_iter().map(|(name, target)| async move { (name, contact(target, shown).await) });
+    join_all(tried).await.into_iter().collect()
+}
+
+async fn contact(target: Target, shown: &Shown) -> Contact {
+    let (client, peer, elsewhere) = tokio::join!(
+        probe(&target.client, shown.client.as_ref(), PATIENCE),
+        probe(&target.peer, shown.peer.as_ref(), PATIENCE),
+        join_all(target.elsewhere.iter().map(|url| probe(url, None, PATIENCE))),
+    );
+    let answers_elsewhere = elsewhere.iter().any(|answer| *answer != PortAnswer::Silent);
+    Contact { target, client, peer, answers_elsewhere }
+}
+
+fn member_credentials(host: &Host) -> Option<Credentials> {
+    if host.tls.port_trust.files_are_used() {
+        let pair = files::read(MEMBER).ok()??;
+        return Some(Credentials {
+            ca_pem: files::read(PEERS).ok()??,
+            cert_pem: pair.clone(),
+            key_pem: pair,
+        });
+    }
+    let own = host.tls.credentials.clone()?;
+    Some(Credentials {
+        ca_pem: own.ca.into(),
+        cert_pem: own.server_certificate.into(),
+        key_pem: own.server_key.into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_machine_is_there_whatever_its_server_does() {
+        let is_there = async |target: &Target| contact(target.clone(), &Shown::default()).await.is_there();
+        let mut target = Target { client: String::new(), peer: String::new(), elsewhere: [].into() };
+        assert!(!is_there(&target).await);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        target.client = format!("https://{}", listener.local_addr().unwrap());
+        assert!(is_there(&target).await, "its server does not answer");
+        drop(listener);
+        assert!(is_there(&target).await, "its server is down");
+        target.elsewhere = [std::mem::take(&mut target.client)].into();
+        assert!(is_there(&target).await, "it has moved");
+    }
+}
