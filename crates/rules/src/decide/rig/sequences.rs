@@ -8,11 +8,13 @@
 //! - at no moment did two histories accept writes, nor did a revision get other data (`clients`);
 //! - a configuration that etcd rejects takes no member down for good, and only one is restarted for it (`rejection`);
 //! - a pause leaves a quorum unless it is forced, and its member stays down until it is resumed (`pauses`);
+//! - no status has advised giving up a member that shows a sign of life (`barriers`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
 //!   statuses say.
 
 mod acting;
+mod barriers;
 mod clients;
 mod deed;
 mod disasters;
@@ -33,6 +35,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use self::barriers::Barrier;
 use self::deed::{Deed, Pausing};
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
@@ -66,6 +69,8 @@ pub(crate) enum Op {
     Hurry(usize),
     /// etcd's users and roles lock the charm out, or let it in.
     LockOut(bool),
+    /// A barrier goes up around a machine, or comes down.
+    Obstruct(usize, Option<Barrier>),
     FillDisk(usize),
     FreeDisk(usize),
     LoseMachine(usize),
@@ -169,6 +174,9 @@ fn happen(model: &mut Model, op: Op) {
         Op::FreeDisk(place) => pick(place).into_iter().for_each(|unit| model.free_disk(unit)),
         Op::SlowDown(place) => pick(place).into_iter().for_each(|unit| model.slow_down(unit)),
         Op::Hurry(place) => pick(place).into_iter().for_each(|unit| model.hurry(unit)),
+        Op::Obstruct(place, barrier) => {
+            pick(place).into_iter().for_each(|unit| model.set_barrier(unit, barrier))
+        }
         Op::LockOut(is_locked_out) => model.lock_out(is_locked_out),
         Op::Restore(place) => pick(place).into_iter().for_each(|unit| model.ask_to_restore(unit)),
         Op::RecoverQuorum(place) => pick(place).into_iter().for_each(|unit| model.ask_to_recover(unit)),
@@ -203,6 +211,7 @@ fn settle(model: &mut Model) {
     lost.into_iter().for_each(|unit| model.forget(unit));
     let all: Vec<Machine> = model.units.keys().copied().collect();
     for unit in all {
+        model.set_barrier(unit, None);
         model.hurry(unit);
         model.free_disk(unit);
         if !model.units[&unit].is_up() {
@@ -239,7 +248,11 @@ fn is_settled(model: &Model) -> bool {
 
 /// Every unit has settled, with its machine up, space on its disk and no action in progress.
 fn has_no_alarms(model: &Model) -> bool {
-    is_settled(model) && model.units.values().all(|unit| unit.is_up() && !unit.is_full && unit.deed.is_none())
+    is_settled(model)
+        && model
+            .units
+            .values()
+            .all(|unit| unit.is_up() && !unit.is_full && unit.barrier.is_none() && unit.deed.is_none())
 }
 
 fn healthy(model: &Model) -> Reason {

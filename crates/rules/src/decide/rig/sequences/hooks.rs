@@ -139,6 +139,7 @@ impl Model {
 
     fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
         let status = alarm_first(w, status);
+        self.judge_advice(w, &status.to_string());
         let fails = why_hook_fails(w, &status).is_some();
         let number = w.unit.number();
         if let Some(disk) = self.servers.disk(number) {

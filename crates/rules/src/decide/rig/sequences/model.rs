@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::barriers::Barrier;
 use super::clients::Clients;
 use super::deed::Deed;
 use super::disk::Disk;
@@ -42,6 +43,7 @@ pub(super) struct Unit {
     pub is_slow: bool,
     /// A pause has stopped its server, and the operator has not resumed it.
     pub must_stay_down: bool,
+    pub barrier: Option<Barrier>,
     /// It has completed a hook, so the others can see it.
     pub has_entered: bool,
     pub host: Host,
@@ -133,6 +135,7 @@ impl Model {
             is_full: false,
             is_slow: false,
             must_stay_down: false,
+            barrier: None,
             has_entered: false,
             host: {
                 let mut host = ready(number).host;

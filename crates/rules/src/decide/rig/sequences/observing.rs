@@ -79,6 +79,9 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     {
         w.host.member.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
     }
+    if !w.etcd.is_all_well() {
+        w.etcd.contacts = Reading::Known(model.contacts(&w));
+    }
     w.host.software.tracked_channel = tracked_channel(model, &w);
     w
 }
@@ -154,7 +157,7 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
     };
     let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
     let cluster = asked.cluster.or(own_cluster);
-    let judged = |member: &Member| match health(model, member, cluster) {
+    let judged = |member: &Member| match health(model, unit, member, cluster) {
         Health::Healthy if model.stands_apart(member.id, members) => {
             Health::Unhealthy("follows another raft leader".into())
         }
@@ -181,9 +184,9 @@ pub(super) fn heard(model: &Model, w: &World) -> Heard {
         w.peers.visible().filter_map(|(unit, _)| model.units.get(&unit.number()).filter(|it| it.is_up()));
     let up: Vec<&Unit> = up.collect();
     let answer = |unit: &&Unit| {
-        let (server, disk) = serving(model, unit.number)?;
+        let (server, disk) = serving(model, unit.number).filter(|_| model.admits_hooks(unit.number))?;
         let is_it = server.answers && w.cluster().is_none_or(|cluster| cluster == disk.line.cluster);
-        is_it.then(|| (name(unit.number).member_name(), Ok(status(model, disk, &unit.version))))
+        is_it.then(|| (name(unit.number).member_name(), Ok(status(model, disk, unit))))
     };
     let own = model.servers.disk(w.unit.number());
     Heard {
@@ -235,9 +238,7 @@ fn own_server(model: &Model, unit: &Unit, is_asked: bool) -> OwnServer {
         return OwnServer::Down;
     };
     match &server.disk {
-        Some(disk) if server.answers && is_asked => {
-            OwnServer::Answering(Box::new(status(model, disk, &unit.version)))
-        }
+        Some(disk) if server.answers && is_asked => OwnServer::Answering(Box::new(status(model, disk, unit))),
         _ => OwnServer::Silent("it waits for its quorum".into()),
     }
 }
@@ -246,14 +247,14 @@ fn length(disk: &Disk) -> u64 {
     u64::try_from(disk.log.len()).unwrap_or(u64::MAX)
 }
 
-fn status(model: &Model, disk: &Disk, version: &str) -> MemberStatus {
+fn status(model: &Model, disk: &Disk, unit: &Unit) -> MemberStatus {
     let own = disk.members().into_iter().find(|member| member.id == disk.member);
     let fences = disk.fences().into_iter().filter_map(|unit| Alarm::fence(unit).member);
     MemberStatus {
         member: disk.member,
         cluster: disk.line.cluster,
-        version: version.parse().expect("a version"),
-        raft_leader: model.servers.raft_leader(disk.line),
+        version: unit.version.parse().expect("a version"),
+        raft_leader: model.servers.raft_leader(disk.line).filter(|_| !model.servers.is_cut_off(unit.number)),
         raft_index: length(disk),
         raft_applied_index: length(disk),
         learner: own.is_some_and(|own| own.learner),
@@ -278,7 +279,7 @@ fn endpoints<'a>(model: &'a Model, peers: &'a Peers, asked: &'a Asked) -> impl I
 }
 
 /// The machine whose server answers at a URL.
-fn machine_at(model: &Model, url: &str) -> Option<Machine> {
+pub(super) fn machine_at(model: &Model, url: &str) -> Option<Machine> {
     let is_there = |unit: &&Unit| unit.is_up() && url.starts_with(&format!("https://{}:", unit.address));
     model.units.values().find(is_there).map(|unit| unit.number)
 }
@@ -311,7 +312,7 @@ fn serving(model: &Model, machine: Machine) -> Option<(&Server, &Disk)> {
 /// The member list, if the server there proves a quorum. A learner cannot, and a server of another cluster
 /// does not count.
 fn confirmed_by(model: &Model, machine: Machine, cluster: Option<ClusterId>) -> Option<Vec<Member>> {
-    let (_, own) = serving(model, machine)?;
+    let (_, own) = serving(model, machine).filter(|_| model.admits_hooks(machine))?;
     let (_, disk) = model.servers.quorum_of(machine)?;
     let members = disk.members();
     let votes = members.iter().any(|member| member.id == own.member && !member.learner);
@@ -319,15 +320,16 @@ fn confirmed_by(model: &Model, machine: Machine, cluster: Option<ClusterId>) -> 
     (votes && is_it).then_some(members)
 }
 
-fn health(model: &Model, member: &Member, cluster: Option<ClusterId>) -> Health {
+fn health(model: &Model, asker: &Unit, member: &Member, cluster: Option<ClusterId>) -> Health {
     let Some(url) = member.client_urls.first() else { return Health::Unhealthy("has not started".into()) };
-    let found = machine_at(model, url).and_then(|machine| serving(model, machine));
+    let machine = machine_at(model, url).filter(|at| *at == asker.number || model.admits_hooks(*at));
+    let found = machine.and_then(|machine| serving(model, machine));
     match found.filter(|(server, _)| server.answers) {
         None => Health::Unhealthy("unreachable".into()),
         Some((_, disk)) if disk.member != member.id || cluster.is_some_and(|it| it != disk.line.cluster) => {
             Health::Unhealthy("unreachable, another member answers there".into())
         }
-        Some((_, disk)) if model.servers.raft_leader(disk.line).is_some() => Health::Healthy,
+        Some(_) if machine.is_some_and(|at| model.servers.quorum_of(at).is_some()) => Health::Healthy,
         Some(_) => Health::Unhealthy("sees no raft leader".into()),
     }
 }

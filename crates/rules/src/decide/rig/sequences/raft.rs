@@ -1,6 +1,6 @@
 //! etcd, as far as the charm's decisions depend on it: what each member has in its log, who votes, and what a
-//! quorum has acknowledged. Running servers see each other, and what a quorum accepts is immediately in the
-//! log of every running member.
+//! quorum has acknowledged. Running servers see each other unless they are cut off, and what a quorum accepts is
+//! immediately in the log of every running member.
 //!
 //! A restore or a recovery of the quorum starts a new history, which continues from what one member had in
 //! its log.
@@ -39,6 +39,8 @@ pub(super) struct Servers {
     pub all: BTreeMap<Machine, Server>,
     /// The member that last received raft leadership.
     leaders: BTreeMap<Line, MemberId>,
+    /// The machines whose servers can exchange nothing with the others.
+    cut: BTreeSet<Machine>,
     born: u64,
     /// The writes that each history has acknowledged, and therefore must keep.
     pub owed: BTreeMap<Line, BTreeSet<u32>>,
@@ -56,10 +58,25 @@ impl Servers {
         self.all.get(&machine)?.disk.as_ref()
     }
 
+    pub fn cut_off(&mut self, machine: Machine, is_cut: bool) {
+        if is_cut {
+            self.cut.insert(machine);
+        } else if self.cut.remove(&machine) {
+            self.settle();
+        }
+    }
+
+    /// The only member of a cluster has nobody to be cut off from.
+    pub fn is_cut_off(&self, machine: Machine) -> bool {
+        self.cut.contains(&machine) && self.disk(machine).is_none_or(|disk| disk.members().len() > 1)
+    }
+
     fn running(&self, line: Line) -> impl Iterator<Item = (Machine, &Disk)> {
-        self.all.iter().filter(|(_, server)| server.runs).filter_map(move |(machine, server)| {
-            server.disk.as_ref().filter(|disk| disk.line == line).map(|disk| (*machine, disk))
-        })
+        self.all.iter().filter(|(at, server)| server.runs && !self.is_cut_off(**at)).filter_map(
+            move |(machine, server)| {
+                server.disk.as_ref().filter(|disk| disk.line == line).map(|disk| (*machine, disk))
+            },
+        )
     }
 
     /// The longest log of a history and the machine that has it, if most of its voters run.
@@ -94,7 +111,7 @@ impl Servers {
 
     /// The quorum behind the server on this machine, if it runs.
     pub fn quorum_of(&self, machine: Machine) -> Option<(Machine, &Disk)> {
-        let server = self.all.get(&machine).filter(|server| server.runs)?;
+        let server = self.all.get(&machine).filter(|server| server.runs && !self.is_cut_off(machine))?;
         self.quorum(server.disk.as_ref()?.line)
     }
 
@@ -298,6 +315,9 @@ impl Servers {
             Some((*other, Disk { member: member.id, ..disk.clone() }))
         });
         let Some((other, disk)) = awaited else { return Err("no cluster expects it".into()) };
+        if self.is_cut_off(machine) {
+            return Err("cannot fetch cluster info from peer urls".into());
+        }
         let named =
             Entry::Named { member: disk.member, name: name.to_owned(), client_url: client_url.to_owned() };
         self.put(machine, disk);

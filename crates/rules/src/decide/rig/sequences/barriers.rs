@@ -1,0 +1,131 @@
+//! Firewalls and rejected certificates. The checker judges advice by what one unit knows; here it is judged by what is
+//! true, at the end of every hook of every sequence.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::model::{Life, Model, Unit};
+use super::observing::machine_at;
+use super::raft::Machine;
+use super::{Op, config, ops, play};
+use crate::decide::rig::check::advice::arguments_of;
+use crate::etcd::PortAnswer;
+use crate::juju::UnitName;
+use crate::world::World;
+use crate::world::contact::{Contact, Target, targets};
+
+/// What stands between one machine and all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Barrier {
+    /// Nobody else reaches its client port. Raft does not notice.
+    ClientPort,
+    /// Nothing passes to or from its peer port.
+    PeerPort,
+    /// The others reject its certificates, at both ports.
+    Certificates,
+}
+
+impl Model {
+    pub fn set_barrier(&mut self, number: Machine, barrier: Option<Barrier>) {
+        self.units.entry(number).and_modify(|unit| unit.barrier = barrier);
+        self.servers.cut_off(number, matches!(barrier, Some(Barrier::PeerPort | Barrier::Certificates)));
+    }
+
+    /// Whether the other units' hooks can use this machine's client port.
+    pub fn admits_hooks(&self, number: Machine) -> bool {
+        self.units.get(&number).is_none_or(|unit| matches!(unit.barrier, None | Some(Barrier::PeerPort)))
+    }
+
+    pub fn contacts(&self, w: &World) -> BTreeMap<String, Contact> {
+        let own = self.units[&w.unit.number()].barrier;
+        targets(w).into_iter().map(|(name, target)| (name, self.contact(target, own))).collect()
+    }
+
+    fn contact(&self, target: Target, own: Option<Barrier>) -> Contact {
+        let machine = machine_at(self, &target.client);
+        let theirs = machine.and_then(|number| self.units[&number].barrier);
+        let server = machine.and_then(|number| self.servers.all.get(&number));
+        let usual = match server.filter(|server| server.runs && !server.is_alone) {
+            None if machine.is_none() => PortAnswer::Silent,
+            None => PortAnswer::Refused,
+            Some(_) if theirs == Some(Barrier::Certificates) => PortAnswer::Untrusted("has expired"),
+            Some(_) => PortAnswer::Open,
+        };
+        let client = if theirs == Some(Barrier::ClientPort) { PortAnswer::Silent } else { usual };
+        let peer = match (own, theirs) {
+            (Some(Barrier::PeerPort), _) | (_, Some(Barrier::PeerPort)) => PortAnswer::Silent,
+            (Some(Barrier::Certificates), _) if usual == PortAnswer::Open => PortAnswer::Rejects,
+            _ => usual,
+        };
+        Contact { target, client, peer, answers_elsewhere: false }
+    }
+
+    /// Fails the test if this status gives up a machine that its unit could have heard from.
+    pub fn judge_advice(&self, w: &World, status: &str) {
+        let own = &self.units[&w.unit.number()];
+        let is_audible = |unit: &Unit| {
+            let is_hidden =
+                own.barrier == Some(Barrier::PeerPort) && unit.barrier == Some(Barrier::ClientPort);
+            let is_known = w.peers.visible().any(|(other, _)| other.number() == unit.number);
+            unit.number == own.number || (unit.is_up() && is_known && !is_hidden)
+        };
+        if status.contains("each serve as a separate cluster") {
+            return;
+        }
+        for unit in arguments_of("juju remove-unit", status).flatten().flat_map(str::parse::<UnitName>) {
+            assert!(!self.units.get(&unit.number()).is_some_and(is_audible), "{unit} is up: {status}");
+        }
+        let Some(disk) = self.servers.disk(own.number) else { return };
+        let voters = disk.roster().voters;
+        let can_vote = |unit: &&Unit| {
+            let has_data = self
+                .servers
+                .disk(unit.number)
+                .is_some_and(|it| it.line == disk.line && voters.contains(&it.member));
+            let member = self.servers.disk(unit.number).map(|it| it.member);
+            let is_published =
+                unit.number == own.number || w.peers.all().any(|peer| peer.record.member == member);
+            has_data && is_published && is_audible(unit) && unit.life == Life::Stays
+        };
+        let is_needless = self.units.values().filter(can_vote).count() * 2 > voters.len();
+        assert!(
+            !(is_needless && status.contains("recover-quorum on the best")),
+            "most voters are up: {status}"
+        );
+    }
+}
+
+fn barriers() -> impl Strategy<Value = Op> {
+    let all = vec![None, Some(Barrier::ClientPort), Some(Barrier::PeerPort), Some(Barrier::Certificates)];
+    (0..6usize, prop::sample::select(all)).prop_map(|(place, barrier)| Op::Obstruct(place, barrier))
+}
+
+proptest! {
+    #![proptest_config(config(20))]
+
+    #[test]
+    fn no_status_gives_up_a_member_behind_a_barrier(
+        units in 2..5usize,
+        ops in prop::collection::vec(prop_oneof![1 => barriers(), 1 => (0..6usize).prop_map(Op::Hook), 4 => ops()], 0..40),
+    ) {
+        prop_assert_eq!(play(units, &ops), Ok(()));
+    }
+}
+
+#[test]
+fn the_status_names_each_barrier() {
+    for (barrier, cause) in [
+        (Barrier::ClientPort, "port 2379: no answer"),
+        (Barrier::PeerPort, "port 2380: no answer"),
+        (Barrier::Certificates, "its certificate has expired"),
+    ] {
+        let mut model = super::deployed(3);
+        for number in [1, 2] {
+            model.set_barrier(number, Some(barrier));
+            model.hook(0);
+            let told = super::told(&model.units[&0]);
+            assert!(told.contains(cause), "{told}");
+        }
+    }
+}
