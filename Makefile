@@ -161,7 +161,7 @@ advisories: needs-advisories ## check the dependencies against RustSec's advisor
 release-check: ## run everything that must pass before a release: the checks of the dependencies, make test-all and the long tests
 	@$(MAKE) --keep-going deny advisories test-all integration test-versions test-full faults
 
-bench: machines needs-bench image ## compare hooks, deployments, snapshots and sizes with the least that any charm needs (BENCH=hooks: one part)
+bench: machines needs-bench sim ## measure deployments, backups, restores, memory and size (BENCH=footprint: one part)
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@scripts/bench $(BENCH)
 

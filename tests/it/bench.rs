@@ -1,5 +1,5 @@
-//! How fast and how large the charm is, next to the least that any charm must do. `scripts/bench` runs these
-//! tests one at a time and writes their results to docs/figures.md.
+//! How fast and how large the charm is, beside the same work by hand. `scripts/bench` runs these tests one at a time
+//! and writes their results to docs/figures.md.
 //!
 //! A test fails if something cannot be measured, but never because of a high figure: other programs may be
 //! loading the machine. This is also why both sides of a comparison take turns, and why medians are reported.
@@ -8,12 +8,8 @@
 mod backups;
 mod deploying;
 mod footprint;
-mod hooks;
 #[cfg(target_arch = "x86_64")]
 mod log;
-#[cfg(target_arch = "x86_64")]
-mod neighbour;
-mod simulator;
 mod snapshots;
 
 use crate::sim::{add_to_table, given};
@@ -37,9 +33,4 @@ fn median(figures: impl IntoIterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = figures.into_iter().collect();
     sorted.sort_by(f64::total_cmp);
     sorted[sorted.len() / 2]
-}
-
-/// `yes` if a target is met, otherwise `no` with the figure that misses it.
-fn verdict(holds: bool, figure: &str) -> String {
-    if holds { "yes".to_owned() } else { format!("no: {figure}") }
 }

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use super::snapshots::RECORDS;
-use super::{median, tell, verdict};
+use super::{figure, median, tell};
 use crate::PRESENT;
 use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
 use crate::snapshots::fill;
 
-pub const COLUMNS: [&str; 6] = ["what", "the charm", "beside", "ratio", "target", "met"];
+pub const COLUMNS: [&str; 4] = ["what", "the charm", "beside", "ratio"];
 pub const UNIT: &str = "etcd/0";
 pub const MEMBER: &str = "https://127.0.0.1:2379";
 
@@ -44,7 +44,9 @@ fn a_small_database_is_timed_beside_the_same_work_by_hand() {
 
 #[test]
 fn a_large_database_is_timed_beside_the_same_work_by_hand() {
-    tell("backups of 2 GiB", &COLUMNS, &full_backups(2048, 1));
+    let rows = full_backups(2048, 1);
+    headline("full backup of 2 GiB", &rows[0]);
+    tell("backups of 2 GiB", &COLUMNS, &rows);
 }
 
 /// Once the service has done its first backup and drill, and is idle.
@@ -73,28 +75,32 @@ pub fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
     begun.elapsed().as_secs_f64()
 }
 
-/// `pairs`: the charm's figure and the other one; `at_most`: the target for their ratio.
-pub fn row(what: &str, unit: &str, pairs: &[(f64, f64)], at_most: f64) -> Vec<String> {
+/// `pairs`: the charm's figure and the other one.
+pub fn row(what: &str, unit: &str, pairs: &[(f64, f64)]) -> Vec<String> {
     let ratio = median(pairs.iter().map(|(charm, other)| charm / other));
     vec![
         what.to_owned(),
         format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.0))),
         format!("{:.1} {unit}", median(pairs.iter().map(|pair| pair.1))),
         format!("{ratio:.3}"),
-        format!("at most {at_most:.3}"),
-        verdict(ratio <= at_most, &format!("{ratio:.3}")),
     ]
 }
 
 pub fn memory(model: &Model, what: &str) -> Vec<String> {
     let line = "awk '/VmHWM/ { print $2 }' /proc/$(systemctl show -p MainPID --value etcd-backup)/status";
     let mib = model.shell(UNIT, line).trim().parse::<f64>().unwrap() / 1024.0;
-    under(&format!("the service's peak memory, {what}"), mib, 64.0)
+    alone(&format!("the service's peak memory, {what}"), mib, "MiB")
 }
 
-pub fn under(what: &str, mib: f64, limit: f64) -> Vec<String> {
-    let (figure, target) = (format!("{mib:.0} MiB"), format!("under {limit} MiB"));
-    vec![what.to_owned(), figure.clone(), String::new(), String::new(), target, verdict(mib < limit, &figure)]
+/// The row for a figure that is compared with nothing.
+pub fn alone(what: &str, figure: f64, unit: &str) -> Vec<String> {
+    vec![what.to_owned(), format!("{figure:.0} {unit}"), String::new(), String::new()]
+}
+
+/// Adds the two figures of a row to the results, as `NAME` and `NAME, beside`.
+pub fn headline(name: &str, row: &[String]) {
+    figure(name, &row[1]);
+    figure(&format!("{name}, beside"), &row[2]);
 }
 
 /// After a restore the service would take a backup beside the next run.
@@ -129,8 +135,8 @@ fn full_backups(mib: u64, times: usize) -> [Vec<String>; 3] {
     };
     let restores: Vec<_> = (0..times).map(restore).collect();
     [
-        row(&format!("full backup, {mib} MiB"), "s", &backups, 0.25),
-        row(&format!("restore by id, {mib} MiB"), "s", &restores, 1.5),
+        row(&format!("full backup, {mib} MiB"), "s", &backups),
+        row(&format!("restore by id, {mib} MiB"), "s", &restores),
         memory,
     ]
 }

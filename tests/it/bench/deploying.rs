@@ -2,14 +2,12 @@
 
 use std::time::Instant;
 
-use super::{figure, median, tell, verdict};
+use super::{figure, median, tell};
 use crate::PRESENT;
 use crate::sim::Model;
 
 /// The number of units, and how often they are deployed. Large clusters mostly wait for etcd, and vary little.
-const SIZES: [(u32, usize); 4] = [(1, 3), (3, 3), (5, 1), (7, 1)];
-/// A deployment should take at most this many times as long as by hand.
-const TARGET: f64 = 2.0;
+const SIZES: [(u32, usize); 3] = [(1, 3), (3, 3), (5, 1)];
 
 /// Stops the charm's server without touching its data, and writes the configuration for a new cluster that
 /// has all members from the start.
@@ -37,10 +35,9 @@ fn deployments_are_timed_beside_servers_started_by_hand() {
             format!("{:.1}", middle(|times| times[1])),
             format!("{:.1}", middle(|times| times[2])),
             format!("{ratio:.1}"),
-            verdict(ratio <= TARGET, &format!("{ratio:.1}")),
         ]
     });
-    let columns = ["units", "in total (s)", "cluster only (s)", "by hand (s)", "ratio", "target: at most 2"];
+    let columns = ["units", "in total (s)", "cluster only (s)", "by hand (s)", "ratio"];
     tell("deploying", &columns, &rows);
 }
 

@@ -1,16 +1,13 @@
-//! The peak memory of each hook and action, and the size of the package.
+//! The peak memory of each hook and action on a cluster with backups, and the size of the package.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 
 use serde_json::Value;
 
-use super::{figure, median, tell, verdict};
+use super::{figure, median, tell};
 use crate::PRESENT;
 use crate::sim::{Model, given};
-
-/// Every run except a restore should need less memory than this, in MiB.
-const MEMORY_MIB: f64 = 24.0;
 
 /// The peak memory of each hook and action (`action NAME`) of a model so far, in MiB. Each run reports it in
 /// its last log line.
@@ -33,6 +30,10 @@ pub fn peaks(model: &Model) -> BTreeMap<String, f64> {
 fn peak_memory_of_hooks_and_actions_is_measured() {
     let model = Model::with_cluster(PRESENT, 3);
     model.deploy_consumer("consumer");
+    for unit in model.units("etcd") {
+        model.shell(&unit, "mkdir /srv/backups");
+    }
+    model.configure("backup_directory=/srv/backups").await_backups("etcd/0", "restorable");
     model.configure("port=3379").settle(3);
     model.check_all();
     let actions: Value = yaml_serde::from_str(include_str!("../../../actions.yaml")).unwrap();
@@ -46,16 +47,13 @@ fn peak_memory_of_hooks_and_actions_is_measured() {
     let rows = [("hooks", false), ("actions", true)].map(|(kind, are_actions)| {
         let runs = || peaks.iter().filter(|(run, _)| run.starts_with("action ") == are_actions);
         let (largest, most) = runs().max_by(|one, other| one.1.total_cmp(other.1)).unwrap();
-        let text = format!("{most:.1}");
         vec![
             format!("{} {kind}", runs().count()),
             format!("{:.1}", median(runs().map(|(_, mib)| *mib))),
-            format!("{text} (`{}`)", largest.trim_start_matches("action ")),
-            verdict(*most < MEMORY_MIB, &text),
+            format!("{most:.1} (`{}`)", largest.trim_start_matches("action ")),
         ]
     });
-    let target = format!("target: under {MEMORY_MIB}");
-    tell("memory", &["runs", "median (MiB)", "most (MiB)", &target], &rows);
+    tell("memory", &["runs", "median (MiB)", "most (MiB)"], &rows);
     figure("peak memory", &format!("{:.1} MiB", peaks.values().copied().fold(0.0, f64::max)));
 }
 

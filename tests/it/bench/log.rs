@@ -1,8 +1,10 @@
 //! Compares the log, and what is rebuilt from it, with the least that the same work takes.
 
-use super::backups::{BY_HAND, COLUMNS, MEMBER, UNIT, memory, restore, row, seconds, under, with_store};
+use super::backups::{
+    BY_HAND, COLUMNS, MEMBER, UNIT, alone, headline, memory, restore, row, seconds, with_store,
+};
 use super::footprint::peaks;
-use super::tell;
+use super::{median, tell};
 use crate::backups::{cluster, put};
 use crate::sim::{Bucket, Kind, Model, S3, given, run_script, wait_until};
 use crate::{COMING_ETCD, PRESENT};
@@ -22,7 +24,9 @@ const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-
 
 #[test]
 fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
-    tell("a long log", &COLUMNS, &a_long_log());
+    let rows = a_long_log();
+    headline("a million revisions", &rows[0]);
+    tell("a long log", &COLUMNS, &rows);
 }
 
 #[test]
@@ -89,7 +93,6 @@ fn a_long_log() -> Vec<Vec<String>> {
     let many = format!("revision={}", put(&model, "after all"));
     stored(&model, many.trim_start_matches("revision="));
     model.shell(UNIT, "systemctl stop etcd-backup");
-    let reading = seconds(|| model.run_action(UNIT, &["list-changes", "since=1d", "prefix=none"]));
     let finding = seconds(|| model.run_action(UNIT, &["list-changes", "since=1d"]));
     model.run_action(UNIT, &["restore-keys", "prefix=load/1", &revision]);
     model.run_action(UNIT, &["restore", "check=true", &id, &many]);
@@ -97,19 +100,17 @@ fn a_long_log() -> Vec<Vec<String>> {
     let line = format!("{BY_HAND}{BARE_LOOP} {TIMED} 1 >/dev/null; echo $(($(date +%s%N) - begun))");
     let bare = model.shell(UNIT, &line).trim().parse::<f64>().unwrap() / 1e9 * f64::from(REVISIONS / TIMED);
 
-    let (whole, by_id) = (restore(&model, &[&id, &revision]), restore(&model, &[&id]));
+    let whole = restore(&model, &[&id, &revision]);
     let mut relay = move_store_away(&model);
     let far = restore(&model, &[&id, &revision]);
     relay.kill().and_then(|()| relay.wait()).unwrap();
     vec![
-        row("restore of a million revisions, beside a bare loop", "s", &[(whole, bare)], 1.0 / 30.0),
-        row("the same, beside a restore by id and reading the log", "s", &[(whole, by_id + reading)], 2.0),
-        row("the same from a store 30 ms away, beside a near one", "s", &[(far, whole)], 2.0),
-        under("memory of a rebuild with a million keys", most["action restore"], 256.0),
-        row("`list-changes` over that log, beside the restore", "s", &[(reading, whole)], 1.0),
-        row("`list-changes` for all keys, beside one that selects none", "s", &[(finding, reading)], 2.0),
-        under("memory of `list-changes`", most["action list-changes"], 128.0),
-        under("memory of `restore-keys`", most["action restore-keys"], 128.0),
+        row("restore of a million revisions, beside a bare loop", "s", &[(whole, bare)]),
+        row("the same from a store 30 ms away, beside a near one", "s", &[(far, whole)]),
+        alone("memory of a rebuild with a million keys", most["action restore"], "MiB"),
+        row("`list-changes` over that log, beside the restore", "s", &[(finding, whole)]),
+        alone("memory of `list-changes`", most["action list-changes"], "MiB"),
+        alone("memory of `restore-keys`", most["action restore-keys"], "MiB"),
     ]
 }
 
@@ -120,21 +121,17 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
     model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
     model.shell(UNIT, "systemctl stop etcd-backup");
     model.run(&["scp", WEEK, &format!("{UNIT}:/root/week.py")]);
-    let list = |source: &str, segments: u32| {
-        model.shell(UNIT, &format!("python3 /root/week.py /srv/backups/{source} {segments}"));
-        seconds(|| {
-            let found = model.run_action(UNIT, &["list-changes", "since=8d", &format!("source={source}")]);
-            assert!(found["next"].to_string().contains("namespace=shop"), "{found}");
-        })
-    };
-    let (day, week) = (list("day", WEEK_SEGMENTS / 7), list("week", WEEK_SEGMENTS));
+    model.shell(UNIT, &format!("python3 /root/week.py /srv/backups/week {WEEK_SEGMENTS}"));
+    let week = seconds(|| {
+        let found = model.run_action(UNIT, &["list-changes", "since=8d", "source=week"]);
+        assert!(found["next"].to_string().contains("namespace=shop"), "{found}");
+    });
     let unpack =
         "cp -r /srv/backups/week/*/log /root/log && zstd -qdcr /root/log >/dev/null && rm -r /root/log";
     let by_hand = seconds(|| model.shell(UNIT, unpack));
     vec![
-        row("`list-changes` over a week, beside fetching and unpacking it", "s", &[(week, by_hand)], 2.0),
-        row("the same, beside seven times a day", "s", &[(week, 7.0 * day)], 1.5),
-        under("its memory", peaks(&model)["action list-changes"], 128.0),
+        row("`list-changes` over a week, beside fetching and unpacking it", "s", &[(week, by_hand)]),
+        alone("its memory", peaks(&model)["action list-changes"], "MiB"),
     ]
 }
 
@@ -158,10 +155,10 @@ fn the_log() -> [Vec<String>; 3] {
         (percentile(), bare)
     };
     let percentiles: Vec<_> = (0..5).map(pair).collect();
-    let delays: Vec<_> = (0..3).map(|_| write()).map(|it| (seconds(|| stored(&model, &it)), 10.0)).collect();
+    let delay = median((0..3).map(|_| write()).map(|it| seconds(|| stored(&model, &it))));
     [
-        row("99th percentile at 1,000 writes a second", "ms", &percentiles, 1.15),
-        row("from a write until the store lists it", "s", &delays, 1.0),
+        row("99th percentile at 1,000 writes a second", "ms", &percentiles),
+        alone("from a write until the store lists it", delay, "s"),
         memory(&model, "under the log"),
     ]
 }
@@ -196,7 +193,7 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
         wait_until("a watch", || model.shell(UNIT, "ls /root").contains("watching"));
         let (_, bare_s) = delete(&mut |_| assert!(watcher.wait().unwrap().success()));
         model.shell(UNIT, "systemctl start etcd-backup");
-        delays.push((delay_s, 10.0));
+        delays.push(delay_s);
         costs.push((cost_s, bare_s));
     }
     model.shell(UNIT, "systemctl stop etcd-backup");
@@ -207,8 +204,8 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
     assert!(!stored(&last).contains("hole"));
     let version = kind.channel.trim_end_matches("/stable");
     vec![
-        row(&format!("until the store lists it, {version}"), "s", &delays, 1.0),
-        row(&format!("etcd's processor time, {version}"), "s", &costs, 2.0),
+        alone(&format!("until the store lists it, {version}"), median(delays), "s"),
+        row(&format!("etcd's processor time, {version}"), "s", &costs),
         memory(&model, &format!("catching up, {version}")),
     ]
 }

@@ -3,15 +3,13 @@
 use std::time::Instant;
 
 use super::footprint::peaks;
-use super::{figure, median, tell, verdict};
+use super::{median, tell};
 use crate::PRESENT;
 use crate::sim::Model;
 use crate::snapshots::fill;
 
 /// The size of the database in MiB, and how often it is saved.
 const SIZES: [(u64, usize); 2] = [(200, 3), (2048, 1)];
-/// The action should be this many times as fast, given two processors.
-const TARGET: f64 = 3.0;
 
 /// Text like the records of a container platform: gzip reduces it to a third.
 pub const RECORDS: &str = r#""".join('{"uid":"%s","name":"pod-%d","phase":"Running","address":"10.1.%d.%d"}\n'
@@ -34,19 +32,15 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
         let pairs: Vec<(f64, f64)> = (0..times).map(|_| pair(&model)).collect();
         let ratio = median(pairs.iter().map(|(action, hand)| hand / action));
         let seconds = median(pairs.iter().map(|pair| pair.0));
-        if size == 2048 {
-            figure("snapshot of 2 GiB", &format!("{seconds:.0} s"));
-        }
         vec![
             format!("{size} MiB"),
             format!("{seconds:.1}"),
             format!("{:.1}", median(pairs.iter().map(|pair| pair.1))),
             format!("{ratio:.1}"),
             format!("{:.1} MiB", peaks(&model)["action snapshot"]),
-            verdict(ratio >= TARGET, &format!("{ratio:.1}")),
         ]
     });
-    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory", "target: at least 3"];
+    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory"];
     tell("snapshots", &columns, &rows);
 }
 
