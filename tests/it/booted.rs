@@ -18,6 +18,7 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
     let systemd = model
         .shell("etcd/0", "cat /proc/1/comm; systemctl is-active snapd; readlink /proc/$(pidof snapd)/exe");
     assert_eq!(systemd, "systemd\nactive\n/usr/lib/snapd/snapd\n");
+    assert_etcd_has_priority(&model);
     let writer = Writer::deploy(&model);
     model.add_units(1).settle(4);
     model.remove_units(&["etcd/0"], 3);
@@ -52,6 +53,13 @@ fn a_cluster_survives_scaling_an_upgrade_and_a_power_cut() {
     model.start_machines(units.iter().rev()).settle(3);
     writer.stop(OFF_MS);
     model.assert_no_hook_failed();
+}
+
+fn assert_etcd_has_priority(model: &Model) {
+    let has = "cd /proc/$(pgrep -x etcd) && echo $(cut -d' ' -f19 stat) $(cat oom_score_adj) $(ionice -p $(pgrep -x etcd))";
+    // Without CAP_SYS_RESOURCE nobody gets protection from the out-of-memory killer.
+    let allowed = model.shell("etcd/0", "echo -999 >/proc/self/oom_score_adj; cat /proc/self/oom_score_adj");
+    assert_eq!(model.shell("etcd/0", has), format!("-10 {} best-effort: prio 0\n", allowed.trim()));
 }
 
 /// udev misses what is written to a device while it is busy with it, and a mount by UUID waits for udev's
