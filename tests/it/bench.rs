@@ -6,6 +6,8 @@
 
 #[cfg(target_arch = "x86_64")]
 mod backups;
+#[cfg(target_arch = "x86_64")]
+mod cost;
 mod deploying;
 mod footprint;
 #[cfg(target_arch = "x86_64")]

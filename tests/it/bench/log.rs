@@ -30,6 +30,19 @@ fn a_restore_from_a_long_log_is_timed_beside_a_bare_loop() {
 }
 
 #[test]
+fn a_restore_from_a_short_log_is_timed_beside_writing_it() {
+    let model = with_directory();
+    copy_load(&model, UNIT);
+    let mut last = String::new();
+    let writing = seconds(|| last = load(&model, "fast", "60000 1"));
+    stored(&model, &last);
+    let check = || model.run_action(UNIT, &["restore", "check=true", "revision=latest"]);
+    let replaying = median((0..3).map(|_| seconds(check)));
+    let row = row("rebuilding 60,000 revisions, beside writing them", "s", &[(replaying, writing)]);
+    tell("a short log", &COLUMNS, &[row]);
+}
+
+#[test]
 fn a_week_of_changes_is_listed_beside_unpacking_it() {
     tell("a week of changes", &COLUMNS, &a_week_of_changes());
 }
@@ -44,6 +57,15 @@ fn a_large_deletion_is_timed_beside_a_bare_watcher() {
     tell("a large deletion", &COLUMNS, &[PRESENT, COMING_ETCD].map(large_deletion).concat());
 }
 
+/// One unit whose service has done its first backup and drill, in /srv/backups.
+pub fn with_directory() -> Model {
+    let model = cluster(PRESENT, 1, &["backup_schedule=yearly"]);
+    model.settle(1);
+    model.shell(UNIT, "mkdir /srv/backups");
+    model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
+    model
+}
+
 fn copy_load(model: &Model, unit: &str) {
     model.run(&["scp", &given("BENCH_LOAD").display().to_string(), &format!("{unit}:/root/load")]);
 }
@@ -53,16 +75,16 @@ fn load(model: &Model, what: &str, words: &str) -> String {
     model.shell(UNIT, &format!("/root/load {what} {MEMBER} {words}")).trim().to_owned()
 }
 
-fn stored(model: &Model, revision: &str) -> String {
+pub fn stored(model: &Model, revision: &str) -> String {
     model.await_backups(UNIT, &format!("to {revision},"))
 }
 
-/// From now on each request to the store takes 30 ms longer.
-fn move_store_away(model: &Model) -> std::process::Child {
+/// From now on each request to the store takes this much longer.
+pub fn move_store_away(model: &Model, delay_ms: u32) -> std::process::Child {
     copy_load(model, S3);
     let endpoint = model.run(&["config", "s3-integrator", "endpoint"]);
     let (host, port) = endpoint.trim().rsplit_once(':').unwrap();
-    let relay = model.start(&["ssh", S3, &format!("/root/load relay 9030 {port} 30")]);
+    let relay = model.start(&["ssh", S3, &format!("/root/load relay 9030 {port} {delay_ms}")]);
     model.run(&["config", "s3-integrator", &format!("endpoint={host}:9030")]);
     wait_until("the other endpoint", || {
         model.action(UNIT, &["list-backups"]).0["store"].to_string().contains("9030")
@@ -101,7 +123,7 @@ fn a_long_log() -> Vec<Vec<String>> {
     let bare = model.shell(UNIT, &line).trim().parse::<f64>().unwrap() / 1e9 * f64::from(REVISIONS / TIMED);
 
     let whole = restore(&model, &[&id, &revision]);
-    let mut relay = move_store_away(&model);
+    let mut relay = move_store_away(&model, 30);
     let far = restore(&model, &[&id, &revision]);
     relay.kill().and_then(|()| relay.wait()).unwrap();
     vec![
@@ -115,10 +137,7 @@ fn a_long_log() -> Vec<Vec<String>> {
 }
 
 fn a_week_of_changes() -> Vec<Vec<String>> {
-    let model = cluster(PRESENT, 1, &["backup_schedule=yearly"]);
-    model.settle(1);
-    model.shell(UNIT, "mkdir /srv/backups");
-    model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
+    let model = with_directory();
     model.shell(UNIT, "systemctl stop etcd-backup");
     model.run(&["scp", WEEK, &format!("{UNIT}:/root/week.py")]);
     model.shell(UNIT, &format!("python3 /root/week.py /srv/backups/week {WEEK_SEGMENTS}"));
@@ -136,10 +155,7 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
 }
 
 fn the_log() -> [Vec<String>; 3] {
-    let model = cluster(PRESENT, 1, &["backup_schedule=yearly"]);
-    model.settle(1);
-    model.shell(UNIT, "mkdir /srv/backups");
-    model.configure("backup_directory=/srv/backups").await_backups(UNIT, "last drill passed");
+    let model = with_directory();
     copy_load(&model, UNIT);
     let write = || load(&model, "fast", "1 1");
     let percentile = || load(&model, "steady", "8000").parse::<f64>().unwrap();
