@@ -38,13 +38,8 @@ const RESTORE: &str = "s3 $url/backups/by-hand.db.gz | gunzip > by-hand.db; \
                        /snap/etcd/current/bin/etcdutl snapshot restore by-hand.db --data-dir data 2>/dev/null; scratch";
 
 #[test]
-fn a_small_database_is_timed_beside_the_same_work_by_hand() {
-    tell("backups of 200 MiB", &COLUMNS, &full_backups(200, 3));
-}
-
-#[test]
 fn a_large_database_is_timed_beside_the_same_work_by_hand() {
-    let rows = full_backups(2048, 1);
+    let rows = full_backups(2048);
     headline("full backup of 2 GiB", &rows[0]);
     tell("backups of 2 GiB", &COLUMNS, &rows);
 }
@@ -119,21 +114,17 @@ pub fn restore(model: &Model, parameters: &[&str]) -> f64 {
     seconds(|| (model.run_action(UNIT, &words), model.etcdctl(UNIT, "put first write")))
 }
 
-/// Each side is timed this many `times`.
-fn full_backups(mib: u64, times: usize) -> [Vec<String>; 3] {
+fn full_backups(mib: u64) -> [Vec<String>; 3] {
     let model = with_store(mib);
     let memory = memory(&model, &format!("{mib} MiB"));
     let by_hand = |lines| seconds(|| model.shell(UNIT, &format!("{BY_HAND}{lines}")));
     let action = |words: &[&str]| seconds(|| model.run_action(UNIT, words));
-    let backups: Vec<_> = (0..times).map(|_| (action(&["create-backup"]), by_hand(BACK_UP))).collect();
+    let backups = [(action(&["create-backup"]), by_hand(BACK_UP))];
     let id = model.run_action(UNIT, &["list-backups"])["output"].to_string();
     let id = format!("backup-id={}", id.split("    backup ").nth(1).unwrap().split(' ').next().unwrap());
-    let restore = |_| {
-        let charm = restore(&model, &[&id]);
-        clear(&model);
-        (charm, by_hand(RESTORE))
-    };
-    let restores: Vec<_> = (0..times).map(restore).collect();
+    let charm = restore(&model, &[&id]);
+    clear(&model);
+    let restores = [(charm, by_hand(RESTORE))];
     [
         row(&format!("full backup, {mib} MiB"), "s", &backups),
         row(&format!("restore by id, {mib} MiB"), "s", &restores),

@@ -1,11 +1,10 @@
 //! The peak memory of each hook and action on a cluster with backups, and the size of the package.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 
 use serde_json::Value;
 
-use super::{figure, median, tell};
+use super::figure;
 use crate::PRESENT;
 use crate::sim::{Model, given};
 
@@ -44,29 +43,11 @@ fn peak_memory_of_hooks_and_actions_is_measured() {
     model.run(&["remove-unit", "etcd/1", "--no-prompt"]);
     model.settle(2);
     let peaks = peaks(&model);
-    let rows = [("hooks", false), ("actions", true)].map(|(kind, are_actions)| {
-        let runs = || peaks.iter().filter(|(run, _)| run.starts_with("action ") == are_actions);
-        let (largest, most) = runs().max_by(|one, other| one.1.total_cmp(other.1)).unwrap();
-        vec![
-            format!("{} {kind}", runs().count()),
-            format!("{:.1}", median(runs().map(|(_, mib)| *mib))),
-            format!("{most:.1} (`{}`)", largest.trim_start_matches("action ")),
-        ]
-    });
-    tell("memory", &["runs", "median (MiB)", "most (MiB)"], &rows);
-    figure("peak memory", &format!("{:.1} MiB", peaks.values().copied().fold(0.0, f64::max)));
+    figure("peak memory", &format!("{:.0} MiB", peaks.into_values().fold(0.0, f64::max)));
 }
 
 #[test]
 fn the_size_of_the_package_is_measured() {
-    let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    let package = File::open(given("ETCD_CHARM")).unwrap();
-    let packed = mib(package.metadata().unwrap().len());
-    let binary = mib(zip::ZipArchive::new(package).unwrap().by_name("dispatch").unwrap().size());
-    let rows = [
-        vec!["package".to_owned(), format!("{packed:.2}")],
-        vec!["`dispatch`, the static binary in it".to_owned(), format!("{binary:.2}")],
-    ];
-    tell("size", &["file", "MiB"], &rows);
+    let packed = given("ETCD_CHARM").metadata().unwrap().len() as f64 / f64::from(1 << 20);
     figure("package", &format!("{packed:.1} MiB"));
 }

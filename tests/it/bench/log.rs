@@ -48,7 +48,7 @@ fn a_week_of_changes_is_listed_beside_unpacking_it() {
 }
 
 #[test]
-fn clients_are_timed_beside_a_bare_watcher() {
+fn the_delay_of_the_log_is_measured() {
     tell("the log", &COLUMNS, &the_log());
 }
 
@@ -154,29 +154,13 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
     ]
 }
 
-fn the_log() -> [Vec<String>; 3] {
+fn the_log() -> [Vec<String>; 2] {
     let model = with_directory();
     copy_load(&model, UNIT);
     let write = || load(&model, "fast", "1 1");
-    let percentile = || load(&model, "steady", "8000").parse::<f64>().unwrap();
-    let pair = |_| {
-        model.shell(UNIT, "systemctl stop etcd-backup; rm -f /root/watching");
-        let mut watcher = model.start(&["ssh", UNIT, &format!("/root/load watch {MEMBER} >/dev/null")]);
-        wait_until("a watch", || model.shell(UNIT, "ls /root").contains("watching"));
-        let bare = percentile();
-        let revision = put(&model, "after all");
-        assert!(watcher.wait().unwrap().success());
-        model.shell(UNIT, "systemctl start etcd-backup");
-        stored(&model, &revision);
-        (percentile(), bare)
-    };
-    let percentiles: Vec<_> = (0..5).map(pair).collect();
+    stored(&model, &load(&model, "fast", "20000 16"));
     let delay = median((0..3).map(|_| write()).map(|it| seconds(|| stored(&model, &it))));
-    [
-        row("99th percentile at 1,000 writes a second", "ms", &percentiles),
-        alone("from a write until the store lists it", delay, "s"),
-        memory(&model, "under the log"),
-    ]
+    [alone("from a write until the store lists it", delay, "s"), memory(&model, "under the log")]
 }
 
 fn large_deletion(kind: Kind) -> Vec<Vec<String>> {

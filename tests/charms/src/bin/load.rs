@@ -1,7 +1,6 @@
 //! Writes for the benchmarks, on a unit of etcd and with its client pair. Prints one number.
 //!
 //! - `load fast URL COUNT CLIENTS` sends `COUNT` transactions of 1 KB, each client one after another; prints the last revision.
-//! - `load steady URL COUNT` sends a thousand a second, answered or not; prints their 99th percentile in milliseconds.
 //! - `load fill URL COUNT BYTES` puts `COUNT` keys like those of Kubernetes, with values of that size; prints the last revision.
 //! - `load watch URL` watches all keys until the key `after` is written; prints the number of events.
 //! - `load relay PORT TARGET MILLISECONDS` passes connections on to a port on loopback, and holds up what clients send.
@@ -17,7 +16,6 @@ use etcd_client::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
@@ -26,7 +24,6 @@ async fn main() -> Result<()> {
         ["fast", url, count, clients] => {
             fast(connect(url).await?.kv_client(), count.parse()?, clients.parse()?).await?.to_string()
         }
-        ["steady", url, count] => steady(connect(url).await?.kv_client(), count.parse()?).await?.to_string(),
         ["fill", url, count, bytes] => {
             fill(connect(url).await?, count.parse()?, bytes.parse()?).await?.to_string()
         }
@@ -35,7 +32,7 @@ async fn main() -> Result<()> {
             return relay(port.parse()?, target.parse()?, Duration::from_millis(delay.parse()?)).await;
         }
         _ => bail!(
-            "usage: load fast URL COUNT CLIENTS | load steady URL COUNT | load fill URL COUNT BYTES | load watch URL | load relay PORT TARGET MILLISECONDS"
+            "usage: load fast URL COUNT CLIENTS | load fill URL COUNT BYTES | load watch URL | load relay PORT TARGET MILLISECONDS"
         ),
     };
     Ok(writeln!(std::io::stdout(), "{figure}")?)
@@ -77,18 +74,6 @@ async fn fast(client: KvClient, count: u64, clients: usize) -> Result<i64> {
         });
     }
     all.join_all().await.into_iter().try_fold(0, |last, revision| Ok(revision?.max(last)))
-}
-
-async fn steady(client: KvClient, count: u64) -> Result<f64> {
-    let (begun, mut all) = (Instant::now(), JoinSet::new());
-    for number in 0..count {
-        let (due, mut client) = (begun + Duration::from_millis(number), client.clone());
-        sleep_until(due).await;
-        all.spawn(async move { write(&mut client, number).await.map(|_| due.elapsed()) });
-    }
-    let mut times: Vec<Duration> = all.join_all().await.into_iter().collect::<Result<_>>()?;
-    times.sort();
-    Ok(times[times.len() * 99 / 100].as_secs_f64() * 1000.0)
 }
 
 async fn fill(mut client: Client, count: usize, bytes: usize) -> Result<i64> {
