@@ -8,6 +8,7 @@ use etcd_charm_backups::format::codec::Keys;
 use etcd_charm_backups::format::names::{Drill, Full, Origin, Point, Segment, TimelineId};
 use etcd_charm_backups::format::segment;
 use etcd_charm_backups::snapshot::restoring::archive;
+use etcd_charm_backups::time::Timestamp;
 
 use crate::etcd::{self, Change, Revision, Survey};
 use crate::options::{Calendar, Options, moment, typed};
@@ -68,7 +69,7 @@ fn names(bytes: &[u8]) {
 /// The first byte says how many revisions its name promises, and the rest is its content before it is packed.
 fn segment(bytes: &[u8]) {
     let Some((count, content)) = bytes.split_first() else { return };
-    let [first, last] = [1, i64::from(*count)].map(|revision| Point { revision, at_ms: 0 });
+    let [first, last] = [1, i64::from(*count)].map(|revision| Point { revision, at: Timestamp::ZERO });
     let timeline = TimelineId::parse("c-1").unwrap();
     let name = Segment { timeline, first, last, sums: None, is_encrypted: false, is_damaged: false };
     drop(segment::read(&zstd::encode_all(content, 1).unwrap()[..], &name, &Keys::default()));

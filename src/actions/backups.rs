@@ -19,6 +19,7 @@ use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::rebuild::Rebuild;
 use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::Store;
+use etcd_charm_backups::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, expanded, grouped};
@@ -97,7 +98,7 @@ impl Opened<'_> {
         {
             self.store.put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new()).await?;
         }
-        let new = flaws::since(&histories, first, 0)
+        let new = flaws::since(&histories, first, Timestamp::ZERO)
             .into_iter()
             .filter(|flaw| !source.accepted.contains(&flaw.after));
         let accepted = new.map(|flaw| flaw.to_string()).collect();
@@ -156,7 +157,7 @@ fn tell_service() {
 /// Waits until the backups' log, if there is one, has this revision, which is about to be compacted. Returns a warning
 /// if the log does not get there in time.
 pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<String> {
-    record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.log_window_s > 0)?;
+    record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.has_log())?;
     let (since, mut has_said) = (Instant::now(), false);
     loop {
         let position = state_file::read(Path::new(backups::WORK)).position;

@@ -40,26 +40,26 @@ impl Default for Parameters {
     }
 }
 
-/// Parses the parameter `name` into Unix time, in milliseconds. A length of time, such as `30m`, means that long ago.
-fn time(name: &str, text: &str, now_ms: u64) -> Result<u64> {
-    let ago = typed::duration(text).map(|ago| now_ms.saturating_sub(ago.as_secs().saturating_mul(1000)));
-    ago.or_else(|| moment::parse(text, now_ms)).with_context(|| {
+/// Parses the parameter `name`. A length of time, such as `30m`, means that long ago.
+fn time(name: &str, text: &str, now: Timestamp) -> Result<Timestamp> {
+    let ago = typed::duration(text).map(|ago| now - ago);
+    ago.or_else(|| moment::parse(text, now.as_millis()).map(Timestamp::from_millis)).with_context(|| {
         format!("{name}: {text:?}; accepted: how long ago, such as 30m, or a time with its zone, such as 2026-12-26T05:00:00Z")
     })
 }
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
     let selection = Selection::parse(&given.prefix, &given.namespace, &given.key).map_err(Error::msg)?;
-    let since_ms = time("since", &given.since, clock::now_ms())?;
-    let until_ms =
-        if given.until.is_empty() { u64::MAX } else { time("until", &given.until, clock::now_ms())? };
-    ensure!(since_ms < until_ms.min(clock::now_ms()), "since: it must be in the past, and before until");
+    let now = Timestamp::from_millis(clock::now_ms());
+    let since = time("since", &given.since, now)?;
+    let until = if given.until.is_empty() { Timestamp::MAX } else { time("until", &given.until, now)? };
+    ensure!(since < until.min(now), "since: it must be in the past, and before until");
     let (opened, progress) = (Opened::of(&world.host)?, Progress::default());
     let keys = opened.keys(&given.identity, tools).await?;
-    let (window, mut changes) = (since_ms..=until_ms, Changes::new(selection));
+    let (window, mut changes) = (since..=until, Changes::new(selection));
     let reading = async {
         progress.say("listing the log");
-        let depth = Depth::since_time(Timestamp::from_millis(since_ms));
+        let depth = Depth::since_time(since);
         let (source, living) = StoredState::latest(&given.source).source(&opened, world, depth).await?;
         let found = period::find(&history::all(&source), &window, living.map(|it| it.revision));
         let (found, scratch_dir) = (found.map_err(Error::msg)?, scratch_dir()?);
@@ -70,7 +70,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
             progress: &progress,
         };
         let take = |revision: Revision| {
-            if window.contains(&revision.at_ms) {
+            if window.contains(&Timestamp::from_millis(revision.at_ms)) {
                 changes.add(&revision);
             }
         };
@@ -80,5 +80,5 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let found = telling(Box::pin(reading), &progress, tools).await?;
     let commands =
         Commands { unit: world.unit.to_string(), store: StoredState::words(&given.source, &given.identity) };
-    Ok(Report::of(changes.results(since_ms, &found, &commands)))
+    Ok(Report::of(changes.results(since, &found, &commands)))
 }

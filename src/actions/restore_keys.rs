@@ -114,7 +114,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         }
         let depth = period::depth_around(provenance.plan.full.id);
         listing::update(&opened.store, &mut provenance.source, depth).await.context("nothing was changed")?;
-        if is_own_log && opened.settings.log_window_s > 0 {
+        if is_own_log && opened.settings.has_log() {
             listing::await_revision(&opened.store, &mut provenance.source, begun, depth).await?;
         }
         let except = Target::prefixes(&given.except);

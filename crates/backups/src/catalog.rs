@@ -16,6 +16,7 @@ use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::format::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
+use crate::time::Timestamp;
 
 /// The version of the store's layout that this charm writes, as recorded in each manifest.
 pub(crate) const FORMAT: u32 = 2;
@@ -112,8 +113,8 @@ impl Source {
         self.timelines
             .retain(|timeline| timeline.points().next().is_some() || !timeline.unfinished.is_empty());
         self.timelines.sort_by_cached_key(|timeline| match timeline.id.era {
-            Some(_) => (Some(u64::MAX), timeline.id),
-            None => (timeline.points().map(|point| point.at_ms).max(), timeline.id),
+            Some(_) => (Some(Timestamp::MAX), timeline.id),
+            None => (timeline.points().map(|point| point.at).max(), timeline.id),
         });
     }
 }
@@ -238,7 +239,7 @@ pub(crate) mod tests {
 
     /// Revision N happens N seconds after 1970.
     pub fn point(revision: i64) -> Point {
-        Point { revision, at_ms: revision as u64 * 1000 }
+        Point { revision, at: Timestamp::from_secs(revision as u64) }
     }
 
     /// The fingerprint of revision N is N.
@@ -265,11 +266,11 @@ pub(crate) mod tests {
 
     /// Makes it continue the timeline with the number before its own.
     pub(crate) fn continuing(revision: i64, timeline: Timeline) -> Timeline {
-        let (parent, at_ms) = (Some(id(timeline.id.number - 1)), point(revision).at_ms);
+        let (parent, at) = (Some(id(timeline.id.number - 1)), point(revision).at);
         let origin = Origin {
             timeline: timeline.id,
             tip: tip(revision),
-            at_ms,
+            at,
             parent,
             link: crate::format::names::Link::Continues,
         };

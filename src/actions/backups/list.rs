@@ -9,7 +9,7 @@ use etcd_charm_backups::store::Store;
 use super::Opened;
 use crate::actions::report::{Report, Results};
 use crate::etcd::Version;
-use crate::times;
+
 use crate::world::Host;
 
 /// The most lines of output. Juju keeps an action's results in one document of limited size.
@@ -73,7 +73,7 @@ async fn describe(store: &Store, source: &Source, is_own: bool) -> Vec<String> {
         lines.extend(ranges(history, &histories).iter().map(ToString::to_string));
     }
     lines.push(newest.drills().last().map_or("  no drill".to_owned(), |drill| {
-        format!("  last drill {} at {}, from {}", drill.outcome(), times::text(drill.at_ms), drill.backup)
+        format!("  last drill {} at {}, from {}", drill.outcome(), drill.at, drill.backup)
     }));
     lines
 }

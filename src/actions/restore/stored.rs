@@ -29,7 +29,7 @@ use crate::actions::snapshot::target::telling;
 use crate::juju::Tools;
 use crate::options::moment;
 use crate::world::World;
-use crate::{clock, etcd, host, times};
+use crate::{clock, etcd, host};
 
 /// The parameters that name something in the store.
 #[derive(Debug, Serialize, Deserialize)]
@@ -125,15 +125,15 @@ impl StoredState {
         if !self.time.is_empty() {
             ensure!(self.revision == "", "give either revision or time");
             let time = &self.time;
-            let at_ms = moment::parse(time, clock::now_ms()).with_context(|| {
+            let now = Timestamp::from_millis(clock::now_ms());
+            let at = moment::parse(time, now.as_millis()).map(Timestamp::from_millis).with_context(|| {
                 format!("time: {time:?}; accepted: a time with its zone (2026-12-26T05:00:00Z, 2026-12-26 06:00 +0100), or one such as 30m ago")
             })?;
-            let now = times::text(clock::now_ms());
             ensure!(
-                at_ms <= clock::now_ms(),
+                at <= now,
                 "time: {time} has not come; it is {now}, and revision=latest restores the last state"
             );
-            return Ok(Until::Time(at_ms));
+            return Ok(Until::Time(at));
         }
         if self.revision.as_str().is_some_and(|text| text.eq_ignore_ascii_case(LATEST)) {
             return Ok(Until::End);
@@ -232,7 +232,7 @@ impl StoredState {
             ("backup-id", plan.full.id.to_string()),
             ("replayed-revisions", (plan.revision - plan.full.id.revision).to_string()),
             ("source-revision", reached.revision.to_string()),
-            ("source-time", times::text(reached.at_ms)),
+            ("source-time", reached.at.to_string()),
         ];
         let recipients = inherited(&rebuild, &plan, world).await?;
         let next_users = match self.until()? {
@@ -361,13 +361,11 @@ async fn living(
     let wanted = match until {
         Until::Revision(wanted) if is_past(wanted) => None,
         Until::Revision(wanted) => Some(wanted.min(revision)),
-        Until::Time(at_ms) if newest.is_some_and(|it| it.segments.iter().any(|it| it.last.at_ms > at_ms)) => {
-            None
-        }
+        Until::Time(at) if newest.is_some_and(|it| it.segments.iter().any(|it| it.last.at > at)) => None,
         Until::Time(_) | Until::End => Some(revision),
         Until::Backup => None,
     };
-    if let Some(wanted) = wanted.filter(|_| settings.log_window_s > 0) {
+    if let Some(wanted) = wanted.filter(|_| settings.has_log()) {
         listing::await_revision(store, source, wanted, depth).await?;
     }
     let is_proved = match confirmed.filter(|_| matches!(until, Until::Time(_) | Until::End)) {
@@ -382,8 +380,8 @@ async fn living(
 /// For a restore to a time, reads the times of the revisions in the segments around it. Otherwise reads nothing.
 async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Until) -> Result<Read> {
     let mut read = Read::new();
-    if let (Until::Time(at_ms), Some(history)) = (until, histories.first()) {
-        for segment in by_time::to_read(histories, Timestamp::from_millis(at_ms)) {
+    if let (Until::Time(at), Some(history)) = (until, histories.first()) {
+        for segment in by_time::to_read(histories, at) {
             read.insert(segment, rebuild.reader().times(&history.source.name, &segment).await?);
         }
     }

@@ -40,7 +40,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     // Two copies exist at a time: the backup and the result, then the result and the scratch server's data.
     room::check(rebuild.scratch_dir, 2 * bytes.unsigned_abs())?;
     // Without a change log only a new backup has a revision that the cluster can still hash.
-    let taken = if settings.log_window_s == 0 { Some(taker.take().await?.id) } else { None };
+    let taken = if !settings.has_log() { Some(taker.take().await?.id) } else { None };
     client.confirm_quorum().await?;
     let hashing = client.clone().with_timeout(etcd::patience(bytes));
     let wanted =
@@ -110,7 +110,7 @@ async fn conclude(taker: Taker<'_>, plan: &Plan, outcome: Result<()>) -> Result<
     let manifest = listing::manifest(taker.store, &plan.source, &plan.full).await?;
     let drill = Drill {
         backup: plan.full.id,
-        at_ms: state_file::time(taker.work).latest.as_millis(),
+        at: state_file::time(taker.work).latest,
         scope: manifest.ok().and_then(|manifest| manifest.scope()),
         has_passed: failure.is_none(),
     };

@@ -23,6 +23,7 @@ use crate::progress::Progress;
 use crate::service::state_file;
 use crate::snapshot::{receive, while_locked};
 use crate::store::Store;
+use crate::time::Timestamp;
 use crate::{member, room};
 
 /// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
@@ -49,17 +50,16 @@ impl Taker<'_> {
     pub async fn take(&self) -> Result<Full> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
-        let (path, mut at_ms) = (scratch_dir.join("full.db"), 0);
+        let (path, mut at) = (scratch_dir.join("full.db"), Timestamp::ZERO);
         let open = |bytes| {
-            at_ms = state_file::time(self.work).latest.as_millis();
+            at = state_file::time(self.work).latest;
             // The packed copy needs room too.
             room::check(scratch_dir, 2 * bytes)?;
             Ok(BufWriter::with_capacity(1 << 18, File::create(&path)?))
         };
         let limit = |bytes: u64| 2 * etcd::patience(bytes);
         let (snapshot, _) = while_locked(client, receive(client, progress, limit, open)).await?;
-        let id =
-            Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at_ms };
+        let id = Point { revision: etcd::describe(&path).context("cannot read the snapshot")?.revision, at };
         let users = etcd::UsersVersion::read(&path).context("cannot read the snapshot's users")?;
 
         progress.say("compressing the snapshot");
@@ -116,13 +116,13 @@ impl Taker<'_> {
             let is_missing = saved.misses_backups(settings, &source);
             ensure!(self.accepts_loss || !is_missing, "{}", lineage::MISSING);
             let home = lineage::timeline_for_backup(&source, &saved, settings, id.revision)
-                .filter(|_| settings.log_window_s > 0);
+                .filter(|_| settings.has_log());
             let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
             ensure!(answer.revision >= id.revision, "the cluster was set back during the backup");
             if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {
                 return Ok(timeline);
             }
-            if settings.log_window_s == 0 || is_missing || since.elapsed() >= PATIENCE {
+            if !settings.has_log() || is_missing || since.elapsed() >= PATIENCE {
                 let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
                 ensure!(self.accepts_loss || lineage != Lineage::Superseded, "{}", lineage::SUPERSEDED);
                 let origin = lineage::home_without_log(&source, &saved, settings, id);

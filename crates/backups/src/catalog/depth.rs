@@ -37,7 +37,7 @@ impl Depth {
         // Timelines of format 1 have no origin, and are ordered by the times of all their objects.
         let Some(origin) = timeline.origin else { return 0 };
         let revision = revision.min(first_branch(source, timeline));
-        let is_early = |full: &&Full| full.id.revision <= revision && full.id.at_ms <= time.as_millis();
+        let is_early = |full: &&Full| full.id.revision <= revision && full.id.at <= time;
         // A backup that a wrong clock has dated early does not count once a later one has come before it.
         let early = timeline.fulls.iter().take_while(is_early);
         let Some(base) = early.filter(|full| full.is_whole()).last() else { return 0 };
@@ -67,7 +67,7 @@ mod tests {
         assert_eq!(first(&source, Depth::LATEST), 38);
         assert_eq!(first(&source, Depth::since_revision(30)), 28);
         assert_eq!(first(&source, Depth::since_revision(19)), 0);
-        source.timelines[0].fulls[3].id.at_ms = 0;
+        source.timelines[0].fulls[3].id.at = Timestamp::ZERO;
         assert_eq!(first(&source, Depth::since_time(Timestamp::from_secs(29))), 18);
         source.timelines[0].fulls[3].is_damaged = true;
         assert_eq!(first(&source, Depth::LATEST), 28);

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::history::{History, Span};
 use crate::format::names::{Full, Point, TimelineId};
+use crate::time::Timestamp;
 
 /// A hole in the change log, or a drill that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,18 +45,18 @@ struct LogEnd {
     history: TimelineId,
 }
 
-/// The flaws that end after `start_ms`. The times decide only what is reported. `first` is the earliest full backup
+/// The flaws that end after `start`. The times decide only what is reported. `first` is the earliest full backup
 /// that this unit has seen the window need; if the store begins later, that is a flaw too.
-pub fn since(histories: &[History<'_>], first: Option<Full>, start_ms: u64) -> Vec<Flaw> {
-    let mut flaws = holes(histories, start_ms);
-    flaws.extend(failed_drills(histories, start_ms));
-    flaws.extend(first.and_then(|first| lost_beginning(histories, first, start_ms)));
+pub fn since(histories: &[History<'_>], first: Option<Full>, start: Timestamp) -> Vec<Flaw> {
+    let mut flaws = holes(histories, start);
+    flaws.extend(failed_drills(histories, start));
+    flaws.extend(first.and_then(|first| lost_beginning(histories, first, start)));
     flaws.sort_by_key(|flaw| flaw.after);
     flaws.dedup();
     flaws
 }
 
-fn holes(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+fn holes(histories: &[History<'_>], start: Timestamp) -> Vec<Flaw> {
     // Histories that began as one are judged together, oldest first: one unit may have recorded what another has missed.
     let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
     for history in histories.iter().filter(|history| has_log(history)) {
@@ -75,7 +76,7 @@ fn holes(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
             if let Some(before) = end.or(earlier_end)
                 && from.revision > before.revision
                 && history >= before.history
-                && from.at_ms > start_ms
+                && from.at > start
             {
                 holes.push(Flaw { after: before.revision, until: from.revision, kind: FlawKind::Hole });
             }
@@ -93,13 +94,13 @@ fn has_log(history: &History<'_>) -> bool {
     history.id().is_proved() || (is_format_1 && history.segments().next().is_some())
 }
 
-fn failed_drills(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
+fn failed_drills(histories: &[History<'_>], start: Timestamp) -> Vec<Flaw> {
     let mut flaws = Vec::new();
     for history in histories {
         for of_one_backup in history.drills().chunk_by(|one, next| one.backup == next.backup) {
             if let Some(drill) = of_one_backup.last()
                 && !drill.has_passed
-                && drill.at_ms > start_ms
+                && drill.at > start
             {
                 let revision = drill.backup.revision;
                 flaws.push(Flaw {
@@ -113,19 +114,19 @@ fn failed_drills(histories: &[History<'_>], start_ms: u64) -> Vec<Flaw> {
     flaws
 }
 
-fn lost_beginning(histories: &[History<'_>], first: Full, start_ms: u64) -> Option<Flaw> {
+fn lost_beginning(histories: &[History<'_>], first: Full, start: Timestamp) -> Option<Flaw> {
     let earliest = histories.iter().flat_map(History::whole_fulls).min()?;
     let is_later = (earliest.timeline, earliest.id) > (first.timeline, first.id);
     let until = earliest.id.revision;
     let flaw = Flaw { after: until - 1, until, kind: FlawKind::LostBeginning };
-    (is_later && earliest.id.at_ms > start_ms).then_some(flaw)
+    (is_later && earliest.id.at > start).then_some(flaw)
 }
 
 /// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss
 /// of all before the first backup, which only some units may know of.
 pub fn accepted(histories: &[History<'_>]) -> Vec<i64> {
     let earliest = histories.iter().flat_map(History::whole_fulls).min().map(|full| full.id.revision - 1);
-    since(histories, None, 0).iter().map(|flaw| flaw.after).chain(earliest).collect()
+    since(histories, None, Timestamp::ZERO).iter().map(|flaw| flaw.after).chain(earliest).collect()
 }
 
 #[cfg(test)]
@@ -136,7 +137,10 @@ mod tests {
     use crate::format::names::Drill;
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
-        since(&history::all(source), None, start_s * 1000).iter().map(Flaw::to_string).collect()
+        since(&history::all(source), None, Timestamp::from_secs(start_s))
+            .iter()
+            .map(Flaw::to_string)
+            .collect()
     }
 
     #[test]
@@ -159,8 +163,12 @@ mod tests {
 
     #[test]
     fn a_failed_drill_is_not_made_good_by_one_of_a_later_backup() {
-        let drill =
-            |backup, at_ms, has_passed| Drill { backup: point(backup), at_ms, scope: None, has_passed };
+        let drill = |backup, millis, has_passed| Drill {
+            backup: point(backup),
+            at: Timestamp::from_millis(millis),
+            scope: None,
+            has_passed,
+        };
         let mut all = source([timeline(id(1), &[1, 9], &[(2, 9)])]);
         all.drills = vec![drill(1, 8000, false), drill(9, 10_000, true)];
         assert_eq!(words(&all, 0), ["the drill of the backup 19700101T000001.000Z-1 has failed"]);

@@ -41,7 +41,7 @@ impl Cuts {
         next.first.revision == merged.last.revision + 1
             && next.is_damaged == merged.is_damaged
             // Retention must still see the latest time, also after a clock was set back.
-            && next.last.at_ms >= merged.last.at_ms
+            && next.last.at >= merged.last.at
             && self.0.range(merged.first.revision..=next.last.revision).next().is_none()
     }
 }

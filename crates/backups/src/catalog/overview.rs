@@ -6,7 +6,6 @@ use etcd_charm_ports::host::disk::human;
 
 use super::history::{History, Span};
 use crate::format::names::{Full, Point};
-use crate::time::Timestamp;
 
 /// What a restore makes of some revisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
@@ -35,8 +34,8 @@ impl Range {
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Range { kind, from, to } = self;
-        let since = Timestamp::from_millis(from.at_ms);
-        let until = Timestamp::from_millis(to.at_ms).max(since);
+        let since = from.at;
+        let until = to.at.max(since);
         let revisions = if from.revision <= to.revision {
             format!("revisions {} to {}", from.revision, to.revision)
         } else {
@@ -125,6 +124,7 @@ mod tests {
     use crate::catalog::tests::{continuing, id, point, source, timeline};
     use crate::catalog::{Source, history};
     use crate::format::names::{Drill, TimelineId};
+    use crate::time::Timestamp;
 
     /// The ranges of the newest history, with short times.
     fn shown(source: &Source) -> Vec<String> {
@@ -173,7 +173,8 @@ mod tests {
     #[test]
     fn what_rests_on_a_failed_drill_is_doubtful_until_one_passes() {
         let mut source = source([timeline(id(1), &[5, 10, 20], &[(6, 30)])]);
-        let failed = Drill { backup: point(10), at_ms: 1, scope: None, has_passed: false };
+        let failed =
+            Drill { backup: point(10), at: Timestamp::from_millis(1), scope: None, has_passed: false };
         source.drills.push(failed);
         let wanted = [
             "    restorable revisions 5 to 9, 00:05 to 00:10",
@@ -182,7 +183,7 @@ mod tests {
         ];
         assert_eq!(shown(&source), wanted);
         assert!(backups(&source)[1].ends_with("  DRILL FAILED"));
-        source.drills.push(Drill { at_ms: 2, has_passed: true, ..failed });
+        source.drills.push(Drill { at: Timestamp::from_millis(2), has_passed: true, ..failed });
         assert_eq!(shown(&source), ["    restorable revisions 5 to 30, 00:05 to 00:30"]);
     }
 }

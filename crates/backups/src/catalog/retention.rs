@@ -20,7 +20,7 @@ use crate::time::Timestamp;
 /// How many results of drills stay.
 const DRILLS: usize = 10;
 /// A point before all full backups.
-const BEGINNING: Point = Point { revision: 0, at_ms: 0 };
+const BEGINNING: Point = Point { revision: 0, at: Timestamp::ZERO };
 
 /// What must stay in the store.
 #[derive(Debug, Clone, Copy)]
@@ -165,11 +165,8 @@ fn first_in_window(timeline: &Timeline, policy: Policy) -> Option<Point> {
             Some(timeline.origin.map_or(BEGINNING, |origin| origin.point()))
         }
         // A unit that was cut off from the store may have gone on with an earlier timeline.
-        Window::Since(..)
-            if timeline.points().any(|point| Timestamp::from_millis(point.at_ms) > policy.start) =>
-        {
-            let before =
-                timeline.points().filter(|point| Timestamp::from_millis(point.at_ms) <= policy.start);
+        Window::Since(..) if timeline.points().any(|point| point.at > policy.start) => {
+            let before = timeline.points().filter(|point| point.at <= policy.start);
             Some(before.max().unwrap_or(BEGINNING))
         }
         Window::Since(..) | Window::Off => None,
@@ -206,7 +203,7 @@ mod tests {
 
     fn drilled() -> Source {
         let old = timeline(id(1), &[2, 4], &[(3, 6)]);
-        let drills = vec![Drill { backup: point(2), at_ms: 0, scope: None, has_passed: true }];
+        let drills = vec![Drill { backup: point(2), at: Timestamp::ZERO, scope: None, has_passed: true }];
         Source {
             drills,
             ..source([old, timeline(id(2), &[10, 20, 30, 40], &[(11, 20), (21, 35), (36, 50)])])
@@ -230,7 +227,7 @@ mod tests {
     #[test]
     fn a_tier_keeps_a_backup_with_its_failed_drill_but_without_its_log() {
         let mut all = source([timeline(id(1), &[1, 4000], &[(2, 9)])]);
-        let failed = Drill { backup: point(1), at_ms: 0, scope: None, has_passed: false };
+        let failed = Drill { backup: point(1), at: Timestamp::ZERO, scope: None, has_passed: false };
         all.drills.push(failed);
         all.drills.extend([Drill { backup: point(4000), has_passed: true, ..failed }; DRILLS]);
         let policy = Policy { tiers: Tiers { hourly: 2, ..Tiers::NONE }, ..ONLY_THE_LAST };

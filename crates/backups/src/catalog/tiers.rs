@@ -55,7 +55,7 @@ fn of_tier(source: &Source, period: Period, count: usize, now: Timestamp) -> Vec
     }
     let mut periods: BTreeMap<i64, Vec<Full>> = BTreeMap::new();
     for full in source.fulls() {
-        periods.entry(period.number(Timestamp::from_millis(full.id.at_ms))).or_default().push(*full);
+        periods.entry(period.number(full.id.at)).or_default().push(*full);
     }
     // If a period has not begun, either its backups' dates or this clock is wrong. It stays, and takes no place.
     let future = periods.split_off(&(period.number(now) + 1));
@@ -69,7 +69,7 @@ fn first_ones(source: &Source, mut fulls: Vec<Full>) -> Vec<Full> {
     if fulls.iter().any(|full| source.failed_drill(full).is_none()) {
         fulls.retain(|full| source.failed_drill(full).is_none());
     }
-    let by_date = fulls.iter().min_by_key(|full| full.id.at_ms);
+    let by_date = fulls.iter().min_by_key(|full| full.id.at);
     fulls.first().into_iter().chain(by_date).copied().collect()
 }
 
@@ -91,7 +91,7 @@ mod tests {
         let mut source = source([timeline(id(1), &[], &[])]);
         for (revision, now) in (1..).zip(times) {
             let mut full = timeline(id(1), &[revision], &[]).fulls[0];
-            full.id.at_ms = now.as_millis();
+            full.id.at = now;
             source.timelines[0].fulls.push(full);
             let kept = kept(&source, tiers, now);
             source.timelines[0].fulls.retain(|full| kept.contains(full));
@@ -127,7 +127,7 @@ mod tests {
         let mut source = source([timeline(id(1), &[1, 2, 3, 4], &[])]);
         source.timelines[0].fulls[0].is_damaged = true;
         let backup = source.timelines[0].fulls[1].id;
-        source.drills.push(Drill { backup, at_ms: 0, scope: None, has_passed: false });
+        source.drills.push(Drill { backup, at: Timestamp::ZERO, scope: None, has_passed: false });
         let mut kept = kept(&source, THREE_DAYS, NEW_YEAR);
         kept.dedup();
         assert_eq!(kept, [source.timelines[0].fulls[2]]);

@@ -8,7 +8,7 @@ use super::{Coordinator, Member};
 use crate::catalog::retention::Policy;
 use crate::catalog::{self, Manifest, Source};
 use crate::format::names::{Drill, Point, TimelineId};
-use crate::time::{ServiceTime, Timestamp};
+use crate::time::ServiceTime;
 
 /// The time from a drill that has passed to the next one.
 pub(super) const DRILL_INTERVAL: Duration = Duration::from_hours(7 * 24);
@@ -245,7 +245,7 @@ impl Coordinator {
     fn needs_drill(&self) -> bool {
         let Some(drill) = self.last_drill() else { return true };
         let interval = if drill.has_passed { DRILL_INTERVAL } else { DRILL_RETRY };
-        self.time().latest.abs_diff(Timestamp::from_millis(drill.at_ms)) >= interval
+        self.time().latest.abs_diff(drill.at) >= interval
     }
 
     /// Whether the store leads to the present revision, from a full backup whose drill would count.

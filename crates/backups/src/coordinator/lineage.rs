@@ -87,7 +87,7 @@ pub(crate) fn home_without_log(
     Origin {
         timeline: TimelineId { era, number, cluster: settings.cluster, writer: 0 },
         tip: Tip { revision: full.revision, fingerprint: 0 },
-        at_ms: full.at_ms,
+        at: full.at,
         parent: newest.map(|newest| newest.id),
         link: Link::Follows,
     }

@@ -51,12 +51,11 @@ impl Coordinator {
         let full = self.view().and_then(View::own_full);
         let drill = if self.can_judge_store() { self.last_drill() } else { None };
         Figures {
-            backup_s: full.map(|full| self.local_seconds(Timestamp::from_millis(full.id.at_ms))),
+            backup_s: full.map(|full| self.local_seconds(full.id.at)),
             due_s: self.full_backup_due().map(|due| self.local_seconds(due)),
             behind_s: self.saved.lag.at_least().as_secs(),
             is_lost: self.misses_backups() || self.is_marked_lost(),
-            drill: drill
-                .map(|drill| (self.local_seconds(Timestamp::from_millis(drill.at_ms)), drill.has_passed)),
+            drill: drill.map(|drill| (self.local_seconds(drill.at), drill.has_passed)),
         }
     }
 
@@ -72,7 +71,7 @@ impl Coordinator {
     fn last_backup_in_words(&self) -> String {
         let Some(view) = self.view() else { return "unknown".to_owned() };
         let Some(full) = view.own_full() else { return "none".to_owned() };
-        let age = self.age_in_words(Timestamp::from_millis(full.id.at_ms));
+        let age = self.age_in_words(full.id.at);
         match view.plain {
             0 => format!("{age} ago"),
             plain => format!("{age} ago ({plain} not encrypted)"),
@@ -81,11 +80,7 @@ impl Coordinator {
 
     fn last_drill_in_words(&self, has_key: bool) -> String {
         if let Some(drill) = self.last_drill() {
-            return format!(
-                "{} {} ago",
-                drill.outcome(),
-                self.age_in_words(Timestamp::from_millis(drill.at_ms))
-            );
+            return format!("{} {} ago", drill.outcome(), self.age_in_words(drill.at));
         }
         let state = if self.view().is_some() { "none" } else { "unknown" };
         if has_key { state.to_owned() } else { format!("{state}, for lack of backup_identity") }

@@ -273,13 +273,7 @@ impl Coordinator {
         };
         let now = self.time().latest;
         if continued.is_some() {
-            return Origin {
-                timeline,
-                tip,
-                at_ms: now.as_millis(),
-                parent: continued,
-                link: Link::Continues,
-            };
+            return Origin { timeline, tip, at: now, parent: continued, link: Link::Continues };
         }
         // An origin that continues no timeline is dated no earlier than the end of the last history. If this unit's
         // clock is behind the one that dated that end, the new revisions are dated before their origin, and `restore
@@ -287,6 +281,6 @@ impl Coordinator {
         let at = self.view().map_or(now, |view| now.max(view.last_named));
         let is_foreign = self.view().is_some_and(|view| view.newest.is_some() && !view.is_akin());
         let link = if is_foreign { Link::Replaces } else { Link::Follows };
-        Origin { timeline, tip, at_ms: at.as_millis(), parent: self.saved.last, link }
+        Origin { timeline, tip, at, parent: self.saved.last, link }
     }
 }

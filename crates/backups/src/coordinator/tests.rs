@@ -119,7 +119,7 @@ impl Scene {
     fn drilled(&mut self, at_s: u64, has_passed: bool) {
         self.source.drills.push(Drill {
             backup: point(100),
-            at_ms: at_s * 1000,
+            at: Timestamp::from_secs(at_s),
             scope: manifest().scope(),
             has_passed,
         });
@@ -241,7 +241,7 @@ fn a_full_backup_is_taken_for_a_reason_and_by_others_only_if_the_writer_does_not
     let changes: [(Change, FullReason); 6] = [
         (|it| (101..=140_000).for_each(|last| it.source.timelines[0].count(last, 1)), FullReason::LongLog),
         (|it| it.source.timelines[0].fulls[0].is_damaged = true, FullReason::First),
-        (|it| it.source.timelines[0].fulls[0].id.at_ms = u64::MAX / 2, FullReason::First),
+        (|it| it.source.timelines[0].fulls[0].id.at = Timestamp::MAX, FullReason::First),
         (|it| it.revision = 150, FullReason::First),
         (|it| it.source.timelines[0] = timeline(id(1), &[100], &[(102, 200)]), FullReason::Hole),
         (|it| it.drilled(900, false), FullReason::FailedDrill),

@@ -174,7 +174,7 @@ impl Coordinator {
             return true;
         }
         let Some(drill) = self.last_drill() else { return false };
-        has_key && self.time().earliest > Timestamp::from_millis(drill.at_ms) + 2 * DRILL_INTERVAL
+        has_key && self.time().earliest > drill.at + 2 * DRILL_INTERVAL
     }
 
     fn lacks_full_backup(&self) -> bool {

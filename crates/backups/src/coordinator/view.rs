@@ -52,10 +52,7 @@ pub(crate) struct View {
 /// The last whole full backup that is dated less than an hour ahead. One from further in the future was taken by a
 /// clock that was wrong, and would stay the last.
 pub(crate) fn last_full(history: &History<'_>, now: Timestamp) -> Option<Full> {
-    history
-        .whole_fulls()
-        .rfind(|full| Timestamp::from_millis(full.id.at_ms) < now + Duration::from_hours(1))
-        .copied()
+    history.whole_fulls().rfind(|full| full.id.at < now + Duration::from_hours(1)).copied()
 }
 
 fn next_in_schedule(settings: &Settings, after: Timestamp) -> Option<Timestamp> {
@@ -74,7 +71,7 @@ impl View {
     ) -> View {
         let histories = history::all(source);
         let is_plain = |full: &&Full| !full.is_encrypted && !settings.recipients.is_empty();
-        let taken = source.fulls().map(|full| Timestamp::from_millis(full.id.at_ms));
+        let taken = source.fulls().map(|full| full.id.at);
         let mut view = View {
             members: source.members.clone(),
             is_lost: source.is_lost,
@@ -86,13 +83,13 @@ impl View {
         };
         if settings.has_log() {
             let start = now - settings.log_window();
-            view.flaws = flaws::since(&histories, saved.first_landmark(), start.as_millis());
+            view.flaws = flaws::since(&histories, saved.first_landmark(), start);
         }
 
         let Some(newest) = histories.first() else { return view };
         view.newest = Some(newest.id());
         view.tip = newest.timeline.tip();
-        let named = newest.timeline.points().map(|point| Timestamp::from_millis(point.at_ms));
+        let named = newest.timeline.points().map(|point| point.at);
         view.last_named = named.max().unwrap_or_default();
         view.last_span = newest.spans().pop();
         view.drills = newest.drills();
@@ -104,7 +101,7 @@ impl View {
         view.log_bytes = later.map(|size| size.bytes).fold(0, u64::saturating_add);
         view.full_due = match before {
             Some(before) if before.full == view.full => before.full_due,
-            _ => next_in_schedule(settings, Timestamp::from_millis(full.id.at_ms)),
+            _ => next_in_schedule(settings, full.id.at),
         };
         view
     }

@@ -14,9 +14,11 @@
 
 use std::fmt;
 
-use etcd_charm_ports::etcd::ClusterId;
-use etcd_charm_ports::times::{of_stamp, stamp};
+use etcd_charm_ports::etcd::{ClusterId, Revision};
+use etcd_charm_ports::times;
 use serde::{Deserialize, Serialize};
+
+use crate::time::Timestamp;
 
 /// The bound for a revision in a name. No etcd gets this far, and the sum of two such revisions cannot overflow.
 const REVISION_MAX: i64 = i64::MAX / 2;
@@ -70,16 +72,22 @@ impl fmt::Display for TimelineId {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display,
 )]
-#[display("{}-{revision}", stamp(*at_ms))]
+#[display("{}-{revision}", stamp(*at))]
 pub struct Point {
     pub revision: i64,
-    pub at_ms: u64,
+    #[serde(rename = "at_ms")]
+    pub at: Timestamp,
 }
 
 impl Point {
+    /// A revision of the change log, with the time by which it had happened.
+    pub fn of(revision: &Revision) -> Point {
+        Point { revision: revision.number, at: Timestamp::from_millis(revision.at_ms) }
+    }
+
     pub fn parse(name: &str) -> Option<Point> {
         let (at, number) = name.split_once('-')?;
-        let point = Point { revision: revision(number)?, at_ms: of_stamp(at)? };
+        let point = Point { revision: revision(number)?, at: of_stamp(at)? };
         (point.to_string() == name).then_some(point)
     }
 }
@@ -97,8 +105,9 @@ pub struct Origin {
     pub timeline: TimelineId,
     /// The timeline's change log begins after this tip.
     pub tip: Tip,
-    /// When the timeline was founded, in milliseconds since 1970.
-    pub at_ms: u64,
+    /// When the timeline was founded.
+    #[serde(rename = "at_ms")]
+    pub at: Timestamp,
     pub parent: Option<TimelineId>,
     pub link: Link,
 }
@@ -121,12 +130,12 @@ impl Origin {
         let (&["origin", timeline, point, fingerprint], rest) = parts.split_first_chunk()? else {
             return None;
         };
-        let Point { revision, at_ms } = Point::parse(point)?;
+        let Point { revision, at } = Point::parse(point)?;
         let fingerprint = hex(fingerprint)?;
         let origin = Origin {
             timeline: TimelineId::parse(timeline)?,
             tip: Tip { revision, fingerprint },
-            at_ms,
+            at,
             parent: rest.get(1).and_then(|parent| TimelineId::parse(parent)),
             link: rest.first().map_or(Ok(Link::Follows), |link| link.parse()).ok()?,
         };
@@ -134,7 +143,7 @@ impl Origin {
     }
 
     pub fn point(&self) -> Point {
-        Point { revision: self.tip.revision, at_ms: self.at_ms }
+        Point { revision: self.tip.revision, at: self.at }
     }
 }
 
@@ -197,7 +206,7 @@ impl Segment {
         let parts: Vec<&str> = stem.split('-').collect();
         let (&[last, first, from, to], rest) = parts.split_first_chunk()?;
         let sums = rest.first_chunk().and_then(|[fingerprint, crc]| hex(fingerprint).zip(hex(crc)));
-        let point = |number, at| Some(Point { revision: revision(number)?, at_ms: of_stamp(at)? });
+        let point = |number, at| Some(Point { revision: revision(number)?, at: of_stamp(at)? });
         let first = point(first, from)?;
         let last = point(last, to)?;
         let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged: false };
@@ -208,8 +217,8 @@ impl Segment {
     /// that go beyond a revision.
     pub fn name(&self) -> String {
         let Segment { first, last, sums, is_encrypted, .. } = *self;
-        let from = stamp(first.at_ms);
-        let to = stamp(last.at_ms);
+        let from = stamp(first.at);
+        let to = stamp(last.at);
         let sums = sums.map_or(String::new(), |(fingerprint, crc)| format!("-{fingerprint:016x}-{crc:08x}"));
         format!("{:019}-{:019}-{from}-{to}{sums}{}", last.revision, first.revision, suffix(is_encrypted))
     }
@@ -228,7 +237,7 @@ impl Segment {
 pub struct Drill {
     /// The full backup that the drill started from.
     pub backup: Point,
-    pub at_ms: u64,
+    pub at: Timestamp,
     /// A checksum of that backup's recipients and minor version; the drill counts only for those. Not in format 1.
     pub scope: Option<u32>,
     pub has_passed: bool,
@@ -240,8 +249,8 @@ impl Drill {
         let (rest, scope) = rest.split_once('_').map_or((rest, None), |(rest, scope)| (rest, hex(scope)));
         let (at, backup) = rest.split_once('-')?;
         let backup = Point::parse(backup)?;
-        let at_ms = of_stamp(at)?;
-        let drill = Drill { backup, at_ms, scope, has_passed: outcome == "passed" };
+        let at = of_stamp(at)?;
+        let drill = Drill { backup, at, scope, has_passed: outcome == "passed" };
         (drill.to_string() == name).then_some(drill)
     }
 
@@ -253,7 +262,7 @@ impl Drill {
 impl fmt::Display for Drill {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scope = self.scope.map_or(String::new(), |scope| format!("_{scope:08x}"));
-        write!(f, "drill-{}-{}{scope}.{}", stamp(self.at_ms), self.backup, self.outcome())
+        write!(f, "drill-{}-{}{scope}.{}", stamp(self.at), self.backup, self.outcome())
     }
 }
 
@@ -261,6 +270,14 @@ impl fmt::Display for Drill {
 pub fn is_source(name: &str) -> bool {
     let is_usual = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     (1..=200).contains(&name.len()) && name.bytes().all(is_usual)
+}
+
+fn stamp(at: Timestamp) -> String {
+    times::stamp(at.as_millis())
+}
+
+fn of_stamp(text: &str) -> Option<Timestamp> {
+    times::of_stamp(text).map(Timestamp::from_millis)
 }
 
 fn revision(text: &str) -> Option<i64> {

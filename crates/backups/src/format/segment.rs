@@ -8,6 +8,7 @@ use prost::Message as _;
 
 use super::codec::{self, Keys};
 use super::names::{Point, Segment, TimelineId};
+use crate::time::Timestamp;
 
 /// A segment with several revisions has at most this many bytes.
 pub(crate) const FULL: usize = 4 << 20;
@@ -34,14 +35,20 @@ pub(crate) struct Open {
 
 impl Open {
     /// A segment of one revision, which has happened between these two times.
-    pub fn new(Recorded { number, fingerprint, mut changes }: Recorded, after_ms: u64, at_ms: u64) -> Open {
+    pub fn new(
+        Recorded { number, fingerprint, mut changes }: Recorded,
+        after: Timestamp,
+        at: Timestamp,
+    ) -> Open {
         // The fields of a message may come in any order, so the changes stay where they are.
-        Revision { number, at_ms, after_ms, changes: Vec::new() }.encode_raw(&mut changes);
+        let head =
+            Revision { number, at_ms: at.as_millis(), after_ms: after.as_millis(), changes: Vec::new() };
+        head.encode_raw(&mut changes);
         let mut length = Vec::new();
         prost::encoding::encode_varint(changes.len() as u64, &mut length);
         changes.splice(..0, length);
-        let first = Point { revision: number, at_ms: after_ms };
-        let last = Point { revision: number, at_ms };
+        let first = Point { revision: number, at: after };
+        let last = Point { revision: number, at };
         Open { first, last, fingerprint, bytes: changes }
     }
 
@@ -50,8 +57,8 @@ impl Open {
         if self.bytes.len() + next.bytes.len() > FULL {
             return Some(next);
         }
-        self.first.at_ms = self.first.at_ms.min(next.first.at_ms);
-        self.last = Point { at_ms: self.last.at_ms.max(next.last.at_ms), ..next.last };
+        self.first.at = self.first.at.min(next.first.at);
+        self.last = Point { at: self.last.at.max(next.last.at), ..next.last };
         self.fingerprint = next.fingerprint;
         self.bytes.extend(next.bytes);
         None
@@ -103,7 +110,11 @@ mod tests {
 
     fn open(number: i64) -> Open {
         let changes = Revision { changes: revision(number).changes, ..Revision::default() }.encode_to_vec();
-        Open::new(Recorded { number, fingerprint: 1, changes }, 4, 5)
+        Open::new(
+            Recorded { number, fingerprint: 1, changes },
+            Timestamp::from_millis(4),
+            Timestamp::from_millis(5),
+        )
     }
 
     #[test]
@@ -118,7 +129,8 @@ mod tests {
             assert_eq!(read(&object[..], &segment, &keys).unwrap(), [revision(5), revision(6)]);
             assert_eq!(read(&object[..], &segment, &Keys::default()).is_ok(), recipients.is_empty());
             for last in [5, 7] {
-                let other = Segment { last: Point { revision: last, at_ms: 5 }, ..segment };
+                let other =
+                    Segment { last: Point { revision: last, at: Timestamp::from_millis(5) }, ..segment };
                 assert!(read(&object[..], &other, &keys).is_err(), "{last}");
             }
             for at in (0..object.len()).rev().step_by(1 + object.len() / 100) {

@@ -56,10 +56,7 @@ enum Refusal {
 pub fn to_read(histories: &[History<'_>], at: Timestamp) -> Vec<Segment> {
     let mut all = Vec::new();
     for history in histories {
-        let around = history.segments().filter(|segment| {
-            (Timestamp::from_millis(segment.first.at_ms)..Timestamp::from_millis(segment.last.at_ms))
-                .contains(&at)
-        });
+        let around = history.segments().filter(|segment| (segment.first.at..segment.last.at).contains(&at));
         all.extend(around.filter(|segment| segment.first.revision < segment.last.revision).take(READ_MAX));
     }
     all.sort();
@@ -94,9 +91,7 @@ pub fn plan(
         }
         let revision = held.since.revision;
         // A later full backup may have the same revision, but other users.
-        let by_then = history
-            .whole_fulls()
-            .rfind(|full| Timestamp::from_millis(full.id.at_ms) <= at && full.id.revision <= revision);
+        let by_then = history.whole_fulls().rfind(|full| full.id.at <= at && full.id.revision <= revision);
         let base = base.or(by_then.map(|full| full.id));
         plans.push((revision, plan::to_revision(history, revision, base)));
     }
@@ -121,14 +116,11 @@ impl Held {
     fn is_contradicted_by(&self, segment: Segment, at: Timestamp) -> bool {
         let Segment { timeline, first, last, .. } = segment;
         if last.revision <= self.since.revision {
-            timeline.is_proved()
-                && Timestamp::from_millis(last.at_ms) <= at
-                && Timestamp::from_millis(first.at_ms) > Timestamp::from_millis(self.since.at_ms) + SLACK
-        } else if Timestamp::from_millis(last.at_ms) > at {
-            Timestamp::from_millis(first.at_ms) < at
-                && Timestamp::from_millis(last.at_ms) + SLACK < self.until
+            timeline.is_proved() && last.at <= at && first.at > self.since.at + SLACK
+        } else if last.at > at {
+            first.at < at && last.at + SLACK < self.until
         } else {
-            Timestamp::from_millis(last.at_ms) > Timestamp::from_millis(self.since.at_ms)
+            last.at > self.since.at
         }
     }
 }
@@ -161,14 +153,14 @@ impl<'a> Evidence<'a> {
     }
 
     fn may_have_begun(&self) -> bool {
-        let mut starts = self.log.iter().map(|stretch| Timestamp::from_millis(stretch.first.at_ms));
+        let mut starts = self.log.iter().map(|stretch| stretch.first.at);
         self.last_known().is_some() || starts.any(|start| Timestamp::ZERO < start && start <= self.at)
     }
 
     /// The highest revision that had certainly happened, with the earliest time by which it had.
     fn last_known(&self) -> Option<Point> {
-        let timely = self.points.iter().filter(|point| Timestamp::from_millis(point.at_ms) <= self.at);
-        timely.max_by_key(|point| (point.revision, Reverse(Timestamp::from_millis(point.at_ms)))).copied()
+        let timely = self.points.iter().filter(|point| point.at <= self.at);
+        timely.max_by_key(|point| (point.revision, Reverse(point.at))).copied()
     }
 
     /// The last revision by the wanted time, or why it cannot be told.
@@ -198,7 +190,7 @@ impl<'a> Evidence<'a> {
     fn logged_until(&self, revision: i64) -> Option<Timestamp> {
         let with_next = self.log.iter().filter(|stretch| stretch.has(revision + 1));
         let first = with_next.map(|stretch| stretch.first).min()?;
-        Some(Timestamp::from_millis(first.at_ms))
+        Some(first.at)
     }
 
     /// Until when a timeline without proofs is known to have had this revision: by a full backup of it, or in format 1
@@ -212,43 +204,33 @@ impl<'a> Evidence<'a> {
         }
         let mut points: Vec<Point> = self.history.fulls.iter().map(|full| full.id).collect();
         if id.era.is_some() {
-            points.retain(|point| Timestamp::from_millis(point.at_ms) == self.at);
+            points.retain(|point| point.at == self.at);
         } else {
             let origins = self.history.source.timelines.iter().filter_map(|timeline| timeline.origin);
             let heirs = origins.filter(|origin| origin.timeline.cluster == id.cluster);
             points.extend(heirs.map(|origin| origin.point()));
         }
-        points
-            .iter()
-            .filter(|point| point.revision == revision)
-            .map(|point| Timestamp::from_millis(point.at_ms))
-            .max()
+        points.iter().filter(|point| point.revision == revision).map(|point| point.at).max()
     }
 
     /// Whether the times of other revisions contradict that of `known`.
     fn is_misdated(&self, known: Point) -> bool {
-        if self.founded.is_some_and(|founded| Timestamp::from_millis(founded.at_ms) > self.at + SLACK) {
+        if self.founded.is_some_and(|founded| founded.at > self.at + SLACK) {
             return true;
         }
         let starts = self.log.iter().map(|stretch| stretch.first);
-        let dated_later = starts.filter(|start| {
-            Timestamp::from_millis(start.at_ms) > Timestamp::from_millis(known.at_ms) + SLACK
-        });
+        let dated_later = starts.filter(|start| start.at > known.at + SLACK);
         let mut earlier = dated_later.take_while(|start| start.revision <= known.revision);
         if earlier.any(|start| !self.is_logged_in_time(start.revision)) {
             return true;
         }
         let Some(until) = self.logged_until(known.revision) else { return false };
-        self.points.iter().any(|point| {
-            point.revision > known.revision && Timestamp::from_millis(point.at_ms) + SLACK < until
-        })
+        self.points.iter().any(|point| point.revision > known.revision && point.at + SLACK < until)
     }
 
     /// In format 1 two units may have recorded the same revision, one of them late.
     fn is_logged_in_time(&self, revision: i64) -> bool {
-        self.log
-            .iter()
-            .any(|stretch| stretch.has(revision) && Timestamp::from_millis(stretch.last.at_ms) <= self.at)
+        self.log.iter().any(|stretch| stretch.has(revision) && stretch.last.at <= self.at)
     }
 
     /// Why `known` may not have lasted until the wanted time.
@@ -256,7 +238,7 @@ impl<'a> Evidence<'a> {
         let at = self.at;
         let revision = known.revision;
         if self.logged_until(revision).is_some() {
-            let begun = self.log.iter().filter(|stretch| Timestamp::from_millis(stretch.first.at_ms) < at);
+            let begun = self.log.iter().filter(|stretch| stretch.first.at < at);
             let possible = begun.map(|stretch| stretch.last.revision).max().unwrap_or(revision);
             return format!(
                 "the log was recorded late around {at}: revision={revision} had happened by then, and revision={possible} may have; choose one"
@@ -265,7 +247,7 @@ impl<'a> Evidence<'a> {
         if self.points.iter().all(|point| point.revision <= revision) {
             return format!(
                 "nothing shows that the data had not changed by {at}: revision={revision} of {} is the last that the store has before then",
-                Timestamp::from_millis(known.at_ms)
+                known.at
             );
         }
         let mut why = format!("{at} is in a hole of the log: revision={revision} is the last before it");
@@ -317,7 +299,7 @@ mod tests {
     #[test]
     fn a_later_full_backup_of_the_same_revision_is_not_used() {
         let mut line = timeline(id(1), &[5, 9], &[(6, 9)]);
-        line.fulls[1].id.at_ms = 90_000;
+        line.fulls[1].id.at = Timestamp::from_millis(90_000);
         let source = source([line]);
         let plan = plan(
             &history::all(&source),
@@ -333,7 +315,7 @@ mod tests {
     #[test]
     fn more_than_ten_seconds_of_doubt_are_refused_with_both_revisions() {
         let mut late = timeline(id(1), &[5], &[(6, 6), (7, 7)]);
-        late.segments.iter_mut().for_each(|segment| segment.last.at_ms = 60_000);
+        late.segments.iter_mut().for_each(|segment| segment.last.at = Timestamp::from_millis(60_000));
         assert_eq!(at(&[late.clone()], 16, None), Ok(5));
         assert!(
             at(&[late], 17, None)
@@ -344,14 +326,15 @@ mod tests {
 
     #[test]
     fn times_that_contradict_the_revisions_are_refused() {
-        let dated = |segment: usize, at_ms| {
+        let dated = |segment: usize, millis| {
+            let date = Timestamp::from_millis(millis);
             let mut line = timeline(id(1), &[5], &[(6, 20), (21, 21), (22, 22), (23, 23)]);
-            (line.segments[segment].first.at_ms, line.segments[segment].last.at_ms) = (at_ms, at_ms);
+            (line.segments[segment].first.at, line.segments[segment].last.at) = (date, date);
             at(&[line], 20, None)
         };
         assert_eq!(dated(3, 23_000), Ok(20));
-        for (segment, at_ms) in [(3, 1000), (1, 3_600_000)] {
-            assert!(dated(segment, at_ms).unwrap_err().contains("a clock was wrong"), "{at_ms}");
+        for (segment, millis) in [(3, 1000), (1, 3_600_000)] {
+            assert!(dated(segment, millis).unwrap_err().contains("a clock was wrong"), "{millis}");
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::format::segment;
 use crate::progress::Progress;
 use crate::room;
 use crate::store::Store;
+use crate::time::Timestamp;
 
 /// How many segments are downloaded at a time. Each must arrive within a minute, which takes a megabyte a second.
 const AT_ONCE: usize = 16;
@@ -44,14 +45,9 @@ impl Reader<'_> {
     /// Downloads a segment, and returns for each of its revisions between which two times it happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
         self.download(source, &[*segment]).await?;
-        let stretch = |Revision { number: revision, at_ms, after_ms, .. }| Stretch {
-            // Format 1 knows only when a revision has arrived.
-            first: Point { revision, at_ms: if segment.timeline.is_proved() { after_ms } else { at_ms } },
-            last: Point { revision, at_ms },
-        };
         let (mut all, whole) = (Vec::new(), [(*segment, 0, i64::MAX)]);
         let take = |revisions: Vec<Revision>| {
-            all.extend(revisions.into_iter().map(stretch));
+            all.extend(revisions.iter().map(|revision| stretch(revision, segment)));
             Ok(())
         };
         self.read(source, &whole, "reading the log", take).await?;
@@ -136,6 +132,14 @@ impl Reader<'_> {
         }
         Ok(())
     }
+}
+
+fn stretch(revision: &Revision, segment: &Segment) -> Stretch {
+    let last = Point::of(revision);
+    // Format 1 knows only when a revision has arrived.
+    let after =
+        if segment.timeline.is_proved() { Timestamp::from_millis(revision.after_ms) } else { last.at };
+    Stretch { first: Point { at: after, ..last }, last }
 }
 
 /// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.

@@ -81,7 +81,7 @@ impl Rebuild<'_> {
             .await?
             .map_err(damaged)?;
         let mut reached = plan.full.id;
-        let mut note = |it: &Revision| reached = reached.max(Point { revision: it.number, at_ms: it.at_ms });
+        let mut note = |it: &Revision| reached = reached.max(Point::of(it));
         let first = parts(plan, |first, _| survey.needs(first));
         let take = |revisions: Vec<Revision>| {
             for revision in &revisions {

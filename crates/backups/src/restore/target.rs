@@ -17,8 +17,8 @@ pub enum Until {
     Backup,
     /// Up to and including this revision.
     Revision(i64),
-    /// Up to this time, in milliseconds since 1970.
-    Time(u64),
+    /// Up to this time.
+    Time(Timestamp),
     /// Up to the last revision in the store.
     End,
 }
@@ -62,7 +62,7 @@ pub fn choose(
     let plan = match until {
         Until::Backup => plan::of_backup(histories, base),
         Until::Revision(revision) => plan::of_revision(histories, revision, base),
-        Until::Time(at_ms) => by_time::plan(histories, Timestamp::from_millis(at_ms), read, present, base),
+        Until::Time(at) => by_time::plan(histories, at, read, present, base),
         Until::End => plan::of_latest(histories, base),
     }?;
     let present = present.filter(|present| present.timeline == plan.timeline);

@@ -99,7 +99,7 @@ struct SegmentWriter<'a> {
 impl SegmentWriter<'_> {
     fn add(&mut self, revision: Recorded) -> Result<()> {
         let time = self.shared.coordinator().time_of(revision.number);
-        let next = Open::new(revision, time.earliest.as_millis(), time.latest.as_millis());
+        let next = Open::new(revision, time.earliest, time.latest);
         let left_over = match &mut self.open {
             Some(open) => open.append(next),
             None => Some(next),

@@ -133,8 +133,8 @@ impl Service {
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
         let now = read_clock(stage, self.unit);
-        let at_ms = self.disk.saved.time(&stage.boot(self.unit), now).latest.as_millis();
-        self.action = snapshot(stage, self.unit, at_ms, accepts_loss);
+        let at = self.disk.saved.time(&stage.boot(self.unit), now).latest;
+        self.action = snapshot(stage, self.unit, at, accepts_loss);
     }
 
     /// `runs`: the service does, and not only an action. Returns the store as it was, if something was deleted.
@@ -174,9 +174,9 @@ fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
     stage.member(unit).map(|member| (stage.machines[unit].cluster, member.starts))
 }
 
-fn snapshot(stage: &Stage, unit: usize, at_ms: u64, accepts_loss: bool) -> Option<Snapshot> {
+fn snapshot(stage: &Stage, unit: usize, at: Timestamp, accepts_loss: bool) -> Option<Snapshot> {
     let (member, servers) = stage.member(unit).zip(servers(stage, unit))?;
-    let id = Point { revision: member.revision(), at_ms };
+    let id = Point { revision: member.revision(), at };
     Some(Snapshot { servers, state: member.present(), id, taken_at: stage.now, accepts_loss })
 }
 
@@ -330,9 +330,9 @@ impl<'a> Turn<'a> {
         if let Some(end) = open.last() {
             let first = Point {
                 revision: last + 1 - open.len() as i64,
-                at_ms: open.iter().map(|it| it.after_ms).min().unwrap(),
+                at: open.iter().map(|it| it.after).min().unwrap(),
             };
-            let last = Point { revision: last, at_ms: open.iter().map(|it| it.at_ms).max().unwrap() };
+            let last = Point { revision: last, at: open.iter().map(|it| it.at).max().unwrap() };
             let (sums, is_encrypted, is_damaged) = (Some((end.state as u64, 0)), false, false);
             let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
             self.disk.spool.insert(segment, std::mem::take(&mut open));
@@ -353,7 +353,7 @@ impl<'a> Turn<'a> {
                 break;
             };
             let time = coordinator.time_of(revision);
-            open.push(Entry { state, after_ms: time.earliest.as_millis(), at_ms: time.latest.as_millis() });
+            open.push(Entry { state, after: time.earliest, at: time.latest });
             last = revision;
         }
         process.watch = Some((to, last, open));
@@ -405,8 +405,7 @@ impl<'a> Turn<'a> {
             self.audit(process, Depth::LATEST);
             self.list_now(process);
             if process.coordinator.due_full_backup().is_some() {
-                process.snapshot =
-                    snapshot(self.stage, self.unit, process.coordinator.time().latest.as_millis(), false);
+                process.snapshot = snapshot(self.stage, self.unit, process.coordinator.time().latest, false);
             } else if process.coordinator.due_drill(true).is_some() {
                 self.drill(process);
             }
@@ -439,8 +438,8 @@ impl<'a> Turn<'a> {
         }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
         let has_passed = is_same || !self.stage.options.has_log();
-        let (at_ms, scope) = (process.coordinator.time().latest.as_millis(), manifest().scope());
-        self.shelf.names.drills.push(Drill { backup: plan.full.id, at_ms, scope, has_passed });
+        let (at, scope) = (process.coordinator.time().latest, manifest().scope());
+        self.shelf.names.drills.push(Drill { backup: plan.full.id, at, scope, has_passed });
         self.list_now(process);
     }
 
@@ -451,7 +450,7 @@ impl<'a> Turn<'a> {
         let Some(snapshot) = waiting.take().filter(is_on) else { return false };
         let (source, member, settings, saved) =
             (self.shelf.list_to(Depth::LATEST), self.member().unwrap(), self.settings(), &self.disk.saved);
-        let (is_missing, has_log) = (saved.misses_backups(&settings, &source), settings.log_window_s > 0);
+        let (is_missing, has_log) = (saved.misses_backups(&settings, &source), settings.has_log());
         let home =
             lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision).filter(|_| has_log);
         let timeline = match home

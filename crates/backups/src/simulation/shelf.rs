@@ -59,8 +59,8 @@ pub struct Backup {
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
     pub state: State,
-    pub after_ms: u64,
-    pub at_ms: u64,
+    pub after: Timestamp,
+    pub at: Timestamp,
 }
 
 #[derive(Clone, Default)]
@@ -241,7 +241,7 @@ impl Shelf {
     pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
         let until = match wish {
             Wish::Revision(revision) => Until::Revision(revision),
-            Wish::Time(at) => Until::Time(at.as_millis()),
+            Wish::Time(at) => Until::Time(at),
             Wish::Latest => Until::End,
         };
         let source = self.list_to(until.depth(None));
@@ -255,8 +255,8 @@ impl Shelf {
         let mut read = by_time::Read::new();
         if let Wish::Time(at) = wish {
             let stretch = |(revision, entry): (i64, &Entry)| Stretch {
-                first: Point { revision, at_ms: entry.after_ms },
-                last: Point { revision, at_ms: entry.at_ms },
+                first: Point { revision, at: entry.after },
+                last: Point { revision, at: entry.at },
             };
             for segment in by_time::to_read(&histories, at) {
                 read.insert(

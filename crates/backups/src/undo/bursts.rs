@@ -4,6 +4,7 @@
 //! follows closely upon the other.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::Revision;
 
@@ -14,10 +15,11 @@ use super::removals::{LEAP, Removal, Removals};
 use super::selection::{Selection, common, directory};
 use super::tally::Names;
 use crate::format::names::Point;
+use crate::time::Timestamp;
 
-/// The pause in milliseconds that ends a burst, and the one that ends it between keys of one directory.
-const PAUSE_MS: u64 = 5_000;
-const DIRECTORY_PAUSE_MS: u64 = 15_000;
+/// The pause that ends a burst, and the one that ends it between keys of one directory.
+const PAUSE: Duration = Duration::from_secs(5);
+const DIRECTORY_PAUSE: Duration = Duration::from_secs(15);
 
 /// Reads the log, and finds the bursts among the selected keys.
 #[derive(Debug)]
@@ -39,15 +41,15 @@ pub(super) struct Burst<'a> {
 struct Lane<'a> {
     burst: usize,
     last: &'a Removal,
-    at_ms: u64,
+    at: Timestamp,
 }
 
 impl Lane<'_> {
     fn goes_on_with(&self, next: &Removal) -> bool {
         let is_beside = directory(&self.last.key) == directory(&next.key);
-        let pause_ms = if is_beside { DIRECTORY_PAUSE_MS } else { PAUSE_MS };
+        let pause = if is_beside { DIRECTORY_PAUSE } else { PAUSE };
         let leaps = self.last.count.max(next.count) >= LEAP * self.last.count.min(next.count);
-        next.first.at_ms <= self.at_ms.saturating_add(pause_ms) && !leaps
+        next.first.at <= self.at + pause && !leaps
     }
 }
 
@@ -62,16 +64,16 @@ impl Finder {
 
     /// Takes in the next revision. `watch` sees each change of a selected key.
     pub fn add(&mut self, revision: &Revision, mut watch: impl FnMut(&Event<'_>)) {
-        let at = Point { revision: revision.number, at_ms: revision.at_ms };
+        let point = Point::of(revision);
         for change in &revision.changes {
             if !self.selection.has(&change.key) {
                 self.cascades.roots.learn(&change.key, change.value.as_deref().unwrap_or_default());
             } else if let Some(event) = self.cascades.read(revision, change) {
-                self.removals.add(at, &event);
+                self.removals.add(point, &event);
                 watch(&event);
             }
         }
-        self.removals.end_revision(at);
+        self.removals.end_revision(point);
         self.removals.stay_bounded();
     }
 
@@ -109,12 +111,12 @@ impl Finder {
     pub fn bursts(&self) -> Vec<Burst<'_>> {
         // A burst also goes on after a finalizer has let an object go, since its dependents are deleted only then.
         let mut moments = Vec::from_iter(self.notable().flat_map(|it| [(it.first, it), (it.last, it)]));
-        moments.sort_by_key(|(at, _)| *at);
-        moments.dedup_by_key(|(at, _)| *at);
+        moments.sort_by_key(|(point, _)| *point);
+        moments.dedup_by_key(|(point, _)| *point);
         let mut bursts: Vec<Burst<'_>> = Vec::new();
         let mut burst_of: HashMap<i64, usize> = HashMap::new();
         let mut lanes: HashMap<&[u8], Lane<'_>> = HashMap::new();
-        for (at, removal) in moments {
+        for (point, removal) in moments {
             let known = burst_of.get(&removal.first.revision).copied();
             let inherited = removal.parent.and_then(|parent| burst_of.get(&parent).copied());
             let lane = lanes.get(removal.realm()).filter(|lane| lane.goes_on_with(removal));
@@ -126,18 +128,18 @@ impl Finder {
                 bursts[burst].removals.push(removal);
                 burst_of.insert(removal.first.revision, burst);
             }
-            if self.may_cause_more(at, removal) {
-                lanes.insert(removal.realm(), Lane { burst, last: removal, at_ms: at.at_ms });
+            if self.may_cause_more(point, removal) {
+                lanes.insert(removal.realm(), Lane { burst, last: removal, at: point.at });
             }
         }
         bursts
     }
 
     /// Whether the next deletion may be due to this step. What a namespace or a controller deletes is known already.
-    fn may_cause_more(&self, at: Point, removal: &Removal) -> bool {
+    fn may_cause_more(&self, point: Point, removal: &Removal) -> bool {
         let parent = removal.parent.and_then(|parent| self.removals.all.get(&parent));
         let is_in_namespace = parent.is_some_and(|it| self.is_namespace(it));
-        let ends_namespace = at != removal.first && self.is_namespace(removal);
+        let ends_namespace = point != removal.first && self.is_namespace(removal);
         !(removal.is_derived || is_in_namespace || ends_namespace)
     }
 

@@ -5,16 +5,18 @@
 //! names what it makes after its owner.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::{Change, Revision};
 use etcd_charm_rules::options::OWN_KEYS;
 
 use super::kubernetes::{self, Content, Controller, Object, Roots};
+use crate::time::Timestamp;
 
-/// For how many milliseconds an encrypted put can turn out to have been a mark.
-const SUSPICION_MS: u64 = 120_000;
-/// For how many milliseconds after an object's deletion those of its dependents and its volume are expected.
-const AFTERMATH_MS: u64 = 300_000;
+/// For how long an encrypted put can turn out to have been a mark.
+const SUSPICION: Duration = Duration::from_mins(2);
+/// For how long after an object's deletion those of its dependents and its volume are expected.
+const AFTERMATH: Duration = Duration::from_mins(5);
 /// The most marked objects, and the most deleted owners, that are followed at a time.
 const FOLLOWED_MAX: usize = 50_000;
 
@@ -53,19 +55,24 @@ pub(super) struct Event<'a> {
 struct Followed {
     cause: Cause,
     act: Act,
-    until_ms: u64,
+    until: Timestamp,
 }
 
 impl Followed {
+    /// The revision that began the whole cascade, while more of it is expected.
+    fn root_cause(&self, now: Timestamp) -> Option<i64> {
+        (now <= self.until).then_some(self.cause.parent.unwrap_or(self.cause.begun))
+    }
+
     /// Whether this change of the same object is a further step of its removal.
-    fn goes_on(&self, event: &Event<'_>, now_ms: u64) -> bool {
+    fn goes_on(&self, event: &Event<'_>, now: Timestamp) -> bool {
         // However long a finalizer has held an object, its last put before the deletion had the mark.
         if event.act == Act::Deleted || self.act == Act::Marked {
             return true;
         }
         // A marked claim or volume is rarely written again, so of two encrypted puts the first was an edit.
         let was_edit = self.cause.parent.is_none() && event.object.is_some_and(|it| it.is_storage());
-        now_ms <= self.until_ms && !was_edit
+        now <= self.until && !was_edit
     }
 }
 
@@ -77,8 +84,8 @@ pub(super) struct Cascades {
     owners: HashMap<Owner, Followed>,
     /// The suspected objects that were deleted. The next put creates such an object, and so is no mark.
     deleted: HashMap<Vec<u8>, Followed>,
-    /// When a claim was last deleted, in milliseconds since 1970.
-    claim_deleted_ms: Option<u64>,
+    /// When a claim was last deleted.
+    claim_deleted_at: Option<Timestamp>,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -115,11 +122,12 @@ impl Cascades {
         if act == Act::Put {
             self.notice_new_namespace(&object);
         }
+        let now = Timestamp::from_millis(revision.at_ms);
         // An API server changes one key in a revision, so any other is the work of a person or of `restore-keys`.
         if revision.changes.len() == 1 {
-            self.interpret(&mut event, &object, revision.at_ms);
+            self.interpret(&mut event, &object, now);
         }
-        self.follow(&event, &object, revision.at_ms);
+        self.follow(&event, &object, now);
         Some(event)
     }
 
@@ -135,43 +143,39 @@ impl Cascades {
     }
 
     /// Whether an encrypted put is of an object that is always marked before its deletion, or whose deletion is due.
-    fn may_be_mark(&self, change: &Change, object: &Object<'_>, now_ms: u64) -> bool {
+    fn may_be_mark(&self, change: &Change, object: &Object<'_>, now: Timestamp) -> bool {
         change.lease == 0
             && !self.deleted.contains_key(&change.key)
-            && (object.is_protected() || self.parent(object, now_ms).is_some())
+            && (object.is_protected() || self.parent(object, now).is_some())
     }
 
-    fn interpret(&self, event: &mut Event<'_>, object: &Object<'_>, now_ms: u64) {
+    fn interpret(&self, event: &mut Event<'_>, object: &Object<'_>, now: Timestamp) {
         let value = event.change.value.as_deref();
         match value {
             None => {}
-            Some(value)
-                if kubernetes::is_encrypted(value) && self.may_be_mark(event.change, object, now_ms) =>
-            {
+            Some(value) if kubernetes::is_encrypted(value) && self.may_be_mark(event.change, object, now) => {
                 event.act = Act::Suspected;
             }
             Some(value) if kubernetes::is_marked(value) => event.act = Act::Marked,
             Some(_) => return,
         }
-        if let Some(earlier) = self.marked.get(&event.change.key).filter(|it| it.goes_on(event, now_ms)) {
+        if let Some(earlier) = self.marked.get(&event.change.key).filter(|it| it.goes_on(event, now)) {
             event.cause = earlier.cause;
             return;
         }
         let content = value.and_then(Content::of);
         let is_bare_pod = object.is("pods") && content.is_some_and(|it| !it.has_owner());
-        let follows_claim = self.claim_deleted_ms.is_some_and(|at_ms| now_ms <= at_ms + AFTERMATH_MS);
+        let follows_claim = self.claim_deleted_at.is_some_and(|at| now <= at + AFTERMATH);
         let is_reclaimed = object.is_volume() && follows_claim && !content.is_some_and(Content::is_bound);
-        event.cause.parent = self.parent(object, now_ms);
+        event.cause.parent = self.parent(object, now);
         event.cause.is_derived =
             (object.made_by().is_some() && !is_bare_pod) || is_reclaimed || object.is_allocation();
     }
 
     /// The revision that began the removal of what this object is in or belongs to.
-    fn parent(&self, object: &Object<'_>, now_ms: u64) -> Option<i64> {
-        let top =
-            |it: &Followed| (now_ms <= it.until_ms).then_some(it.cause.parent.unwrap_or(it.cause.begun));
+    fn parent(&self, object: &Object<'_>, now: Timestamp) -> Option<i64> {
         for container in [object.namespace_key(), object.definition_key()].into_iter().flatten() {
-            if let Some(revision) = self.marked.get(&container).and_then(top) {
+            if let Some(revision) = self.marked.get(&container).and_then(|it| it.root_cause(now)) {
                 return Some(revision);
             }
         }
@@ -180,7 +184,8 @@ impl Cascades {
         // Each controller appends one part to the name, and a pod may have a ReplicaSet or a Job in between.
         let generations = if object.is("pods") { 2 } else { 1 };
         for _ in 0..=generations {
-            if let Some(revision) = self.owners.get(&Owner::named(name, controller, object)).and_then(top) {
+            let owner = self.owners.get(&Owner::named(name, controller, object));
+            if let Some(revision) = owner.and_then(|it| it.root_cause(now)) {
                 return Some(revision);
             }
             name = &name[..name.iter().rposition(|byte| *byte == b'-')?];
@@ -188,10 +193,10 @@ impl Cascades {
         None
     }
 
-    fn follow(&mut self, event: &Event<'_>, object: &Object<'_>, now_ms: u64) {
+    fn follow(&mut self, event: &Event<'_>, object: &Object<'_>, now: Timestamp) {
         let key = &event.change.key;
         let lasting =
-            |ms: u64| Followed { cause: event.cause, act: event.act, until_ms: now_ms.saturating_add(ms) };
+            |duration: Duration| Followed { cause: event.cause, act: event.act, until: now + duration };
         match event.act {
             Act::Put => {
                 self.marked.remove(key);
@@ -202,20 +207,20 @@ impl Cascades {
                     remember(&mut self.deleted, key.clone(), suspected);
                 }
             }
-            Act::Marked => remember(&mut self.marked, key.clone(), lasting(u64::MAX)),
-            Act::Suspected => remember(&mut self.marked, key.clone(), lasting(SUSPICION_MS)),
+            Act::Marked => remember(&mut self.marked, key.clone(), lasting(Duration::MAX)),
+            Act::Suspected => remember(&mut self.marked, key.clone(), lasting(SUSPICION)),
         }
         match (Owner::of(object), event.act) {
             (Some(owner), Act::Put) => {
                 self.owners.remove(&owner);
             }
             (Some(owner), Act::Marked | Act::Deleted) => {
-                remember(&mut self.owners, owner, lasting(AFTERMATH_MS))
+                remember(&mut self.owners, owner, lasting(AFTERMATH))
             }
             _ => {}
         }
         if event.act == Act::Deleted && object.is_claim() {
-            self.claim_deleted_ms = Some(now_ms);
+            self.claim_deleted_at = Some(now);
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{HashSet, VecDeque};
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::Revision;
 use etcd_charm_ports::times;
@@ -16,13 +17,14 @@ use super::selection::{Selection, shown};
 use super::tally::Names;
 use super::{Results, receipts};
 use crate::format::names::Point;
+use crate::time::Timestamp;
 
 /// The most bursts of deletions that are shown, and the most runs of other writes.
 const SHOWN_MAX: usize = 20;
 /// The most directories that are shown of each.
 const DIRECTORIES_SHOWN: usize = 4;
-/// A run of writes ends after so many milliseconds without one.
-const PAUSE_MS: u64 = 15_000;
+/// A run of writes ends after this long without one.
+const PAUSE: Duration = Duration::from_secs(15);
 /// The most runs of `restore-keys` that are remembered.
 const RUNS_MAX: usize = 10_000;
 
@@ -81,7 +83,7 @@ impl Changes {
 
     /// Takes in the next revision.
     pub fn add(&mut self, revision: &Revision) {
-        let at = Point { revision: revision.number, at_ms: revision.at_ms };
+        let point = Point::of(revision);
         let mut is_put_back = false;
         for change in &revision.changes {
             let Some(prefix) = receipts::prefix_of(&change.key) else { continue };
@@ -96,19 +98,19 @@ impl Changes {
         let is_all = self.finder.selection == Selection::All;
         self.finder.add(revision, |event| {
             if is_key {
-                self.history.add(at, event, is_put_back);
+                self.history.add(point, event, is_put_back);
             } else if !is_all {
-                note_write(&mut self.writes, at, &event.change.key, event.act);
+                note_write(&mut self.writes, point, &event.change.key, event.act);
             }
         });
     }
 
-    /// The action's results. The period began at `since_ms`, and `found` says what the log lacks of it.
-    pub fn results(&self, since_ms: u64, found: &Found, commands: &Commands) -> Results {
+    /// The action's results. The period began at `since`, and `found` says what the log lacks of it.
+    pub fn results(&self, since: Timestamp, found: &Found, commands: &Commands) -> Results {
         let selection = &self.finder.selection;
         let mut listing = match selection {
             Selection::Key(_) => self.history.listing(selection, commands),
-            _ => self.listing(since_ms, commands),
+            _ => self.listing(since, commands),
         };
         if listing.lines.is_empty() {
             listing.lines.push(format!("The log has no changes of the {selection}{}.", selection.hint()));
@@ -124,7 +126,7 @@ impl Changes {
         results
     }
 
-    fn listing(&self, since_ms: u64, commands: &Commands) -> Listing {
+    fn listing(&self, since: Timestamp, commands: &Commands) -> Listing {
         let mut bursts = self.finder.bursts();
         bursts.sort_by_cached_key(|it| {
             Reverse((it.is_under_way(), self.finder.has_losses(it), self.finder.weight(it), it.head.first))
@@ -137,7 +139,7 @@ impl Changes {
             if first.burst.is_under_way() {
                 listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
             }
-            if first.burst.head.first.at_ms < since_ms + 1000 {
+            if first.burst.head.first.at < since + Duration::from_secs(1) {
                 listing
                     .lines
                     .push("The first deletion may have begun earlier: look further back with since=.".into());
@@ -154,7 +156,7 @@ impl Changes {
             listing.lines.push("The log shows no deletion that looks like a mistake.".to_owned());
         }
         listing.lines.extend(self.routine());
-        if let Some(at) = self.finder.removals.overflow_ms.map(times::text) {
+        if let Some(at) = self.finder.removals.overflow_at {
             listing.lines.push(format!(
                 "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with until=, prefix= or namespace=."
             ));
@@ -184,7 +186,7 @@ impl Changes {
         for removal in suspected.take(DIRECTORIES_SHOWN) {
             let burst = Burst { head: removal, removals: vec![removal] };
             let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
-            let at = times::text(removal.first.at_ms);
+            let at = removal.first.at;
             let key = shown(&removal.key);
             lines.push(format!(
                 "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
@@ -230,13 +232,13 @@ impl Entry<'_> {
     }
 }
 
-fn note_write(writes: &mut VecDeque<Writes>, at: Point, key: &[u8], act: Act) {
-    if writes.back().is_none_or(|run| at.at_ms > run.last.at_ms.saturating_add(PAUSE_MS)) {
+fn note_write(writes: &mut VecDeque<Writes>, point: Point, key: &[u8], act: Act) {
+    if writes.back().is_none_or(|run| point.at > run.last.at + PAUSE) {
         writes.drain(..writes.len().saturating_sub(SHOWN_MAX - 1));
-        writes.push_back(Writes { first: at, last: at, puts: 0, deletions: 0, keys: Vec::new() });
+        writes.push_back(Writes { first: point, last: point, puts: 0, deletions: 0, keys: Vec::new() });
     }
     let Some(run) = writes.back_mut() else { return };
-    run.last = at;
+    run.last = point;
     match act {
         Act::Deleted => run.deletions += 1,
         _ => run.puts += 1,
@@ -263,6 +265,6 @@ impl Writes {
 }
 
 fn period(first: Point, last: Point) -> String {
-    let lasted = times::lasting(last.at_ms.saturating_sub(first.at_ms) / 1000);
-    format!("{} for {lasted}  revisions {} to {}", times::text(first.at_ms), first.revision, last.revision)
+    let lasted = times::lasting(last.at.since(first.at).as_secs());
+    format!("{} for {lasted}  revisions {} to {}", first.at, first.revision, last.revision)
 }

@@ -2,8 +2,6 @@
 
 use std::collections::VecDeque;
 
-use etcd_charm_ports::times;
-
 use super::cascade::{Act, Event};
 use super::changes::{Listing, STOP_NOW};
 use super::command::{Commands, Target, Through};
@@ -29,7 +27,7 @@ enum Kind {
 
 #[derive(Debug)]
 struct Write {
-    at: Point,
+    point: Point,
     kind: Kind,
     /// The last revision before this write, or before the mark with which this deletion began.
     before: i64,
@@ -44,7 +42,7 @@ pub(super) struct KeyHistory {
 }
 
 impl KeyHistory {
-    pub fn add(&mut self, at: Point, event: &Event<'_>, is_put_back: bool) {
+    pub fn add(&mut self, point: Point, event: &Event<'_>, is_put_back: bool) {
         let bytes = event.change.value.as_ref().map_or(0, Vec::len);
         let was_deleted = self.writes.back().is_some_and(|last| last.kind == Kind::Deleted);
         let kind = match event.act {
@@ -55,12 +53,12 @@ impl KeyHistory {
             Act::Put | Act::Suspected => Kind::Put(bytes),
         };
         let begun =
-            if matches!(kind, Kind::Marked | Kind::Deleted) { event.cause.begun } else { at.revision };
+            if matches!(kind, Kind::Marked | Kind::Deleted) { event.cause.begun } else { point.revision };
         if self.writes.len() == SHOWN_MAX {
             self.writes.pop_front();
             self.earlier += 1;
         }
-        self.writes.push_back(Write { at, kind, before: begun - 1 });
+        self.writes.push_back(Write { point, kind, before: begun - 1 });
     }
 
     pub fn listing(&self, selection: &Selection, commands: &Commands) -> Listing {
@@ -72,8 +70,7 @@ impl KeyHistory {
             listing.lines.push(format!("{} earlier writes are not shown: until= shows them.", self.earlier));
         }
         for write in &self.writes {
-            let at = times::text(write.at.at_ms);
-            let revision = write.at.revision;
+            let Point { revision, at } = write.point;
             let mut line = format!("{at}  revision {revision}  {}", write.kind);
             if let Some(command) = write.way_back(selection, commands) {
                 line += &format!("; before it: {command}");
@@ -93,7 +90,7 @@ impl Write {
         let (through, more) = match self.kind {
             Kind::Created(_) => return None,
             Kind::Put(_) | Kind::PutBack => (None, " overwrite=true"),
-            Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.at.revision)), ""),
+            Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.point.revision)), ""),
         };
         let target =
             Target { selection: selection.clone(), revision: self.before, through, except: Vec::new() };

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-
-use etcd_charm_ports::times;
+use std::time::Duration;
 
 use crate::catalog::history::History;
 use crate::catalog::listing::Depth;
@@ -12,10 +11,10 @@ use crate::time::Timestamp;
 
 /// The most holes that are named.
 const HOLES_MAX: usize = 10;
-/// For how many milliseconds before a mistake the log is read to learn what is routine, as `list-changes` does by
-/// default, and for how many after it to see whether it went on.
-const BEFORE_MS: u64 = 3_600_000;
-const AFTER_MS: u64 = 900_000;
+/// For how long before a mistake the log is read to learn what is routine, as `list-changes` does by
+/// default, and for how long after it to see whether it went on.
+const BEFORE: Duration = Duration::from_mins(60);
+const AFTER: Duration = Duration::from_mins(15);
 
 /// The segments that have changes of the period, and what they leave out.
 #[derive(Debug, Default)]
@@ -27,69 +26,89 @@ pub struct Found {
     pub before_hole: Option<i64>,
 }
 
-/// Finds the segments of the period `window` (milliseconds since 1970) in the newest history that has changes in it.
+/// Finds the segments of the period `window` in the newest history that has changes in it.
 /// `present` is the cluster's revision, if these are its backups. Fails if the change log knows nothing about that
 /// period.
 pub fn find(
     histories: &[History<'_>],
-    window: &RangeInclusive<u64>,
+    window: &RangeInclusive<Timestamp>,
     present: Option<i64>,
 ) -> Result<Found, String> {
-    let meets = |from: Point, to: Point| to.at_ms >= *window.start() && from.at_ms <= *window.end();
-    let is_within = |it: &Segment| meets(it.first, it.last);
-    let place = histories.iter().position(|history| history.segments().any(|it| is_within(&it))).unwrap_or(0);
+    let place = histories.iter().position(|history| within(history, window).next().is_some()).unwrap_or(0);
     let history = histories.get(place).ok_or("the store has no backups; the action health says why")?;
-    let segments = Vec::from_iter(history.segments().filter(is_within));
-    let spans = history.spans();
-    let mut gaps = Vec::new();
-    let mut is_unknown = spans.is_empty();
-    let mut lacks = |from_ms: u64, to_ms: u64, sentence: String| {
-        let is_in_period = to_ms > *window.start() && from_ms <= *window.end();
-        if is_in_period {
-            is_unknown |= from_ms <= *window.start() && *window.end() <= to_ms;
-            gaps.push(sentence);
-        }
-        is_in_period
-    };
-    if let Some(first) = spans.first().map(|span| span.from.at_ms) {
-        lacks(0, first, format!("The log begins at {}.", times::text(first)));
-    }
-    let mut before_hole = None;
-    for Hole { from, to } in holes(histories, history) {
-        let before = from.revision;
-        let since = times::text(from.at_ms);
-        let until = times::text(to.at_ms);
-        let words = format!(
-            "The log has a hole from {since} to {until}, as a very large deletion leaves one. The last revision before it is {before}: give restore-keys revision={before} and a prefix or namespace."
-        );
-        if lacks(from.at_ms, to.at_ms, words) {
-            before_hole = Some(before);
-        }
-    }
-    let end = spans.last().map(|span| span.to).zip(present.filter(|_| place == 0));
-    if let Some((Point { revision, at_ms }, present)) = end.filter(|(end, present)| end.revision < *present) {
-        let at = times::text(at_ms);
-        let words =
-            format!("The log ends with revision {revision} at {at}, and the cluster is at {present}.");
-        lacks(at_ms, u64::MAX, words);
-    }
+    let segments = Vec::from_iter(within(history, window));
+
+    // Only the newest history can be expected to reach the cluster's revision.
+    let present = if place == 0 { present } else { None };
+    let mut gaps = gaps(histories, history, present);
+    gaps.retain(|gap| gap.to > *window.start() && gap.from <= *window.end());
+    let is_all_in_gap = gaps.iter().any(|gap| gap.from <= *window.start() && *window.end() <= gap.to);
+    let is_unknown = is_all_in_gap || history.spans().is_empty();
+    let before_hole = gaps.iter().rev().find_map(|gap| gap.before_hole);
     gaps.drain(..gaps.len().saturating_sub(HOLES_MAX));
+    let mut gaps: Vec<String> = gaps.into_iter().map(|gap| gap.words).collect();
     if segments.is_empty() && is_unknown {
         return Err(format!(
             "the store has no log of that time. {} See list-backups and health",
             gaps.join(" ")
         ));
     }
-    gaps.extend((place > 0).then(|| format!("These changes are of the earlier timeline {}.", history.id())));
-    let is_shown = |it: &Segment| segments.binary_search(it).is_ok();
-    let is_apart = |other: &&History<'_>| other.segments().any(|it| is_within(&it) && !is_shown(&it));
-    if let Some(other) = histories[place + 1..].iter().find(is_apart) {
+    if place > 0 {
+        gaps.push(format!("These changes are of the earlier timeline {}.", history.id()));
+    }
+    let not_shown = histories[place + 1..]
+        .iter()
+        .find(|other| within(other, window).any(|segment| segments.binary_search(&segment).is_err()));
+    if let Some(other) = not_shown {
         gaps.push(format!(
             "The earlier timeline {} has changes too: an earlier until= shows them.",
             other.id()
         ));
     }
     Ok(Found { segments, gaps, before_hole })
+}
+
+fn within(history: &History<'_>, window: &RangeInclusive<Timestamp>) -> impl Iterator<Item = Segment> {
+    history
+        .segments()
+        .filter(|segment| segment.last.at >= *window.start() && segment.first.at <= *window.end())
+}
+
+/// A time of which the log knows nothing.
+struct Gap {
+    from: Timestamp,
+    to: Timestamp,
+    words: String,
+    /// The last revision before the gap, if that is a hole.
+    before_hole: Option<i64>,
+}
+
+/// The time before a history's log, its holes, and the time after it if the cluster has got further.
+fn gaps(histories: &[History<'_>], history: &History<'_>, present: Option<i64>) -> Vec<Gap> {
+    let spans = history.spans();
+    let mut gaps = Vec::new();
+    if let Some(first) = spans.first() {
+        let words = format!("The log begins at {}.", first.from.at);
+        gaps.push(Gap { from: Timestamp::ZERO, to: first.from.at, words, before_hole: None });
+    }
+    for hole in holes(histories, history) {
+        let Point { revision, at: from } = hole.from;
+        let to = hole.to.at;
+        let words = format!(
+            "The log has a hole from {from} to {to}, as a very large deletion leaves one. The last revision before it is {revision}: give restore-keys revision={revision} and a prefix or namespace."
+        );
+        gaps.push(Gap { from, to, words, before_hole: Some(revision) });
+    }
+    if let Some(last) = spans.last()
+        && let Some(present) = present
+        && last.to.revision < present
+    {
+        let Point { revision, at } = last.to;
+        let words =
+            format!("The log ends with revision {revision} at {at}, and the cluster is at {present}.");
+        gaps.push(Gap { from: at, to: Timestamp::MAX, words, before_hole: None });
+    }
+    gaps
 }
 
 /// Revisions that the log lacks, between two that it has.
@@ -119,10 +138,7 @@ fn holes(histories: &[History<'_>], history: &History<'_>) -> BTreeSet<Hole> {
 
 /// How much of the change log [`around`] needs for revisions that follow this full backup.
 pub fn depth_around(backup: Point) -> Depth {
-    Depth::Since {
-        revision: backup.revision,
-        time: Timestamp::from_millis(backup.at_ms.saturating_sub(BEFORE_MS)),
-    }
+    Depth::Since { revision: backup.revision, time: backup.at - BEFORE }
 }
 
 /// The segments with the revisions after `after` and up to `last`, and with the time around those.
@@ -131,10 +147,10 @@ pub fn around(history: &History<'_>, after: i64, last: i64) -> Vec<Segment> {
     // If the log has a hole there, the revision is from before it.
     let begun = history.segments().filter(|it| it.first.revision <= after + 1).last().unwrap_or(first);
     let ended = history.segments().filter(|it| it.first.revision <= last).last().unwrap_or(begun);
-    let from_ms = begun.last.at_ms.saturating_sub(BEFORE_MS);
-    let to_ms = ended.last.at_ms.max(first.last.at_ms).saturating_add(AFTER_MS);
+    let from = begun.last.at - BEFORE;
+    let to = ended.last.at.max(first.last.at) + AFTER;
     let is_needed = |it: &Segment| it.last.revision > after && it.first.revision <= last;
-    history.segments().filter(|it| is_needed(it) || (from_ms..=to_ms).contains(&it.last.at_ms)).collect()
+    history.segments().filter(|it| is_needed(it) || (from..=to).contains(&it.last.at)).collect()
 }
 
 #[cfg(test)]
@@ -147,8 +163,12 @@ mod tests {
     fn a_time_without_a_log_is_never_one_without_changes() {
         let source = source([timeline(id(1), &[5, 25], &[(6, 15), (26, 30)])]);
         let find = |from_s: u64, to_s: u64, present| {
-            find(&history::all(&source), &(from_s * 1000..=to_s * 1000), Some(present))
-                .map(|found| (found.segments.len(), found.gaps.len()))
+            find(
+                &history::all(&source),
+                &(Timestamp::from_secs(from_s)..=Timestamp::from_secs(to_s)),
+                Some(present),
+            )
+            .map(|found| (found.segments.len(), found.gaps.len()))
         };
         assert_eq!([find(7, 10, 30), find(0, 99, 30), find(0, 99, 31)], [Ok((1, 0)), Ok((2, 2)), Ok((2, 3))]);
         assert_eq!(find(40, 99, 30), Ok((0, 0)), "nothing was written");
@@ -164,7 +184,8 @@ mod tests {
         let mut later = continuing(16, timeline(id(2), &[17], &[(17, 30)]));
         later.origin.as_mut().unwrap().link = Link::Follows;
         let source = source([timeline(id(1), &[5], &[(6, 15)]), later]);
-        let found = find(&history::all(&source), &(0..=99_000), Some(30)).unwrap();
+        let found =
+            find(&history::all(&source), &(Timestamp::ZERO..=Timestamp::from_secs(99)), Some(30)).unwrap();
         assert_eq!(found.before_hole, Some(15));
         assert!(found.gaps.concat().contains("give restore-keys revision=15"), "{found:?}");
     }

@@ -4,6 +4,7 @@
 //! that are created and deleted in turns, such as a queue.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use super::cascade::{Act, Event};
 use super::hashed;
@@ -11,6 +12,7 @@ use super::kubernetes::Object;
 use super::selection::{common, directory, shown, stem};
 use super::tally::Tally;
 use crate::format::names::Point;
+use crate::time::Timestamp;
 
 /// The most removals that are kept.
 const REMOVALS_MAX: usize = 50_000;
@@ -97,10 +99,10 @@ struct Family {
     of_new_keys: u64,
     /// The fewest keys that one revision has deleted.
     fewest: u64,
-    longest_life_ms: u64,
+    longest_life: Duration,
     /// The lives of all of its new keys together, and when the last of them ended.
-    lives_ms: u64,
-    last_ms: u64,
+    lives: Duration,
+    last_at: Timestamp,
     puts_with_lease: u64,
     puts_without_lease: u64,
 }
@@ -113,8 +115,8 @@ pub(super) struct Removals {
     /// The deletions that were routine and are not in `all`, by resource or directory.
     pub routine: Tally,
     /// Removals up to this time were forgotten, or their keys' return was not noticed, for want of memory.
-    pub overflow_ms: Option<u64>,
-    begun_ms: Option<u64>,
+    pub overflow_at: Option<Timestamp>,
+    begun_at: Option<Timestamp>,
     /// The first revision of the removal whose keys the current revision has deleted.
     ending: Option<i64>,
     written: HashMap<u64, Written>,
@@ -125,18 +127,18 @@ pub(super) struct Removals {
 }
 
 impl Removals {
-    /// Takes in the next change of the revision `at`.
-    pub fn add(&mut self, at: Point, event: &Event<'_>) {
-        self.begun_ms.get_or_insert(at.at_ms);
+    /// Takes in the next change of the revision `point`.
+    pub fn add(&mut self, point: Point, event: &Event<'_>) {
+        self.begun_at.get_or_insert(point.at);
         let key = hashed(&event.change.key);
         let cause = event.cause;
-        let goes_on = self.update_earlier(at, key, event);
+        let goes_on = self.update_earlier(point, key, event);
         if event.act == Act::Put {
-            return self.note_put(at, key, event);
+            return self.note_put(point, key, event);
         }
         let written = self.written.remove(&key).or(self.written_earlier.remove(&key));
         if event.act == Act::Suspected {
-            self.note_put(at, key, event);
+            self.note_put(point, key, event);
         }
         if goes_on {
             return;
@@ -144,19 +146,19 @@ impl Removals {
         let had_lease = event.object.is_some_and(|it| it.expires()) || written.is_some_and(|it| it.has_lease);
         let is_routine = had_lease || (cause.is_derived && cause.parent.is_none());
         if !is_routine {
-            self.note_removal(at, key, event, written.map(|it| it.first));
+            self.note_removal(point, key, event, written.map(|it| it.first));
         } else if event.act == Act::Deleted {
             self.routine.add(kind(&event.change.key, event.object), 1);
         }
     }
 
     /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same removal.
-    fn update_earlier(&mut self, at: Point, key: u64, event: &Event<'_>) -> bool {
+    fn update_earlier(&mut self, point: Point, key: u64, event: &Event<'_>) -> bool {
         let Some(removal) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
             return false;
         };
         if event.act != Act::Put && removal.first.revision == event.cause.begun {
-            removal.last = at;
+            removal.last = point;
             removal.act = event.act;
             self.ending = (event.act == Act::Deleted).then_some(event.cause.begun);
             return true;
@@ -169,7 +171,7 @@ impl Removals {
         false
     }
 
-    fn note_put(&mut self, at: Point, key: u64, event: &Event<'_>) {
+    fn note_put(&mut self, point: Point, key: u64, event: &Event<'_>) {
         if event.object.is_some_and(|it| it.expires()) {
             return;
         }
@@ -177,7 +179,7 @@ impl Removals {
             self.written_earlier = std::mem::take(&mut self.written);
         }
         let has_lease = event.change.lease != 0;
-        let first = self.written_earlier.get(&key).map_or(at, |it| it.first);
+        let first = self.written_earlier.get(&key).map_or(point, |it| it.first);
         self.written.entry(key).or_insert(Written { first, has_lease }).has_lease = has_lease;
         if event.object.is_none() {
             let family = self.family_mut(hashed(plain_family(&event.change.key)));
@@ -196,15 +198,15 @@ impl Removals {
         self.families.entry(family).or_default()
     }
 
-    fn note_removal(&mut self, at: Point, key: u64, event: &Event<'_>, first_put: Option<Point>) {
+    fn note_removal(&mut self, point: Point, key: u64, event: &Event<'_>, first_put: Option<Point>) {
         let name = &event.change.key;
         if self.gone.len() >= GONE_MAX {
             self.gone.clear();
-            self.overflow_ms = Some(at.at_ms);
+            self.overflow_at = Some(point.at);
         }
-        self.gone.insert(key, at.revision);
-        self.ending = (event.act == Act::Deleted).then_some(at.revision);
-        if let Some(removal) = self.all.get_mut(&at.revision) {
+        self.gone.insert(key, point.revision);
+        self.ending = (event.act == Act::Deleted).then_some(point.revision);
+        if let Some(removal) = self.all.get_mut(&point.revision) {
             removal.key.truncate(common(&removal.key, name).len());
             removal.count += 1;
             removal.family = plain_family(&removal.key).len();
@@ -213,8 +215,8 @@ impl Removals {
             return;
         }
         let removal = Removal {
-            first: at,
-            last: at,
+            first: point,
+            last: point,
             key: name.clone(),
             count: 1,
             back: 0,
@@ -225,31 +227,31 @@ impl Removals {
             realm: event.object.map_or(stem(name), |it| it.root).len(),
             first_put,
         };
-        self.all.insert(at.revision, removal);
+        self.all.insert(point.revision, removal);
     }
 
     /// Ends a revision, once all of its changes are added.
-    pub fn end_revision(&mut self, at: Point) {
+    pub fn end_revision(&mut self, point: Point) {
         let ended = self.ending.take().and_then(|begun| self.all.get(&begun));
         let Some(removal) = ended.filter(|it| !it.is_derived) else { return };
         let count = removal.count;
         let first_put = removal.first_put;
         let family = self.family_mut(hashed(removal.family()));
         if family.removals == 0 {
-            family.turned = at.revision;
+            family.turned = point.revision;
             family.fewest = count;
         }
         family.removals += 1;
         family.fewest = family.fewest.min(count);
         if let Some(put) = first_put {
             family.of_new_keys += 1;
-            let life_ms = at.at_ms.saturating_sub(put.at_ms);
-            family.longest_life_ms = family.longest_life_ms.max(life_ms);
-            family.lives_ms = family.lives_ms.saturating_add(life_ms);
-            family.last_ms = at.at_ms;
+            let life = point.at.since(put.at);
+            family.longest_life = family.longest_life.max(life);
+            family.lives = family.lives.saturating_add(life);
+            family.last_at = point.at;
             if put.revision > family.turned {
                 family.turns += 1;
-                family.turned = at.revision;
+                family.turned = point.revision;
             }
         }
     }
@@ -259,13 +261,13 @@ impl Removals {
         let top = removal.parent.and_then(|parent| self.all.get(&parent)).unwrap_or(removal);
         let Some(family) = self.families.get(&hashed(top.family())) else { return false };
         // The keys that are deleted first were put before the log that is read.
-        let is_early =
-            top.first.at_ms <= self.begun_ms.unwrap_or(0).saturating_add(2 * family.longest_life_ms);
+        let begun = self.begun_at.unwrap_or_default();
+        let is_early = top.first.at <= begun + 2 * family.longest_life;
         // An edit looks like a creation, but the keys that were only edited have lived for much of the log.
-        let watched_ms = family.last_ms.saturating_sub(self.begun_ms.unwrap_or(0));
-        let mean_life_ms = family.lives_ms / family.of_new_keys.max(1);
+        let watched = family.last_at.since(begun);
+        let mean_life = family.lives / u32::try_from(family.of_new_keys.max(1)).unwrap_or(u32::MAX);
         family.turns >= TURNS
-            && mean_life_ms <= watched_ms / u64::from(TURNS)
+            && mean_life <= watched / TURNS
             && 2 * family.of_new_keys >= family.removals
             && top.count < LEAP * family.fewest
             && (top.first_put.is_some() || is_early)
@@ -297,7 +299,7 @@ impl Removals {
             ranks.sort_unstable();
             for (_, _, first) in &ranks[..ranks.len() - REMOVALS_MAX / 2] {
                 self.all.remove(&first.revision);
-                self.overflow_ms = self.overflow_ms.max(Some(first.at_ms));
+                self.overflow_at = self.overflow_at.max(Some(first.at));
             }
         }
         self.gone.retain(|_, begun| self.all.contains_key(begun));

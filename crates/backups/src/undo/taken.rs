@@ -5,6 +5,7 @@
 //! declare a Job failed, so they all get the values of the one revision before it.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::time::Duration;
 
 use etcd_charm_ports::etcd::{Revision, Stored};
 
@@ -16,11 +17,12 @@ use super::kubernetes::Roots;
 use super::removals::Removal;
 use super::selection::Selection;
 use super::tally::Names;
+use crate::format::names::Point;
 
-/// Deletions within so many milliseconds of the selected ones are named, since they may be part of the mistake.
-const NEAR_MS: u64 = 60_000;
-/// An encrypted value that was written within so many milliseconds before the chosen revision may have a mark.
-const RECENT_MS: u64 = 60_000;
+/// Deletions within this time of the selected ones are named, since they may be part of the mistake.
+const NEAR: Duration = Duration::from_mins(1);
+/// An encrypted value that was written within this time before the chosen revision may have a mark.
+const RECENT: Duration = Duration::from_mins(1);
 /// The most keys that the revisions may take, and the most whose puts among them are noticed.
 const KEYS_MAX: usize = 3_000_000;
 /// The most keys that are named because they were written before they were taken.
@@ -52,8 +54,8 @@ pub(super) struct Inspection<'a> {
     reached: i64,
     /// The log goes on after a hole.
     has_hole: bool,
-    /// The revisions of the last moments up to the target's, each with its time.
-    recent: VecDeque<(i64, u64)>,
+    /// The revisions of the last moments up to the target's.
+    recent: VecDeque<Point>,
 }
 
 /// What the log says about a target.
@@ -177,8 +179,9 @@ impl<'a> Inspection<'a> {
     pub fn add(&mut self, revision: &Revision) {
         let target = self.target;
         if revision.number <= target.revision {
-            self.recent.push_back((revision.number, revision.at_ms));
-            let old = self.recent.iter().take_while(|(_, at_ms)| at_ms + RECENT_MS < revision.at_ms).count();
+            let point = Point::of(revision);
+            self.recent.push_back(point);
+            let old = self.recent.iter().take_while(|earlier| earlier.at + RECENT < point.at).count();
             self.recent.drain(..old);
         } else if revision.number == self.reached + 1 {
             self.reached = revision.number;
@@ -210,7 +213,7 @@ impl<'a> Inspection<'a> {
         }
         self.compare_with_bursts();
         self.taken.roots = self.finder.cascades.roots;
-        self.taken.recent = self.recent.front().map(|(revision, _)| *revision);
+        self.taken.recent = self.recent.front().map(|point| point.revision);
         Ok(self.taken)
     }
 
@@ -224,20 +227,24 @@ impl<'a> Inspection<'a> {
 
     /// The removals at about the time of these, except the routine of other families.
     fn near(&self, covered: &[&Removal]) -> Vec<&Removal> {
-        let from_ms = covered.iter().map(|it| it.first.at_ms).min();
-        let to_ms = covered.iter().map(|it| it.last.at_ms).max();
-        let (Some(from_ms), Some(to_ms), Some(_)) = (from_ms, to_ms, self.target.through) else {
+        if self.target.through.is_none() {
             return Vec::new();
-        };
-        let is_near = |it: &&Removal| {
-            it.last.at_ms.saturating_add(NEAR_MS) >= from_ms
-                && it.first.at_ms <= to_ms.saturating_add(NEAR_MS)
-        };
+        }
+        let Some(from) = covered.iter().map(|it| it.first.at).min() else { return Vec::new() };
+        let to = covered.iter().map(|it| it.last.at).max().unwrap_or(from);
         let families: HashSet<&[u8]> = covered.iter().map(|it| it.family()).collect();
         let removals = &self.finder.removals;
-        let is_routine = |it: &Removal| removals.is_churn(it) || removals.may_have_expired(it);
-        let is_notable = |it: &&Removal| !is_routine(it) || families.contains(it.family());
-        removals.all.values().filter(is_near).filter(is_notable).collect()
+        let mut near = Vec::new();
+        for removal in removals.all.values() {
+            if removal.last.at + NEAR < from || removal.first.at > to + NEAR {
+                continue;
+            }
+            let is_routine = removals.is_churn(removal) || removals.may_have_expired(removal);
+            if !is_routine || families.contains(removal.family()) {
+                near.push(removal);
+            }
+        }
+        near
     }
 
     /// Finds what is still gone of the bursts that the target has a part of, and of the deletions beside them.

@@ -24,7 +24,7 @@ impl Tier {
 
     /// The periods that the backups' names show.
     fn named_periods(&self, shelf: &Shelf) -> BTreeSet<String> {
-        shelf.backups().map(|backup| (self.period)(Timestamp::from_millis(backup.full.id.at_ms))).collect()
+        shelf.backups().map(|backup| (self.period)(backup.full.id.at)).collect()
     }
 }
 
@@ -67,8 +67,7 @@ impl Oracle {
         after: &Shelf,
     ) -> bool {
         let mut own = before.backups().filter(|backup| (tier.period)(backup.taken_at) == *period);
-        let was_recognizable =
-            own.any(|backup| (tier.period)(Timestamp::from_millis(backup.full.id.at_ms)) == *period);
+        let was_recognizable = own.any(|backup| (tier.period)(backup.full.id.at) == *period);
         let mut named = tier.named_periods(after);
         // A service that knows the time gives no place to the future.
         if !self.clocks.is_believed(stage.now) {

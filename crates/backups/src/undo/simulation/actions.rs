@@ -8,6 +8,7 @@ use etcd_charm_ports::etcd::{Change, Receipt, Revision, Stored, Swap};
 use futures_util::FutureExt as _;
 
 use super::etcd::{self, Etcd, text};
+use crate::time::Timestamp;
 use crate::undo::Results;
 use crate::undo::changes::Changes;
 use crate::undo::command::{Commands, Target, Through};
@@ -40,7 +41,7 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     if words[3] == "list-changes" {
         let mut changes = Changes::new(selection);
         etcd.log().iter().for_each(|revision| changes.add(revision));
-        return changes.results(0, &Found::default(), &commands);
+        return changes.results(Timestamp::ZERO, &Found::default(), &commands);
     }
     let through = match given("through") {
         "" => None,
