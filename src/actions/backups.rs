@@ -83,7 +83,8 @@ impl Opened<'_> {
         scratch_dir: &'a ScratchDir,
         progress: &'a Progress,
     ) -> Taker<'a> {
-        let (work, scratch_dir) = (Path::new(backups::WORK), scratch_dir.path());
+        let work = Path::new(backups::WORK);
+        let scratch_dir = scratch_dir.path();
         let Opened { settings, store } = self;
         Taker { settings, store, client, work, scratch_dir, progress, accepts_loss: false }
     }
@@ -92,8 +93,8 @@ impl Opened<'_> {
     /// they are no longer reported. Returns the flaws that are newly accepted, in words.
     async fn accept_loss(&self) -> Result<Vec<String>> {
         let source = listing::source(&self.store, &self.settings.source, Depth::All).await?;
-        let (histories, first) =
-            (history::all(&source), state_file::read(Path::new(backups::WORK)).first_landmark());
+        let histories = history::all(&source);
+        let first = state_file::read(Path::new(backups::WORK)).first_landmark();
         for after in flaws::accepted(&histories).into_iter().filter(|after| !source.accepted.contains(after))
         {
             self.store.put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new()).await?;
@@ -158,7 +159,8 @@ fn tell_service() {
 /// if the log does not get there in time.
 pub(super) async fn await_recording(revision: i64, tools: &Tools) -> Option<String> {
     record::read::<Settings>(backups::SETTINGS).ok()?.filter(|settings| settings.has_log())?;
-    let (since, mut has_said) = (Instant::now(), false);
+    let since = Instant::now();
+    let mut has_said = false;
     loop {
         let position = state_file::read(Path::new(backups::WORK)).position;
         if position.is_some_and(|(_, tip)| tip.revision >= revision) {
@@ -185,7 +187,9 @@ pub(crate) struct Create {
 
 pub(super) async fn create(host: &Host, parameters: &Create, tools: &Tools) -> Result<Report> {
     check_era(host)?;
-    let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
+    let opened = Opened::of(host)?;
+    let scratch_dir = scratch_dir()?;
+    let progress = Progress::default();
     let source = listing::source(&opened.store, &opened.settings.source, Depth::LATEST).await?;
     let is_missing = state_file::read(Path::new(backups::WORK)).misses_backups(opened.settings, &source);
     ensure!(parameters.accept_loss || !is_missing, "{}", lineage::MISSING);
@@ -218,7 +222,9 @@ pub(crate) struct Verify {
 
 pub(super) async fn verify(host: &Host, parameters: &Verify, tools: &Tools) -> Result<Report> {
     check_era(host)?;
-    let (opened, scratch_dir, progress) = (Opened::of(host)?, scratch_dir()?, Progress::default());
+    let opened = Opened::of(host)?;
+    let scratch_dir = scratch_dir()?;
+    let progress = Progress::default();
     let chosen = backup_id(&parameters.backup_id)?;
     let keys = opened.keys(&parameters.identity, tools).await?;
     let client = opened.client().await?;

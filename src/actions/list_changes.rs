@@ -54,15 +54,18 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let since = time("since", &given.since, now)?;
     let until = if given.until.is_empty() { Timestamp::MAX } else { time("until", &given.until, now)? };
     ensure!(since < until.min(now), "since: it must be in the past, and before until");
-    let (opened, progress) = (Opened::of(&world.host)?, Progress::default());
+    let opened = Opened::of(&world.host)?;
+    let progress = Progress::default();
     let keys = opened.keys(&given.identity, tools).await?;
-    let (window, mut changes) = (since..=until, Changes::new(selection));
+    let window = since..=until;
+    let mut changes = Changes::new(selection);
     let reading = async {
         progress.say("listing the log");
         let depth = Depth::since_time(since);
         let (source, living) = StoredState::latest(&given.source).source(&opened, world, depth).await?;
         let found = period::find(&history::all(&source), &window, living.map(|it| it.revision));
-        let (found, scratch_dir) = (found.map_err(Error::msg)?, scratch_dir()?);
+        let found = found.map_err(Error::msg)?;
+        let scratch_dir = scratch_dir()?;
         let reader = Reader {
             store: &opened.store,
             keys: &keys,

@@ -90,7 +90,8 @@ struct Unit<'a> {
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
     let selection = Selection::parse(&given.prefix, &given.namespace, &given.key).map_err(Error::msg)?;
-    let (through, stored_state) = (given.through()?, &given.stored_state);
+    let through = given.through()?;
+    let stored_state = &given.stored_state;
     ensure!(
         selection != Selection::All || through.is_some(),
         "say which keys: prefix=, namespace=, key= or through=; the action list-changes finds them"
@@ -102,12 +103,15 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     let opened = Opened::of(&world.host)?;
     let client = opened.client().await?.with_timeout(PATIENCE);
     let begun = client.confirm_quorum().await.context("nothing was changed")?;
-    let (scratch, progress, mut results) = (scratch_dir()?, Progress::default(), Results::new());
+    let scratch = scratch_dir()?;
+    let progress = Progress::default();
+    let mut results = Results::new();
     let work = async {
         progress.say("listing the log");
         let rebuilt = stored_state.rebuild_keys(world, &selection, scratch.path(), &progress, tools).await;
         let mut provenance = rebuilt.context("nothing was changed")?;
-        let (revision, is_own_log) = (provenance.plan.revision, provenance.living.is_some());
+        let revision = provenance.plan.revision;
+        let is_own_log = provenance.living.is_some();
         results.insert("source-revision".to_owned(), revision.to_string());
         if let Some(Through::Revision(last)) = through {
             ensure!(last > revision, "through: {last} is not after revision {revision}; nothing was changed");
@@ -165,9 +169,11 @@ impl Site for Unit<'_> {
         phase: &'static str,
         mut take: impl AsyncFnMut(Vec<Stored>) -> Result<()>,
     ) -> Result<()> {
-        let (path, limits) = (directory.path().join(DATABASE), self.limits);
+        let path = directory.path().join(DATABASE);
+        let limits = self.limits;
         let (send, mut batches) = tokio::sync::mpsc::channel(1);
-        let (total, mut done) = (path.metadata()?.len(), 0);
+        let total = path.metadata()?.len();
+        let mut done = 0;
         let reading = tokio::task::spawn_blocking(move || {
             etcd::each_batch(&path, limits, |batch| send.blocking_send(batch).is_ok())
         });

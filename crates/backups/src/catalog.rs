@@ -195,9 +195,13 @@ impl Timeline {
     pub fn sort(&mut self) {
         self.segments.sort();
         self.segments.dedup();
-        let overlaps = |pair: &[Segment]| pair[1].first.revision <= pair[0].last.revision;
-        if let Some(fork) = self.segments.windows(2).position(overlaps).filter(|_| self.id.is_proved()) {
-            self.segments[fork..].iter_mut().for_each(|segment| segment.is_damaged = true);
+        let fork = self.segments.windows(2).position(|pair| pair[1].first.revision <= pair[0].last.revision);
+        if self.id.is_proved()
+            && let Some(fork) = fork
+        {
+            for segment in &mut self.segments[fork..] {
+                segment.is_damaged = true;
+            }
             self.is_forked = true;
         }
     }
@@ -210,8 +214,11 @@ impl Timeline {
     /// The tip of the last undamaged segment, or else of the origin. `None` for a timeline without fingerprints, whose
     /// history no member can prove to have.
     pub fn tip(&self) -> Option<Tip> {
+        if !self.id.is_proved() {
+            return None;
+        }
         let logged = self.segments.iter().rev().filter(|segment| !segment.is_damaged).find_map(Segment::tip);
-        logged.or(self.origin.map(|origin| origin.tip)).filter(|_| self.id.is_proved())
+        logged.or(self.origin.map(|origin| origin.tip))
     }
 
     /// The timeline's origin, every full backup, and the end of every segment: revisions that had happened by a time.
@@ -231,6 +238,7 @@ pub(crate) mod tests {
     use etcd_charm_ports::etcd::ClusterId;
 
     use super::*;
+    use crate::format::names::{Link, Sums};
 
     /// Runs a listing on a model of a store, which never waits or fails.
     pub fn at_once<T>(listing: impl Future<Output = anyhow::Result<T>>) -> T {
@@ -252,13 +260,15 @@ pub(crate) mod tests {
     }
 
     pub fn timeline(id: TimelineId, fulls: &[i64], segments: &[(i64, i64)]) -> Timeline {
-        let (is_encrypted, is_damaged) = (false, false);
+        let is_encrypted = false;
+        let is_damaged = false;
         let full = |at: &i64| Full { timeline: id, id: point(*at), is_encrypted, bytes: Some(1), is_damaged };
         let segment = |&(first, last): &(i64, i64)| {
-            let sums = id.is_proved().then_some((last as u64, 0));
+            let sums = id.is_proved().then_some(Sums { fingerprint: last as u64, crc32c: 0 });
             Segment { timeline: id, first: point(first), last: point(last), sums, is_encrypted, is_damaged }
         };
-        let (fulls, segments) = (fulls.iter().map(full).collect(), segments.iter().map(segment).collect());
+        let fulls = fulls.iter().map(full).collect();
+        let segments = segments.iter().map(segment).collect();
         let mut timeline = Timeline { fulls, segments, ..Timeline::empty(id) };
         timeline.sort();
         timeline
@@ -266,14 +276,9 @@ pub(crate) mod tests {
 
     /// Makes it continue the timeline with the number before its own.
     pub(crate) fn continuing(revision: i64, timeline: Timeline) -> Timeline {
-        let (parent, at) = (Some(id(timeline.id.number - 1)), point(revision).at);
-        let origin = Origin {
-            timeline: timeline.id,
-            tip: tip(revision),
-            at,
-            parent,
-            link: crate::format::names::Link::Continues,
-        };
+        let parent = Some(id(timeline.id.number - 1));
+        let at = point(revision).at;
+        let origin = Origin { timeline: timeline.id, tip: tip(revision), at, parent, link: Link::Continues };
         Timeline { origin: Some(origin), ..timeline }
     }
 

@@ -154,13 +154,15 @@ impl Store {
     async fn read(&self, name: &str, mut take: impl FnMut(&[u8]) -> Result<bool>) -> Result<()> {
         let read = async {
             let mut parts = self.ask(self.objects.get(&self.path(name))).await?.into_stream();
-            let (mut begun, mut bytes) = (Instant::now(), 0);
+            let mut begun = Instant::now();
+            let mut bytes = 0;
             while let Some(part) = self.ask_since(begun, parts.try_next()).await?
                 && take(&part)?
             {
                 bytes += part.len() as u64;
                 if bytes >= PART {
-                    (begun, bytes) = (Instant::now(), 0);
+                    begun = Instant::now();
+                    bytes = 0;
                 }
             }
             anyhow::Ok(())
@@ -187,7 +189,8 @@ impl Store {
         limit: u64,
         progress: impl Fn(u64),
     ) -> Result<u32> {
-        let (mut bytes, mut sum) = (0, 0);
+        let mut bytes = 0;
+        let mut sum = 0;
         let take = |part: &[u8]| {
             bytes += part.len() as u64;
             ensure!(bytes <= limit, "it is longer than {limit} bytes");
@@ -330,7 +333,8 @@ impl Store {
         mut file: File,
         progress: impl Fn(u64),
     ) -> Result<u32> {
-        let (mut bytes, mut sum) = (0, 0);
+        let mut bytes = 0;
+        let mut sum = 0;
         loop {
             let part = part(&mut file)?;
             if part.is_empty() {
@@ -372,7 +376,8 @@ impl Store {
 
 /// The folders and the files in a directory. Other programs' entries may be anything, such as a loop of links.
 fn entries(directory: &std::path::Path) -> Result<(Vec<String>, Vec<String>)> {
-    let (mut folders, mut objects) = (Vec::new(), Vec::new());
+    let mut folders = Vec::new();
+    let mut objects = Vec::new();
     let listed = match std::fs::read_dir(directory) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok((folders, objects)),
         listed => listed.with_context(|| format!("cannot list {}", directory.display()))?,

@@ -55,7 +55,7 @@ async fn describe(store: &Store, source: &Source, is_own: bool) -> Vec<String> {
     let mut lines =
         vec![format!("source {}{}", source.name, if is_own { " (this application)" } else { "" })];
     for (place, history) in histories.iter().enumerate().rev() {
-        let parent = history.parts[0].0.origin.and_then(|origin| origin.parent);
+        let parent = history.root().origin.and_then(|origin| origin.parent);
         let mut head = format!("  timeline {}", history.id());
         head.extend(parent.map(|it| format!("  after {it}")));
         if let Some(last) = history.whole_fulls().next_back().filter(|_| place < VERSIONS_MAX)

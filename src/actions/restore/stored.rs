@@ -171,7 +171,9 @@ impl StoredState {
         living: Option<Living>,
         rebuild: &Rebuild<'_>,
     ) -> Result<(Plan, Option<String>)> {
-        let (until, backup, mut histories) = (self.until()?, self.backup()?, history::all(source));
+        let until = self.until()?;
+        let backup = self.backup()?;
+        let mut histories = history::all(source);
         histories.retain(|history| backup.is_none_or(|id| history.fulls.iter().any(|full| full.id == id)));
         let read = read_times(rebuild, &histories, until).await?;
         target::choose(&histories, until, backup, living, &read).map_err(Error::msg)
@@ -186,8 +188,10 @@ impl StoredState {
         progress: &Progress,
         tools: &Tools,
     ) -> Result<Provenance> {
-        let (opened, version) = (Opened::of(&world.host)?, &installed(world)?);
-        let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
+        let opened = Opened::of(&world.host)?;
+        let version = &installed(world)?;
+        let keys = &opened.keys(&self.identity, tools).await?;
+        let programs = &host::etcd_programs();
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
         let (source, living) = self.source(&opened, world, self.depth()?).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
@@ -204,11 +208,15 @@ impl StoredState {
         counts: bool,
         tools: &Tools,
     ) -> Result<Rebuilt> {
-        let (opened, version, progress) = (Opened::of(&world.host)?, &installed(world)?, Progress::default());
-        let (keys, programs) = (&opened.keys(&self.identity, tools).await?, &host::etcd_programs());
+        let opened = Opened::of(&world.host)?;
+        let version = &installed(world)?;
+        let progress = Progress::default();
+        let keys = &opened.keys(&self.identity, tools).await?;
+        let programs = &host::etcd_programs();
         let rebuild =
             Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress: &progress };
-        let (backup, (source, living)) = (self.backup()?, self.source(&opened, world, self.depth()?).await?);
+        let backup = self.backup()?;
+        let (source, living) = self.source(&opened, world, self.depth()?).await?;
         let (plan, warning) = self.plan(&source, living, &rebuild).await?;
         let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
         let given_up = match living {
@@ -245,7 +253,8 @@ impl StoredState {
     /// Lists the source to restore from: the one that is named, or else this application's. If none is named and this
     /// application lacks `backup`, the other sources are searched for it.
     async fn find(&self, opened: &Opened<'_>, backup: Option<Point>, depth: Depth) -> Result<Source> {
-        let (store, named) = (&opened.store, self.source.trim_matches('/'));
+        let store = &opened.store;
+        let named = self.source.trim_matches('/');
         let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
         ensure!(named.is_empty() || names::is_source(named), unknown());
         let first = if named.is_empty() { &opened.settings.source } else { named };
@@ -291,7 +300,8 @@ async fn given_up(
     if !is_counted || living.revision <= plan.revision {
         return Some(revisions);
     }
-    let (mut places, mut reached) = (Tally::default(), plan.revision);
+    let mut places = Tally::default();
+    let mut reached = plan.revision;
     let count = async {
         if plan.timeline.is_proved() {
             listing::await_revision(

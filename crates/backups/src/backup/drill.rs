@@ -40,7 +40,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     // Two copies exist at a time: the backup and the result, then the result and the scratch server's data.
     room::check(rebuild.scratch_dir, 2 * bytes.unsigned_abs())?;
     // Without a change log only a new backup has a revision that the cluster can still hash.
-    let taken = if !settings.has_log() { Some(taker.take().await?.id) } else { None };
+    let taken = if settings.has_log() { None } else { Some(taker.take().await?.id) };
     client.confirm_quorum().await?;
     let hashing = client.clone().with_timeout(etcd::patience(bytes));
     let wanted =
@@ -51,7 +51,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     let mut source = listing::source(store, &settings.source, depth).await?;
     listing::await_revision(store, &mut source, wanted.revision, depth).await?;
     let lineage = member::lineage(client, &source, settings, u32::MAX).await?;
-    let newest = history::newest(&source).filter(|_| lineage != Lineage::Foreign);
+    let newest = if lineage == Lineage::Foreign { None } else { history::newest(&source) };
     let newest = newest.context("the cluster's present history has no backup yet")?;
     let plan = plan::to_revision(&newest, wanted.revision, taken).map_err(Error::msg)?;
     let outcome = compare(rebuild, &plan, wanted).await;

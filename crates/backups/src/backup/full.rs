@@ -50,7 +50,8 @@ impl Taker<'_> {
     pub async fn take(&self) -> Result<Full> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
-        let (path, mut at) = (scratch_dir.join("full.db"), Timestamp::ZERO);
+        let path = scratch_dir.join("full.db");
+        let mut at = Timestamp::ZERO;
         let open = |bytes| {
             at = state_file::time(self.work).latest;
             // The packed copy needs room too.
@@ -64,8 +65,10 @@ impl Taker<'_> {
 
         progress.say("compressing the snapshot");
         let (packed, timeline) = tokio::join!(self.pack(&path), self.timeline(id));
-        let (packed, timeline) = (packed.context("cannot compress the snapshot")?, timeline?);
-        let (bytes, is_encrypted) = (packed.metadata()?.len(), !settings.recipients.is_empty());
+        let packed = packed.context("cannot compress the snapshot")?;
+        let timeline = timeline?;
+        let bytes = packed.metadata()?.len();
+        let is_encrypted = !settings.recipients.is_empty();
         let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
         let name = format!("{}/{}", settings.source, full.object());
         let sent = store.upload(&name, packed, |done| progress.bytes("uploading", done, bytes)).await?;
@@ -91,7 +94,8 @@ impl Taker<'_> {
 
     /// Packs the snapshot at `path` into a temporary file without a name, and deletes the snapshot.
     async fn pack(&self, path: &Path) -> Result<File> {
-        let (from, mut to) = (File::open(path)?, tempfile::tempfile_in(self.scratch_dir)?);
+        let from = File::open(path)?;
+        let mut to = tempfile::tempfile_in(self.scratch_dir)?;
         files::remove_if_exists(path)?;
         let recipients = self.settings.recipients.clone();
         let packed = tokio::task::spawn_blocking(move || {
@@ -108,15 +112,15 @@ impl Taker<'_> {
     /// Finds the timeline for this backup: waits for the change log to reach its revision, or else uses a timeline
     /// without a log. The member is asked all the while, so a restart on other data ends the wait.
     async fn timeline(&self, id: Point) -> Result<TimelineId> {
-        let (Taker { settings, store, client, .. }, since) = (*self, Instant::now());
+        let Taker { settings, store, client, .. } = *self;
+        let since = Instant::now();
         let mut source = listing::source(store, &settings.source, Depth::LATEST).await?;
         loop {
             let saved = state_file::read(self.work);
             // A new backup would hide that the earlier ones are gone.
             let is_missing = saved.misses_backups(settings, &source);
             ensure!(self.accepts_loss || !is_missing, "{}", lineage::MISSING);
-            let home = lineage::timeline_for_backup(&source, &saved, settings, id.revision)
-                .filter(|_| settings.has_log());
+            let home = lineage::timeline_for_backup(&source, &saved, settings, id.revision);
             let answer = member::answer(client, home.map(|(_, tip)| tip), settings).await?;
             ensure!(answer.revision >= id.revision, "the cluster was set back during the backup");
             if let Some((timeline, _)) = home.filter(|(_, tip)| answer.fingerprint == Some(tip.fingerprint)) {

@@ -81,7 +81,7 @@ pub(crate) async fn check(store: &Store, source: &str, object: Object) -> Result
         // A mark is for good, so the object is read twice: a fault in transit must not cause one.
         for _ in 0..2 {
             let sum = match object {
-                Object::Segment(segment) => segment.sums.map(|(_, sum)| sum),
+                Object::Segment(segment) => segment.sums.map(|sums| sums.crc32c),
                 Object::Full(full) => {
                     listing::manifest(store, source, &full).await?.ok().and_then(|it| it.crc32c)
                 }

@@ -61,7 +61,7 @@ fn holes(histories: &[History<'_>], start: Timestamp) -> Vec<Flaw> {
     let mut families: BTreeMap<_, Vec<(Span, TimelineId)>> = BTreeMap::new();
     for history in histories.iter().filter(|history| has_log(history)) {
         let id = history.id();
-        let root = history.parts[0].0.id;
+        let root = history.root().id;
         let family = families.entry((id.era, id.cluster, root)).or_default();
         family.extend(history.spans().into_iter().map(|span| (span, id)));
     }

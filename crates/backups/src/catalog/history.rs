@@ -12,10 +12,36 @@ pub struct History<'a> {
     pub source: &'a Source,
     /// The last of the history's timelines, after which it is named.
     pub timeline: &'a Timeline,
-    /// The history's timelines, oldest first, each with the last of its revisions that belongs here.
-    pub parts: Vec<(&'a Timeline, i64)>,
+    /// The history's timelines, oldest first.
+    pub parts: Vec<Part<'a>>,
     /// The full backups of those parts, sorted by id.
     pub fulls: Vec<Full>,
+}
+
+/// What belongs to a history of one timeline.
+#[derive(Debug, Clone, Copy)]
+pub struct Part<'a> {
+    pub timeline: &'a Timeline,
+    /// The last revision that belongs to the history.
+    pub last: i64,
+}
+
+impl<'a> Part<'a> {
+    /// The part that this one continues.
+    fn parent(&self, source: &'a Source) -> Option<Part<'a>> {
+        let origin = self.timeline.origin.filter(|origin| origin.link == Link::Continues)?;
+        let id = origin.parent.filter(|parent| *parent < self.timeline.id)?;
+        let parent = source.timeline(id)?;
+        // After a set-back the parent may have recorded the origin's revision again, with other data.
+        let differs = parent.segments.iter().any(|segment| {
+            let revisions = segment.first.revision..=segment.last.revision;
+            revisions.contains(&origin.tip.revision) && segment.tip().is_some_and(|tip| tip != origin.tip)
+        });
+        if differs && !parent.is_forked {
+            return None;
+        }
+        Some(Part { timeline: parent, last: self.last.min(origin.tip.revision) })
+    }
 }
 
 /// A range of revisions of which each can be restored.
@@ -35,7 +61,7 @@ pub fn all(source: &Source) -> Vec<History<'_>> {
     let mut all: Vec<History<'_>> = Vec::new();
     for timeline in source.timelines.iter().rev() {
         let mut parts = all.iter().flat_map(|history| &history.parts);
-        if !parts.any(|(part, last)| part.id == timeline.id && timeline.highest() <= *last) {
+        if !parts.any(|part| part.timeline.id == timeline.id && timeline.highest() <= part.last) {
             all.push(History::of(source, timeline));
         }
     }
@@ -45,23 +71,13 @@ pub fn all(source: &Source) -> Vec<History<'_>> {
 impl<'a> History<'a> {
     /// The history that ends with `timeline`, found by following its parents for as long as each is continued.
     pub fn of(source: &'a Source, timeline: &'a Timeline) -> History<'a> {
-        let parent = |&(child, last): &(&'a Timeline, i64)| {
-            let origin = child.origin.filter(|origin| origin.link == Link::Continues)?;
-            let parent = source.timeline(origin.parent.filter(|parent| *parent < child.id)?)?;
-            // After a set-back the parent may have recorded the origin's revision again, with other data.
-            let differs = |it: &Segment| {
-                (it.first.revision..=it.last.revision).contains(&origin.tip.revision)
-                    && it.tip().is_some_and(|tip| tip != origin.tip)
-            };
-            let is_sound = parent.is_forked || !parent.segments.iter().any(differs);
-            is_sound.then_some((parent, last.min(origin.tip.revision)))
-        };
-        let mut parts: Vec<_> = std::iter::successors(Some((timeline, i64::MAX)), parent).collect();
+        let whole = Part { timeline, last: i64::MAX };
+        let mut parts: Vec<_> = std::iter::successors(Some(whole), |part| part.parent(source)).collect();
         parts.reverse();
-        let inherited = |&(part, last): &(&'a Timeline, i64)| {
-            part.fulls.iter().copied().filter(move |full| full.id.revision <= last)
-        };
-        let mut fulls: Vec<Full> = parts.iter().flat_map(inherited).collect();
+        let mut fulls: Vec<Full> = Vec::new();
+        for part in &parts {
+            fulls.extend(part.timeline.fulls.iter().filter(|full| full.id.revision <= part.last));
+        }
         fulls.sort_by_key(|full| full.id);
         History { source, timeline, parts, fulls }
     }
@@ -70,9 +86,14 @@ impl<'a> History<'a> {
         self.timeline.id
     }
 
+    /// The timeline with which the history begins.
+    pub fn root(&self) -> &'a Timeline {
+        self.parts[0].timeline
+    }
+
     /// Whether this revision of that timeline is part of the history.
     pub fn has(&self, timeline: TimelineId, revision: i64) -> bool {
-        self.parts.iter().any(|(part, last)| part.id == timeline && revision <= *last)
+        self.parts.iter().any(|part| part.timeline.id == timeline && revision <= part.last)
     }
 
     /// The full backups whose objects are neither missing nor damaged.
@@ -88,9 +109,9 @@ impl<'a> History<'a> {
     /// The history's change log in order, without damaged segments. A segment that was merged from several can reach
     /// beyond its timeline's part, and is cut there.
     pub fn segments(&self) -> impl Iterator<Item = Segment> {
-        self.parts.iter().flat_map(|&(part, last)| {
-            let counts = move |segment: &&Segment| segment.first.revision <= last && !segment.is_damaged;
-            part.segments.iter().filter(counts).map(move |segment| Segment {
+        self.parts.iter().flat_map(|&Part { timeline, last }| {
+            let sound = timeline.segments.iter().filter(|segment| !segment.is_damaged);
+            sound.filter(move |segment| segment.first.revision <= last).map(move |segment| Segment {
                 last: Point { revision: segment.last.revision.min(last), ..segment.last },
                 ..*segment
             })
@@ -129,8 +150,8 @@ impl<'a> History<'a> {
 
     /// The drills of this history's full backups, oldest first.
     pub fn drills(&self) -> Vec<Drill> {
-        let is_own = |drill: &Drill| self.fulls.binary_search_by_key(&drill.backup, |full| full.id).is_ok();
-        let mut drills: Vec<Drill> = self.source.drills.iter().copied().filter(is_own).collect();
+        let mut drills = self.source.drills.clone();
+        drills.retain(|drill| self.fulls.binary_search_by_key(&drill.backup, |full| full.id).is_ok());
         drills.sort();
         drills
     }

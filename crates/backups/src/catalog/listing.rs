@@ -135,11 +135,11 @@ fn merge_outline(known: &mut Source, mut outline: Source) -> Vec<TimelineId> {
     let Some(newest) = history::newest(known) else { return stale };
     // A part that has ended before the last full backup may lack its log for good, because that has expired.
     let last_full = newest.whole_fulls().next_back().map_or(0, |full| full.id.revision);
-    for (part, last) in newest.parts {
-        let has_expired = part.segments.is_empty() && !part.fulls.is_empty() && last < last_full;
-        let lacks_end = part.tip().is_none_or(|tip| tip.revision < last);
+    for history::Part { timeline, last } in newest.parts {
+        let has_expired = timeline.segments.is_empty() && !timeline.fulls.is_empty() && last < last_full;
+        let lacks_end = timeline.tip().is_none_or(|tip| tip.revision < last);
         if has_new_ones || lacks_end && !has_expired {
-            stale.push(part.id);
+            stale.push(timeline.id);
         }
     }
     stale

@@ -91,7 +91,7 @@ fn end_before(history: &History<'_>, all: &[History<'_>]) -> Option<Point> {
     let first = history.whole_fulls().next()?.id.revision;
     let kin = all.iter().filter(|other| other.id().cluster == own.cluster && other.id().era == own.era);
     // A unit that was cut off from the store may have continued an earlier history in a timeline that sorts later.
-    let spans = kin.filter(|other| other.parts[0].0.id < own).flat_map(History::spans);
+    let spans = kin.filter(|other| other.root().id < own).flat_map(History::spans);
     let end = spans.filter(|span| span.from.revision < first).map(|span| span.to).max()?;
     (end.revision < first).then_some(end)
 }

@@ -144,12 +144,12 @@ fn bases(source: &Source, policy: Policy) -> BTreeMap<TimelineId, Point> {
         let Some(needed) = first_in_window(timeline, policy) else { continue };
         let history = History::of(source, timeline);
         let base = history.whole_fulls().rfind(|full| full.id <= needed).map_or(BEGINNING, |full| full.id);
-        for (part, _) in history.parts {
+        for part in history.parts {
             // A timeline that is newer than the landmark's is kept whole, including a full backup that sorts before its
             // origin.
-            let is_newer = matches!(policy.window, Window::Since(then, _) if part.id > then);
+            let is_newer = matches!(policy.window, Window::Since(then, _) if part.timeline.id > then);
             let base = if is_newer { BEGINNING } else { base };
-            let earliest = bases.entry(part.id).or_insert(base);
+            let earliest = bases.entry(part.timeline.id).or_insert(base);
             *earliest = base.min(*earliest);
         }
     }

@@ -57,6 +57,9 @@ pub fn timeline_for_backup(
     settings: &Settings,
     revision: i64,
 ) -> Option<(TimelineId, Tip)> {
+    if !settings.has_log() {
+        return None;
+    }
     let newest = source.timelines.last().filter(|it| it.id.cluster == settings.cluster && !it.is_forked)?;
     let is_checked = saved.own_timelines.iter().all(|own| own.unchecked_after.is_none());
     let recorded = saved.position.filter(|(id, _)| *id == newest.id && is_checked);

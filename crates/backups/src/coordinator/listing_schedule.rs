@@ -148,7 +148,10 @@ impl Coordinator {
 
     /// The depth of the audit that is due, if one is.
     pub fn due_audit(&self) -> Option<Depth> {
-        let findings = self.findings.as_ref().filter(|_| self.listings.has_last_succeeded())?;
+        if !self.listings.has_last_succeeded() {
+            return None;
+        }
+        let findings = self.findings.as_ref()?;
         let ListingSchedule { recent, complete, doubted_at, .. } = self.listings;
         // A flaw may be mended by a late upload, or by an operator who puts an object back.
         let has_flaw = findings.view.open_flaws().next().is_some();

@@ -96,7 +96,7 @@ impl View {
         view.full = last_full(newest, now);
 
         let Some(full) = view.full else { return view };
-        let sizes = newest.parts.iter().flat_map(|(part, _)| &part.log_sizes);
+        let sizes = newest.parts.iter().flat_map(|part| &part.timeline.log_sizes);
         let later = sizes.filter(|size| size.last_revision > full.id.revision);
         view.log_bytes = later.map(|size| size.bytes).fold(0, u64::saturating_add);
         view.full_due = match before {
@@ -128,6 +128,6 @@ impl View {
 
     /// The last full backup, unless its history is known not to be this member's.
     pub fn own_full(&self) -> Option<Full> {
-        self.full.filter(|_| self.is_akin())
+        if self.is_akin() { self.full } else { None }
     }
 }

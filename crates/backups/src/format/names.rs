@@ -194,10 +194,20 @@ pub struct Segment {
     pub first: Point,
     /// The last revision, with a time by which all of the revisions had happened.
     pub last: Point,
-    /// The fingerprint of the last revision, and the CRC-32C of the object; not in format 1.
-    pub sums: Option<(u64, u32)>,
+    /// `None` in format 1.
+    pub sums: Option<Sums>,
     pub is_encrypted: bool,
     pub is_damaged: bool,
+}
+
+/// The checksums in a segment's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{fingerprint:016x}-{crc32c:08x}")]
+pub struct Sums {
+    /// The fingerprint of the last revision.
+    pub fingerprint: u64,
+    /// The CRC-32C of the object.
+    pub crc32c: u32,
 }
 
 impl Segment {
@@ -205,10 +215,12 @@ impl Segment {
         let (stem, is_encrypted) = stem(name)?;
         let parts: Vec<&str> = stem.split('-').collect();
         let (&[last, first, from, to], rest) = parts.split_first_chunk()?;
-        let sums = rest.first_chunk().and_then(|[fingerprint, crc]| hex(fingerprint).zip(hex(crc)));
-        let point = |number, at| Some(Point { revision: revision(number)?, at: of_stamp(at)? });
-        let first = point(first, from)?;
-        let last = point(last, to)?;
+        let sums = match rest {
+            [fingerprint, crc32c] => Some(Sums { fingerprint: hex(fingerprint)?, crc32c: hex(crc32c)? }),
+            _ => None,
+        };
+        let first = Point { revision: revision(first)?, at: of_stamp(from)? };
+        let last = Point { revision: revision(last)?, at: of_stamp(to)? };
         let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged: false };
         (segment.name() == name && first.revision <= last.revision).then_some(segment)
     }
@@ -219,7 +231,7 @@ impl Segment {
         let Segment { first, last, sums, is_encrypted, .. } = *self;
         let from = stamp(first.at);
         let to = stamp(last.at);
-        let sums = sums.map_or(String::new(), |(fingerprint, crc)| format!("-{fingerprint:016x}-{crc:08x}"));
+        let sums = sums.map_or(String::new(), |sums| format!("-{sums}"));
         format!("{:019}-{:019}-{from}-{to}{sums}{}", last.revision, first.revision, suffix(is_encrypted))
     }
 
@@ -228,7 +240,7 @@ impl Segment {
     }
 
     pub fn tip(&self) -> Option<Tip> {
-        self.sums.map(|(fingerprint, _)| Tip { revision: self.last.revision, fingerprint })
+        self.sums.map(|Sums { fingerprint, .. }| Tip { revision: self.last.revision, fingerprint })
     }
 }
 
@@ -316,7 +328,8 @@ mod tests {
         assert_eq!(Segment::parse(old, &format!("{name}.zst")).unwrap().tip(), None);
         let name = format!("{name}-00000000000000ab-000000cd.zst.age");
         let segment = Segment::parse(new, &name).unwrap();
-        assert_eq!((segment.sums, segment.object()), (Some((0xab, 0xcd)), format!("{new}/log/{name}")));
+        assert_eq!(segment.sums, Some(Sums { fingerprint: 0xab, crc32c: 0xcd }));
+        assert_eq!(segment.object(), format!("{new}/log/{name}"));
         let others =
             [name.replacen('0', "", 1), name.replacen("9-", "4-", 1), format!("../{name}"), String::new()];
         assert_eq!(others.map(|other| Segment::parse(new, &other)), [None; 4]);

@@ -7,7 +7,7 @@ use etcd_charm_ports::etcd::{Recorded, Revision};
 use prost::Message as _;
 
 use super::codec::{self, Keys};
-use super::names::{Point, Segment, TimelineId};
+use super::names::{Point, Segment, Sums, TimelineId};
 use crate::time::Timestamp;
 
 /// A segment with several revisions has at most this many bytes.
@@ -70,7 +70,7 @@ impl Open {
         codec::pack(&self.bytes[..], &mut object, recipients)?;
         let first = self.first;
         let last = self.last;
-        let sums = Some((self.fingerprint, crc32c::crc32c(&object)));
+        let sums = Some(Sums { fingerprint: self.fingerprint, crc32c: crc32c::crc32c(&object) });
         let is_encrypted = !recipients.is_empty();
         Ok((Segment { timeline, first, last, sums, is_encrypted, is_damaged: false }, object))
     }

@@ -145,7 +145,7 @@ impl<'a> Evidence<'a> {
                 None => log.push(Stretch { first: segment.first, last: segment.last }),
             }
         }
-        let origin = history.parts[0].0.origin.filter(|origin| origin.link != Link::Continues);
+        let origin = history.root().origin.filter(|origin| origin.link != Link::Continues);
         let founded = origin.map(|origin| origin.point());
         let fulls = history.fulls.iter().map(|full| full.id);
         let points = log.iter().map(|stretch| stretch.last).chain(fulls).chain(founded).collect();
@@ -329,7 +329,8 @@ mod tests {
         let dated = |segment: usize, millis| {
             let date = Timestamp::from_millis(millis);
             let mut line = timeline(id(1), &[5], &[(6, 20), (21, 21), (22, 22), (23, 23)]);
-            (line.segments[segment].first.at, line.segments[segment].last.at) = (date, date);
+            line.segments[segment].first.at = date;
+            line.segments[segment].last.at = date;
             at(&[line], 20, None)
         };
         assert_eq!(dated(3, 23_000), Ok(20));

@@ -45,7 +45,8 @@ impl Reader<'_> {
     /// Downloads a segment, and returns for each of its revisions between which two times it happened.
     pub async fn times(&self, source: &str, segment: &Segment) -> Result<Vec<Stretch>> {
         self.download(source, &[*segment]).await?;
-        let (mut all, whole) = (Vec::new(), [(*segment, 0, i64::MAX)]);
+        let mut all = Vec::new();
+        let whole = [Part::whole(segment)];
         let take = |revisions: Vec<Revision>| {
             all.extend(revisions.iter().map(|revision| stretch(revision, segment)));
             Ok(())
@@ -61,12 +62,13 @@ impl Reader<'_> {
         segments: &[Segment],
         mut take: impl FnMut(Revision),
     ) -> Result<()> {
-        let (mut reached, progress) = (0, Progress::default());
+        let mut reached = 0;
+        let progress = Progress::default();
         let quiet = Reader { progress: &progress, ..*self };
         for (done, some) in (0..).step_by(4 * AT_ONCE).zip(segments.chunks(4 * AT_ONCE)) {
             self.progress.count("reading the log", done, segments.len() as u64, "objects");
             quiet.download(source, some).await?;
-            let parts: Vec<Part> = some.iter().map(|segment| (*segment, 0, segment.last.revision)).collect();
+            let parts: Vec<Part> = some.iter().map(Part::whole).collect();
             let pass = |revisions: Vec<Revision>| {
                 for revision in revisions {
                     if revision.number > reached {
@@ -77,12 +79,20 @@ impl Reader<'_> {
                 Ok(())
             };
             quiet.read(source, &parts, "", pass).await?;
-            some.iter().try_for_each(|segment| files::remove_if_exists(self.path(segment)))?;
+            self.remove(some)?;
         }
         Ok(())
     }
 
-    pub(crate) fn path(&self, segment: &Segment) -> PathBuf {
+    /// Deletes downloaded segments.
+    pub(crate) fn remove(&self, segments: &[Segment]) -> Result<()> {
+        for segment in segments {
+            files::remove_if_exists(self.path(segment))?;
+        }
+        Ok(())
+    }
+
+    fn path(&self, segment: &Segment) -> PathBuf {
         self.scratch_dir.join(segment.name())
     }
 
@@ -93,11 +103,12 @@ impl Reader<'_> {
         );
         let download = async |segment: &Segment| {
             room::check(self.scratch_dir, STEP)?;
-            let (mut file, name) =
-                (File::create(self.path(segment))?, format!("{source}/{}", segment.object()));
+            let mut file = File::create(self.path(segment))?;
+            let name = format!("{source}/{}", segment.object());
             self.store.download(&name, &mut file, segment::BYTES_MAX, drop).await
         };
-        let (mut downloads, mut done) = (stream::iter(segments).map(download).buffer_unordered(AT_ONCE), 0);
+        let mut downloads = stream::iter(segments).map(download).buffer_unordered(AT_ONCE);
+        let mut done = 0;
         while downloads.try_next().await?.is_some() {
             done += 1;
             self.progress.count("downloading the log", done, segments.len() as u64, "objects");
@@ -113,9 +124,10 @@ impl Reader<'_> {
         phase: &'static str,
         mut take: impl FnMut(Vec<Revision>) -> Result<()>,
     ) -> Result<()> {
-        let unpack = |&(segment, first, last): &Part| {
-            let (path, keys, name) =
-                (self.path(&segment), self.keys.clone(), format!("{source}/{}", segment.object()));
+        let unpack = |&Part { segment, first, last }: &Part| {
+            let path = self.path(&segment);
+            let keys = self.keys.clone();
+            let name = format!("{source}/{}", segment.object());
             spawn_blocking(move || {
                 let read =
                     segment::read(BufReader::with_capacity(1 << 17, File::open(path)?), &segment, &keys);
@@ -124,7 +136,8 @@ impl Reader<'_> {
                 anyhow::Ok(revisions)
             })
         };
-        let (mut unpacked, mut done) = (stream::iter(parts).map(unpack).buffered(AHEAD), 0);
+        let mut unpacked = stream::iter(parts).map(unpack).buffered(AHEAD);
+        let mut done = 0;
         while let Some(revisions) = unpacked.try_next().await? {
             take(revisions?)?;
             done += 1;
@@ -143,12 +156,28 @@ fn stretch(revision: &Revision, segment: &Segment) -> Stretch {
 }
 
 /// A segment, and the first and the last of its revisions that count: those of format 1 may overlap.
-pub(crate) type Part = (Segment, i64, i64);
+pub(crate) struct Part {
+    segment: Segment,
+    first: i64,
+    last: i64,
+}
+
+impl Part {
+    fn whole(segment: &Segment) -> Part {
+        Part { segment: *segment, first: segment.first.revision, last: segment.last.revision }
+    }
+}
 
 /// The parts of a plan's segments that `needed` accepts, given their first and last revisions.
 pub(crate) fn parts(plan: &Plan, needed: impl Fn(i64, i64) -> bool) -> Vec<Part> {
-    let firsts = [plan.full.id].into_iter().chain(plan.segments.iter().map(|it| it.last));
-    let part =
-        |(before, it): (Point, &Segment)| (*it, before.revision + 1, it.last.revision.min(plan.revision));
-    firsts.zip(&plan.segments).map(part).filter(|(_, first, last)| needed(*first, *last)).collect()
+    let mut parts = Vec::new();
+    let mut first = plan.full.id.revision + 1;
+    for &segment in &plan.segments {
+        let last = segment.last.revision.min(plan.revision);
+        if needed(first, last) {
+            parts.push(Part { segment, first, last });
+        }
+        first = segment.last.revision + 1;
+    }
+    parts
 }

@@ -66,9 +66,12 @@ impl Rebuild<'_> {
     pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
         self.unpack(plan).await?;
         self.reader().download(&plan.source, &plan.segments).await?;
-        let (base, path) = (self.scratch_dir.join("base"), self.database());
+        let base = self.scratch_dir.join("base");
+        let path = self.database();
         std::fs::rename(&path, &base)?;
-        let (bytes, from, only) = (base.metadata()?.len(), base.clone(), selection.clone());
+        let bytes = base.metadata()?.len();
+        let from = base.clone();
+        let only = selection.clone();
         let damaged = |error: io::Error| match error.kind() {
             io::ErrorKind::InvalidData => {
                 Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
@@ -81,11 +84,10 @@ impl Rebuild<'_> {
             .await?
             .map_err(damaged)?;
         let mut reached = plan.full.id;
-        let mut note = |it: &Revision| reached = reached.max(Point::of(it));
         let first = parts(plan, |first, _| survey.needs(first));
         let take = |revisions: Vec<Revision>| {
             for revision in &revisions {
-                note(revision);
+                reached = reached.max(Point::of(revision));
                 survey.add(revision);
             }
             Ok(())
@@ -98,12 +100,16 @@ impl Rebuild<'_> {
         let second = parts(plan, |first, last| rebuilt.needs(first, last));
         let take = |revisions: Vec<Revision>| {
             room::check(self.scratch_dir, STEP)?;
-            revisions.into_iter().inspect(&mut note).try_for_each(|it| rebuilt.add(it)).map_err(damaged)
+            for revision in revisions {
+                reached = reached.max(Point::of(&revision));
+                rebuilt.add(revision).map_err(damaged)?;
+            }
+            Ok(())
         };
         self.reader().read(&plan.source, &second, "writing the keys of the log", take).await?;
         spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
 
-        plan.segments.iter().try_for_each(|segment| files::remove_if_exists(self.reader().path(segment)))?;
+        self.reader().remove(&plan.segments)?;
         files::remove_if_exists(base)?;
         let revision = etcd::describe(&self.database())?.revision;
         ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
@@ -119,13 +125,15 @@ impl Rebuild<'_> {
         self.progress.say("checking the result in a scratch etcd");
         let bytes = self.database().metadata()?.len();
         room::check(self.scratch_dir, bytes)?;
-        let (patience, data) = (2 * etcd::patience(bytes), self.scratch_dir.join("scratch"));
+        let patience = 2 * etcd::patience(bytes);
+        let data = self.scratch_dir.join("scratch");
         v3::on_scratch(self.programs, patience, &self.database(), &data, purpose, work).await
     }
 
     /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.
     async fn unpack(&self, plan: &Plan) -> Result<()> {
-        let (full, name) = (plan.full, plan.path(&plan.full.object()));
+        let full = plan.full;
+        let name = plan.path(&plan.full.object());
         let manifest = listing::manifest(self.store, &plan.source, &full).await?;
         let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
         let bytes = full.bytes.with_context(|| format!("{name} is missing"))?;
@@ -140,7 +148,9 @@ impl Rebuild<'_> {
         self.store.download(&name, &mut object, bytes, downloading).await?;
 
         self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
-        let (mut object, keys, path) = (object.into_inner()?, self.keys.clone(), self.database());
+        let mut object = object.into_inner()?;
+        let keys = self.keys.clone();
+        let path = self.database();
         let unpacked = spawn_blocking(move || {
             io::Seek::rewind(&mut object)?;
             let from = BufReader::with_capacity(1 << 18, object);

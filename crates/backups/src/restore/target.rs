@@ -135,7 +135,7 @@ fn why_not_current(histories: &[History<'_>], plan: &Plan, living: Living) -> Op
 
 /// Whether a later timeline of the same cluster has replaced the plan's.
 fn was_set_back(histories: &[History<'_>], plan: &Plan) -> bool {
-    let mut origins = histories.iter().filter_map(|history| history.parts[0].0.origin);
+    let mut origins = histories.iter().filter_map(|history| history.root().origin);
     origins.any(|it| {
         it.link == Link::Replaces
             && it.timeline > plan.timeline

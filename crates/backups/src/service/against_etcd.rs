@@ -52,7 +52,8 @@ struct Stage {
 impl Stage {
     async fn new(minor: u64) -> Stage {
         let binaries = Binaries::of(&format!("3.{minor}"));
-        let (home, pki) = (tempfile::tempdir().unwrap(), Pki::new());
+        let home = tempfile::tempdir().unwrap();
+        let pki = Pki::new();
         let wanted = |name| etcd::Settings { election_timeout_ms: 2000, ..test_server::settings(name, &pki) };
         let mut servers = vec![Server::start(&binaries, wanted("0"), &pki).serving().await];
         for name in ["1", "2"] {
@@ -93,8 +94,9 @@ impl Stage {
             recipients: vec![key.to_public().to_string()],
             keys: Some(PrivateKeys::Given(Secret(key.to_string().expose_secret().to_owned()))),
         };
-        let (store, kills, hashes) =
-            (Store::open(&settings).unwrap(), Default::default(), RefCell::default());
+        let store = Store::open(&settings).unwrap();
+        let kills = Default::default();
+        let hashes = RefCell::default();
         Stage {
             home,
             binaries,
@@ -129,8 +131,10 @@ impl Stage {
             while self.is_down[unit].get() {
                 sleep(SECOND / 5).await;
             }
-            let (common, programs) = (self.home.path().join(unit.to_string()), self.programs());
-            let (work, reports) = (common.join("work"), common.join("reports"));
+            let common = self.home.path().join(unit.to_string());
+            let programs = self.programs();
+            let work = common.join("work");
+            let reports = common.join("reports");
             let places = Places { common, work, reports, programs: Box::new(move || programs.clone()) };
             let shared = Shared::new(self.settings.clone(), places).unwrap();
             tokio::select! {

@@ -18,8 +18,9 @@ use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
 use crate::coordinator::saved_state::SavedState;
 use crate::coordinator::tests::{manifest, settings};
+use crate::coordinator::trouble::{Trouble, Warning};
 use crate::coordinator::{Audit, Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
-use crate::format::names::{Drill, Point, Segment, Tip};
+use crate::format::names::{Drill, Point, Segment, Sums, Tip};
 use crate::restore::plan;
 use crate::time::Timestamp;
 
@@ -39,20 +40,45 @@ pub struct Report {
     pub is_critical: bool,
     /// The log has caught up, whatever it lacks from before.
     pub is_current: bool,
-    pub is_about_clocks: bool,
+    pub trouble: Option<Trouble>,
     pub words: String,
 }
 
+impl Report {
+    pub fn is_about_clocks(&self) -> bool {
+        matches!(self.trouble, Some(Trouble::Warning(Warning::UncertainClock(_))))
+    }
+}
+
 /// Which servers a connection goes to: their cluster, and which start of it.
-type Servers = (usize, u32);
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Servers {
+    cluster: usize,
+    starts: u32,
+}
+
+/// A listing under way.
+struct Listing {
+    start: ListingStart,
+    ends_at: Timestamp,
+    /// What the store has answered; `None` if the listing fails.
+    source: Option<Source>,
+}
+
+/// The recorder's watch.
+struct Watch {
+    servers: Servers,
+    /// The last revision that has arrived.
+    last: i64,
+    /// The revisions of the open segment.
+    open: Vec<Entry>,
+}
 
 struct Process {
     coordinator: Coordinator,
     known: Source,
-    /// A look under way: when it ends, and what the store has answered, if it has.
-    look: Option<(ListingStart, Timestamp, Option<Source>)>,
-    /// The recorder's watch, its last revision and its open segment.
-    watch: Option<(Servers, i64, Vec<Entry>)>,
+    listing: Option<Listing>,
+    watch: Option<Watch>,
     snapshot: Option<Snapshot>,
     compared_at: Timestamp,
     turns: u64,
@@ -73,6 +99,7 @@ pub struct Service {
     unit: usize,
     pub disk: Disk,
     pub report: Option<BackupReport>,
+    trouble: Option<Trouble>,
     pub reported_at: Timestamp,
     pub reported_skew_ms: i64,
     /// Since when its saved state has followed this machine's clock without a break.
@@ -118,17 +145,12 @@ impl Service {
 
     pub fn report(&self, stage: &Stage) -> Option<Report> {
         let report = self.report.clone()?;
-        let (is_critical, words) = (report.is_critical, report.trouble.clone().unwrap_or_default());
+        let is_critical = report.is_critical;
+        let words = report.trouble.clone().unwrap_or_default();
         let is_current = (report.log.starts_with("current") || report.log == "off") && self.spooled() < 2;
         let service = BackupService { report: Some(report), ..BackupService::default() };
         let is_well = service.is_well(stage.wall(self.unit).as_secs());
-        Some(Report {
-            is_well,
-            is_current,
-            is_critical,
-            is_about_clocks: words.starts_with("the clock"),
-            words,
-        })
+        Some(Report { is_well, is_current, is_critical, trouble: self.trouble.clone(), words })
     }
 
     pub fn create_backup(&mut self, stage: &Stage, accepts_loss: bool) {
@@ -139,16 +161,18 @@ impl Service {
 
     /// `runs`: the service does, and not only an action. Returns the store as it was, if something was deleted.
     pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Option<Shelf> {
-        let (unit, at) = (self.unit, stage.shelf_of(self.unit));
-        let (mut shelf, random) = (std::mem::take(&mut stage.shelves[at]), stage.random.fork());
+        let unit = self.unit;
+        let at = stage.shelf_of(self.unit);
+        let mut shelf = std::mem::take(&mut stage.shelves[at]);
+        let random = stage.random.fork();
         let mut turn = Turn { stage, unit, shelf: &mut shelf, disk: &mut self.disk, random };
         turn.place(&mut self.action);
         let mut before = None;
         if runs {
             let process = self.process.get_or_insert_with(|| turn.start());
             process.coordinator.tick(turn.now());
-            turn.follow(process);
-            turn.look(process);
+            turn.poll_member(process);
+            turn.list(process);
             turn.record(process);
             turn.upload(process);
             before = turn.jobs(process);
@@ -158,6 +182,7 @@ impl Service {
                 self.remembers_since = self.remembers_since.min(stage.now);
             }
             self.report = Some(process.coordinator.report(&[], None));
+            self.trouble = process.coordinator.trouble(&[], None);
             self.reported_at = stage.now;
             self.reported_skew_ms = stage.machines[unit].skew_ms;
         }
@@ -171,7 +196,7 @@ fn read_clock(stage: &Stage, unit: usize) -> ClockReading {
 }
 
 fn servers(stage: &Stage, unit: usize) -> Option<Servers> {
-    stage.member(unit).map(|member| (stage.machines[unit].cluster, member.starts))
+    stage.member(unit).map(|member| Servers { cluster: stage.machines[unit].cluster, starts: member.starts })
 }
 
 fn snapshot(stage: &Stage, unit: usize, at: Timestamp, accepts_loss: bool) -> Option<Snapshot> {
@@ -221,7 +246,7 @@ impl<'a> Turn<'a> {
         Process {
             coordinator,
             known: Source::folded(""),
-            look: None,
+            listing: None,
             watch: None,
             snapshot: None,
             compared_at: Timestamp::ZERO,
@@ -229,8 +254,9 @@ impl<'a> Turn<'a> {
         }
     }
 
-    fn follow(&self, process: &mut Process) {
-        let (stage, coordinator) = (self.stage, &mut process.coordinator);
+    fn poll_member(&self, process: &mut Process) {
+        let stage = self.stage;
+        let coordinator = &mut process.coordinator;
         let Some(member) = self.member() else {
             process.compared_at = Timestamp::ZERO;
             return coordinator.member_fails();
@@ -256,38 +282,40 @@ impl<'a> Turn<'a> {
         coordinator.member_answers(coordinator.begin_read(), own, member.revision());
     }
 
-    fn look(&mut self, process: &mut Process) {
-        if process.look.is_none()
+    fn list(&mut self, process: &mut Process) {
+        if process.listing.is_none()
             && self.reaches_store()
             && let Some(depth) = process.coordinator.due_audit()
         {
             self.audit(process, depth);
         }
-        let (coordinator, now) = (&mut process.coordinator, self.stage.now);
-        if process.look.is_none() && coordinator.is_listing_due() {
+        let coordinator = &mut process.coordinator;
+        let now = self.stage.now;
+        if process.listing.is_none() && coordinator.is_listing_due() {
             let end = now + TICK * u32::from(self.random.u8(..4) == 0);
             let start = coordinator.begin_listing(&self.spool());
-            process.look = Some(match self.stage.machines[self.unit].link {
+            process.listing = Some(match self.stage.machines[self.unit].link {
                 Link::Works => {
                     let mut source = process.known.clone();
                     at_once(listing::poll(self.shelf, &mut source, start.scope));
-                    (start, end, Some(source))
+                    Listing { start, ends_at: end, source: Some(source) }
                 }
-                Link::Refuses => (start, now, None),
-                Link::Hangs => (start, now + MINUTE, None),
+                Link::Refuses => Listing { start, ends_at: now, source: None },
+                Link::Hangs => Listing { start, ends_at: now + MINUTE, source: None },
             });
         }
-        match process.look.take_if(|(_, end, _)| now >= *end) {
-            Some((start, _, Some(source))) => self.end_listing(process, start, source),
+        match process.listing.take_if(|listing| now >= listing.ends_at) {
+            Some(Listing { start, source: Some(source), .. }) => self.end_listing(process, start, source),
             Some(_) => coordinator.listing_fails(),
             None => {}
         }
     }
 
     fn end_listing(&mut self, process: &mut Process, start: ListingStart, source: Source) {
-        let (coordinator, own) = (&mut process.coordinator, MemberId(self.unit as u64));
+        let coordinator = &mut process.coordinator;
+        let own = MemberId(self.unit as u64);
         // A watch that has broken says so at once.
-        if process.watch.as_ref().is_some_and(|(to, ..)| !self.is_still(*to)) {
+        if process.watch.as_ref().is_some_and(|watch| !self.is_still(watch.servers)) {
             self.record(process);
             return self.end_listing(process, start, source);
         }
@@ -305,27 +333,35 @@ impl<'a> Turn<'a> {
     }
 
     /// Whether the member still runs as it did. Without a quorum it does.
-    fn is_still(&self, (cluster, starts): Servers) -> bool {
+    fn is_still(&self, Servers { cluster, starts }: Servers) -> bool {
         self.stage.machines[self.unit].cluster == cluster
             && self.stage.etcd.clusters[cluster].starts == starts
     }
 
+    fn open_watch(&mut self, coordinator: &mut Coordinator) -> Option<Watch> {
+        self.disk.spool.retain(|segment, _| coordinator.disposition(segment) != Disposition::Delete);
+        if self.disk.spool.len() >= SPOOL_MAX {
+            return None;
+        }
+        let start = coordinator.where_to_start()?;
+        let member = self.member()?;
+        let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
+        let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
+        if !coordinator.begin_recording(start, seen, self.random.u32(..)) {
+            return None;
+        }
+        Some(Watch { servers: servers(self.stage, self.unit)?, last: revision, open: Vec::new() })
+    }
+
     fn record(&mut self, process: &mut Process) {
         let coordinator = &mut process.coordinator;
-        let Some((to, mut last, mut open)) = process.watch.take() else {
-            self.disk.spool.retain(|segment, _| coordinator.disposition(segment) != Disposition::Delete);
-            let start = coordinator.where_to_start().filter(|_| self.disk.spool.len() < SPOOL_MAX);
-            let (Some(start), Some(member)) = (start, self.member()) else { return };
-            let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
-            let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
-            if coordinator.begin_recording(start, seen, self.random.u32(..)) {
-                process.watch = servers(self.stage, self.unit).map(|to| (to, revision, Vec::new()));
-            }
+        let Some(Watch { servers, mut last, mut open }) = process.watch.take() else {
+            process.watch = self.open_watch(coordinator);
             return;
         };
-        let Some(timeline) = coordinator.recorded_timeline().filter(|_| self.disk.spool.len() < SPOOL_MAX)
-        else {
-            return coordinator.end_recording(WatchEnd::Interrupted);
+        let timeline = match coordinator.recorded_timeline() {
+            Some(timeline) if self.disk.spool.len() < SPOOL_MAX => timeline,
+            _ => return coordinator.end_recording(WatchEnd::Interrupted),
         };
         if let Some(end) = open.last() {
             let first = Point {
@@ -333,13 +369,15 @@ impl<'a> Turn<'a> {
                 at: open.iter().map(|it| it.after).min().unwrap(),
             };
             let last = Point { revision: last, at: open.iter().map(|it| it.at).max().unwrap() };
-            let (sums, is_encrypted, is_damaged) = (Some((end.state as u64, 0)), false, false);
+            let sums = Some(Sums { fingerprint: end.state as u64, crc32c: 0 });
+            let is_encrypted = false;
+            let is_damaged = false;
             let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
             self.disk.spool.insert(segment, std::mem::take(&mut open));
             coordinator.note_recorded(&segment);
             self.disk.saved.clone_from(&coordinator.saved);
         }
-        if !self.is_still(to) {
+        if !self.is_still(servers) {
             return coordinator.end_recording(WatchEnd::Interrupted);
         }
         for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
@@ -356,26 +394,24 @@ impl<'a> Turn<'a> {
             open.push(Entry { state, after: time.earliest, at: time.latest });
             last = revision;
         }
-        process.watch = Some((to, last, open));
+        process.watch = Some(Watch { servers, last, open });
     }
 
     fn upload(&mut self, process: &mut Process) {
         self.disk.spool.retain(|segment, _| process.coordinator.disposition(segment) != Disposition::Delete);
-        while let Some(origin) = process.coordinator.unsent_origin().filter(|_| self.reaches_store()) {
+        if !self.reaches_store() {
+            return;
+        }
+        while let Some(origin) = process.coordinator.unsent_origin() {
             self.save(process);
             self.shelf.folder(origin.timeline).origin = Some(origin);
             process.coordinator.note_sent(origin);
         }
+        let mut due = self.spool();
+        due.retain(|segment| process.coordinator.disposition(segment) == Disposition::Upload);
         // A backlog takes a while.
-        for segment in self
-            .spool()
-            .into_iter()
-            .filter(|it| process.coordinator.disposition(it) == Disposition::Upload)
-            .take(10)
-        {
-            if self.reaches_store() {
-                self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
-            }
+        for segment in due.into_iter().take(10) {
+            self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
         }
     }
 
@@ -394,7 +430,7 @@ impl<'a> Turn<'a> {
         let start = process.coordinator.begin_listing(&self.spool());
         let mut source = process.known.clone();
         at_once(listing::poll(self.shelf, &mut source, start.scope));
-        process.look = None;
+        process.listing = None;
         self.end_listing(process, start, source);
     }
 
@@ -410,12 +446,17 @@ impl<'a> Turn<'a> {
                 self.drill(process);
             }
         }
-        self.place(&mut process.snapshot).then_some(())?;
+        if !self.place(&mut process.snapshot) {
+            return None;
+        }
         process.coordinator.took_full();
         let source = self.audit(process, Depth::All);
         self.list_now(process);
         let expired: Vec<_> = retention::expired(&source, process.coordinator.policy(&source)?).collect();
-        let before = (!expired.is_empty()).then(|| self.shelf.clone())?;
+        if expired.is_empty() {
+            return None;
+        }
+        let before = self.shelf.clone();
         for merged in expired {
             let delete = async |batch: Vec<_>| {
                 batch.into_iter().for_each(|object| self.shelf.delete(object));
@@ -430,7 +471,8 @@ impl<'a> Turn<'a> {
 
     /// Rebuilds the last revision that the store has, in place of waiting for the present one.
     fn drill(&mut self, process: &mut Process) {
-        let (source, member) = (self.shelf.list_to(Depth::LATEST), self.member().unwrap());
+        let source = self.shelf.list_to(Depth::LATEST);
+        let member = self.member().unwrap();
         let newest = history::newest(&source).unwrap();
         let plan = plan::to_revision(&newest, newest.last_restorable(), None).unwrap();
         if plan.revision < member.first {
@@ -438,7 +480,8 @@ impl<'a> Turn<'a> {
         }
         let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
         let has_passed = is_same || !self.stage.options.has_log();
-        let (at, scope) = (process.coordinator.time().latest, manifest().scope());
+        let at = process.coordinator.time().latest;
+        let scope = manifest().scope();
         self.shelf.names.drills.push(Drill { backup: plan.full.id, at, scope, has_passed });
         self.list_now(process);
     }
@@ -448,11 +491,13 @@ impl<'a> Turn<'a> {
         let is_on =
             |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
         let Some(snapshot) = waiting.take().filter(is_on) else { return false };
-        let (source, member, settings, saved) =
-            (self.shelf.list_to(Depth::LATEST), self.member().unwrap(), self.settings(), &self.disk.saved);
-        let (is_missing, has_log) = (saved.misses_backups(&settings, &source), settings.has_log());
-        let home =
-            lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision).filter(|_| has_log);
+        let source = self.shelf.list_to(Depth::LATEST);
+        let member = self.member().unwrap();
+        let settings = self.settings();
+        let saved = &self.disk.saved;
+        let is_missing = saved.misses_backups(&settings, &source);
+        let has_log = settings.has_log();
+        let home = lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision);
         let timeline = match home
             .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
         {

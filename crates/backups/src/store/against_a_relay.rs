@@ -17,8 +17,10 @@ type Asked = Arc<Mutex<Vec<String>>>;
 
 /// Answers each request with what `answer` makes of its head: the rest of the status line, and the body.
 async fn serve(answer: impl Fn(&str) -> (String, &'static str) + Send + 'static) -> (String, Asked) {
-    let (listener, asked) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Asked::default());
-    let (address, seen) = (listener.local_addr().unwrap().to_string(), asked.clone());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let asked = Asked::default();
+    let address = listener.local_addr().unwrap().to_string();
+    let seen = asked.clone();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut bytes = Vec::new();

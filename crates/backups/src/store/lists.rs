@@ -44,9 +44,9 @@ fn without_odd(xml: &str, element: &str, field: &str) -> String {
     let mut kept = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let name = part.split_once(&start).and_then(|(_, rest)| rest.split('<').next());
-        match part.split_once(&close).filter(|_| name.is_some_and(is_odd)) {
-            Some((_, after)) => kept += after,
-            None => kept.extend([&open, part]),
+        match part.split_once(&close) {
+            Some((_, after)) if name.is_some_and(is_odd) => kept += after,
+            _ => kept.extend([&open, part]),
         }
     }
     kept

@@ -99,15 +99,15 @@ pub(super) fn few_retries() -> RetryConfig {
 
 /// The model's proxy for this endpoint, as Go programs choose it.
 fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
-    let (host, port) =
-        (endpoint.host_str().unwrap_or_default(), endpoint.port_or_known_default().unwrap_or(0));
+    let host = endpoint.host_str().unwrap_or_default();
+    let port = endpoint.port_or_known_default().unwrap_or(0);
     let is_loopback =
         host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback());
     let given = if endpoint.scheme() == "https" { &proxies.https } else { &proxies.http };
     let parse = |text: &String| {
         Url::parse(&if text.contains("://") { text.clone() } else { format!("http://{text}") })
     };
-    let used = given.as_ref().filter(|_| !is_loopback && !proxies.exempts(host, port));
+    let used = if is_loopback || proxies.exempts(host, port) { None } else { given.as_ref() };
     used.map(parse)
         .transpose()
         .ok()

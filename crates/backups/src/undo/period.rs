@@ -124,7 +124,7 @@ fn holes(histories: &[History<'_>], history: &History<'_>) -> BTreeSet<Hole> {
     let mut holes: BTreeSet<Hole> =
         spans.windows(2).map(|pair| Hole { from: pair[0].to, to: pair[1].from }).collect();
     for pair in histories.windows(2) {
-        let (first, _) = pair[0].parts[0];
+        let first = pair[0].root();
         let is_same_cluster = first.id.era == pair[1].id().era && first.id.cluster == pair[1].id().cluster;
         let origin = first.origin.filter(|origin| is_same_cluster && origin.link != Link::Replaces);
         if let Some((origin, last)) = origin.zip(pair[1].spans().last())

@@ -16,7 +16,7 @@ use crate::coordinator::lineage::Answer;
 use crate::coordinator::saved_state::{OwnTimeline, SavedState};
 use crate::coordinator::tests::{at, manifest, member, settings};
 use crate::coordinator::{Found, Start};
-use crate::format::names::{Segment, TimelineId};
+use crate::format::names::{Segment, Sums, TimelineId};
 
 /// Revision N happens at second N, so these count both.
 const SEGMENT: i64 = 4;
@@ -78,7 +78,7 @@ impl Folders for Bucket {
             let last = number * SEGMENT;
             segment.first = point(last - SEGMENT + 1);
             segment.last = point(last);
-            segment.sums = Some((tip(last).fingerprint, 0));
+            segment.sums = Some(Sums { fingerprint: tip(last).fingerprint, crc32c: 0 });
             names += 1;
             if self.lost != Some(last) && found(LogObject::Segment { segment, bytes: 1 }).is_break() {
                 break;

@@ -21,7 +21,8 @@ type Pair = (Vec<u8>, Vec<u8>, [i64; 4]);
 type State = (Vec<Pair>, BTreeMap<i64, i64>, Hash);
 
 async fn state(client: &Client) -> State {
-    let (mut raw, mut leases) = (client.raw().await, BTreeMap::new());
+    let mut raw = client.raw().await;
+    let mut leases = BTreeMap::new();
     let options = Some(GetOptions::new().with_all_keys());
     let found = raw.kv_client().max_decoding_message_size(usize::MAX).get("", options).await.unwrap();
     for lease in found.kvs().iter().map(|pair| pair.lease()).filter(|lease| *lease != 0) {
@@ -49,7 +50,8 @@ async fn send(raw: &mut etcd_client::Client, random: &mut fastrand::Rng) {
         TxnOp::put(key(random), vec![random.u8(..); bytes], Some(PutOptions::new().with_lease(lease)))
     };
     let nested = |operation| TxnOp::txn(Txn::new().and_then([operation]));
-    let (bytes, twin) = (random.usize(..3000), key(random));
+    let bytes = random.usize(..3000);
+    let twin = key(random);
     let operations = match random.u8(..100) {
         0..3 => return drop(raw.lease_revoke(lease).await),
         3 => vec![put(random, 1_500_000)],
@@ -78,7 +80,8 @@ impl Source {
     /// Sends requests, and records each revision before the next can end its lease.
     async fn write(&mut self, count: usize, ends_with_deletion: bool) {
         let client = self.client();
-        let (mut reached, mut raw) = (client.confirm_quorum().await.unwrap(), client.raw().await);
+        let mut reached = client.confirm_quorum().await.unwrap();
+        let mut raw = client.raw().await;
         let (mut history, _) = client.history(reached, "").await.unwrap().unwrap();
         for left in (0..count).rev() {
             match left {
@@ -103,7 +106,9 @@ impl Source {
 
 /// Rebuilds a state from the backup in `home`, as a drill does and as a restore does.
 async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], wanted: &State) {
-    let (base, path, Hash { revision, compacted, .. }) = (home.join("base"), home.join("db"), wanted.2);
+    let base = home.join("base");
+    let path = home.join("db");
+    let Hash { revision, compacted, .. } = wanted.2;
     let before = etcd::describe(&base).unwrap();
     let log = || log.iter().filter(|it| (before.revision + 1..=revision).contains(&it.number));
     for compacted in [compacted, revision] {
@@ -146,9 +151,10 @@ async fn assert_rebuilt(binaries: &Binaries, home: &Path, log: &[Revision], want
 fn a_rebuilt_database_has_the_keys_and_the_hash_of_its_source() {
     let seed = any::<u64>().new_tree(&mut TestRunner::default()).unwrap().current();
     on_every_version(async |first| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (random, minor) =
-            (fastrand::Rng::with_seed(seed + u64::from(first.version.minor)), first.version.minor);
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let random = fastrand::Rng::with_seed(seed + u64::from(first.version.minor));
+        let minor = first.version.minor;
         let mut source = Source { server: Server::alone(&first, &pki).await, random, log: Vec::new() };
         source.write(100, false).await;
         if minor % 2 == 0 {

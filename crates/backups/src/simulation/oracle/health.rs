@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Oracle;
 use super::verdicts::{Excuse, Lie, Verdict};
+use crate::coordinator::trouble::{Critical, Trouble};
 use crate::simulation::faults::Fault;
 use crate::simulation::product;
 use crate::simulation::service::{Report, Service};
@@ -123,7 +124,7 @@ impl Oracle {
 
     fn check_red(&mut self, stage: &Stage, unit: usize, report: &Report, has_cause: bool) {
         let now = stage.now;
-        let says_overdue = report.words.starts_with("a full backup is overdue");
+        let says_overdue = matches!(report.trouble, Some(Trouble::Critical(Critical::FullBackupOverdue(_))));
         let is_overdue = says_overdue && !has_recent_full(stage, &stage.shelves[stage.shelf_of(unit)]);
         let verdict = Verdict::of(has_cause || is_overdue || self.troubles.is_loss_open)
             .excuse(Excuse::ClockBelieved, self.clocks.is_believed(now))
@@ -155,7 +156,7 @@ impl Oracle {
                 .demand(Lie::Stuck, service.spooled() == 0, || format!("at {now} log waits on unit {unit}"));
             let report = product::report(stage, service).unwrap();
             let verdict = Verdict::of(report.is_well)
-                .excuse(Excuse::ClockInDoubt, report.is_about_clocks && self.clocks.is_in_doubt(now))
+                .excuse(Excuse::ClockInDoubt, report.is_about_clocks() && self.clocks.is_in_doubt(now))
                 .excuse(Excuse::ObjectJustLost, self.troubles.is_just_harmed(now));
             self.verdicts
                 .record(Lie::Stuck, verdict, || format!("at {now} unit {unit} says: {}", report.words));

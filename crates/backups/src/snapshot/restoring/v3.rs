@@ -95,7 +95,8 @@ pub async fn on_scratch<T>(
     work: impl AsyncFnOnce(&Client) -> Result<T>,
 ) -> Result<T> {
     let home = ScratchDir::open(data).with_context(|| format!("cannot create {}", data.display()))?;
-    let (data, scratch_dir) = (&home.path().join("data"), &home.path().join("private"));
+    let data = &home.path().join("data");
+    let scratch_dir = &home.path().join("private");
     let peer_url = &etcd::loopback(1);
     let member = Member {
         programs,

@@ -20,7 +20,8 @@ fn restored(pki: &Pki) -> Settings {
 }
 
 fn member<'a>(programs: &'a Path, settings: &'a Settings, user: Option<&'a str>) -> Member<'a> {
-    let (name, peer_url) = (&settings.name, &settings.initial_advertise_peer_urls[0]);
+    let name = &settings.name;
+    let peer_url = &settings.initial_advertise_peer_urls[0];
     let patience = Duration::from_secs(60);
     Member { programs, name, peer_url, token: "restored", user, users: None, revision: RAISED, patience }
 }
@@ -64,8 +65,10 @@ async fn assert_fit(data: &Path, server: &Server, user: &str) {
 #[test]
 fn an_ordinary_snapshot_gets_its_revision_without_a_server() {
     on_every_version(async |binaries| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (mut old, tools) = (Server::alone(&binaries, &pki).await, only_tools(&binaries, home.path()));
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        let tools = only_tools(&binaries, home.path());
         for key in [&b"kept"[..], b"gone", b"gone"] {
             old.client.put(key, b"here").await.unwrap();
         }
@@ -74,7 +77,9 @@ fn an_ordinary_snapshot_gets_its_revision_without_a_server() {
         // As after an earlier restore, the last key is far behind the revision.
         let database = private::database(Path::new(&old.settings.data_dir));
         assert!(etcd::raise_revision(&database, 5000).unwrap());
-        let (wanted, data, low) = (restored(&pki), home.path().join("data"), home.path().join("low"));
+        let wanted = restored(&pki);
+        let data = home.path().join("data");
+        let low = home.path().join("low");
         let member = member(&tools, &wanted, None);
         assert_eq!(build(&member, &database, &data).await.unwrap(), Built { admitted: None });
         build(&Member { revision: 10, ..member }, &database, &low).await.unwrap();
@@ -88,12 +93,16 @@ fn an_ordinary_snapshot_gets_its_revision_without_a_server() {
 #[test]
 fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
     on_every_version(async |binaries| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (mut old, user) = (Server::alone(&binaries, &pki).await, user_of(&pki));
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        let user = user_of(&pki);
         let database = private::database(&unfit(&mut old).await);
         assert_eq!(etcd::describe(&database).unwrap().alarms.len(), 2);
-        let (programs, wanted) = (binaries.etcd.parent().unwrap(), restored(&pki));
-        let (data, again) = (home.path().join("data"), home.path().join("again"));
+        let programs = binaries.etcd.parent().unwrap();
+        let wanted = restored(&pki);
+        let data = home.path().join("data");
+        let again = home.path().join("again");
         let refused = build(&member(programs, &wanted, None), &database, &data).await.unwrap_err();
         assert!(refused.to_string().contains("has no common name"), "{refused}");
         let built = build(&member(programs, &wanted, Some(&user)), &database, &data).await.unwrap();
@@ -114,8 +123,10 @@ fn a_snapshot_with_alarms_and_users_takes_the_charms_writes() {
 fn the_clients_users_are_in_place_before_it_serves_whichever_change_is_refused() {
     use UserChange::{AddUser, Enable, Grant};
     on_every_version(async |binaries| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (mut old, user) = (Server::alone(&binaries, &pki).await, user_of(&pki));
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        let user = user_of(&pki);
         let root = |name: &str| vec![AddUser(name.into()), Grant(name.into(), "root".into())];
         let refused = vec![Grant("nobody".into(), "root".into()), AddUser("skipped".into())];
         old.client.change_users(&[refused, root(&user)]).await.unwrap_err();
@@ -126,7 +137,8 @@ fn the_clients_users_are_in_place_before_it_serves_whichever_change_is_refused()
             assert!(!found.is_on && found.users.len() == 1, "{found:?}");
             vec![root("root"), vec![Enable]]
         };
-        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let wanted = restored(&pki);
+        let data = home.path().join("data");
         let member =
             Member { users: Some(&mend), ..member(binaries.etcd.parent().unwrap(), &wanted, Some(&user)) };
         build(&member, &private::database(Path::new(&old.settings.data_dir)), &data).await.unwrap();
@@ -142,8 +154,10 @@ fn no_other_program_gets_the_ports_of_a_private_server_that_is_slow_to_start() {
     let text = "#!/bin/sh\nuntil [ -e \"$0.go\" ]; do sleep 0.1; done\nexec \"$0.real\" \"$@\"\n";
     record::write_file(&slow, text, 0o755).unwrap();
     on_every_version(async |binaries| {
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (mut old, tools) = (Server::alone(&binaries, &pki).await, only_tools(&binaries, home.path()));
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::alone(&binaries, &pki).await;
+        let tools = only_tools(&binaries, home.path());
         old.kill().await;
         symlink(&slow, tools.join("etcd")).unwrap();
         symlink(&binaries.etcd, tools.join("etcd.real")).unwrap();
@@ -175,11 +189,14 @@ fn a_backup_of_v2_keys_is_made_fit_in_the_same_way() {
         if !binaries.has_v2() {
             return;
         }
-        let (pki, home) = (Pki::new(), tempfile::tempdir().unwrap());
-        let (mut old, user) = (Server::start(&binaries, restored(&pki), &pki).serving().await, user_of(&pki));
+        let pki = Pki::new();
+        let home = tempfile::tempdir().unwrap();
+        let mut old = Server::start(&binaries, restored(&pki), &pki).serving().await;
+        let user = user_of(&pki);
         old.v2(&binaries, &["set", "/old", "key"]).await;
         let backup = unfit(&mut old).await;
-        let (wanted, data) = (restored(&pki), home.path().join("data"));
+        let wanted = restored(&pki);
+        let data = home.path().join("data");
         let member = member(binaries.etcd.parent().unwrap(), &wanted, Some(&user));
         let (cluster, built) = v2::rebuild(&member, &backup, &data).await.unwrap();
         assert_eq!(built.admitted.as_ref(), Some(&user));
