@@ -8,7 +8,7 @@ use std::path::Path;
 use serde_json::{Map, Value};
 
 /// Compares a page of docs/reference with the expected text, or writes it for `scripts/reference`.
-pub fn check(name: &str, wanted: &str) {
+fn check(name: &str, wanted: &str) {
     let path = Path::new(crate::PROJECT).join("docs/reference").join(name);
     if std::env::var_os("WRITE_REFERENCE").is_some() {
         fs::write(&path, wanted).unwrap();
@@ -21,7 +21,7 @@ pub fn check(name: &str, wanted: &str) {
 fn options_are_those_of_config_yaml() {
     let config: Value = yaml_serde::from_str(include_str!("../../config.yaml")).unwrap();
     let mut page = "# Options\n\nGenerated from `config.yaml` by `scripts/reference`. See [how to change \
-                    them](../how-to/change-options.md) and [the error messages for invalid values](bad-input.md).\n\n\
+                    them](../how-to/change-options.md).\n\n\
                     | option | type | default | meaning |\n| --- | --- | --- | --- |\n"
         .to_owned();
     for (name, option) in config["options"].as_object().unwrap() {

@@ -11,27 +11,14 @@ pub(super) struct Row {
     pub remedy: &'static str,
 }
 
-/// The first clauses of a message: enough to say something, and to tell it from the others.
-fn heading<'a>(message: &'a str, all: &[Row]) -> &'a str {
-    let ends = message.match_indices([';', ':', ',']).filter(|(end, _)| message[end + 1..].starts_with(' '));
-    let is_enough = |start: &&str| {
-        let is_whole = start.matches('(').count() == start.matches(')').count();
-        let is_cause = message[start.len()..].starts_with(';') || start.len() >= 40;
-        is_whole && is_cause && all.iter().filter(|row| row.message.starts_with(start)).count() == 1
-    };
-    ends.map(|(end, _)| &message[..end]).find(is_enough).unwrap_or(message)
-}
-
-/// A section for each reason, with its message between `before` and `after`.
+/// A row of a table for each reason, with its message between `before` and `after`.
 fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
-    let section = |Row { kind, message, meaning, remedy }: &Row| {
-        format!(
-            "### {}\n\n`{}  {before}{message}{after}`\n\n- **Meaning:** {meaning}\n- **What to do:** {remedy}",
-            heading(message, &rows),
-            kind
-        )
+    let line = |Row { kind, message, meaning, remedy }: &Row| {
+        let status = format!("{kind}: `{before}{message}{after}`");
+        let cells = [status.as_str(), meaning, remedy].map(|cell| cell.replace('|', "\\|"));
+        format!("| {} |", cells.join(" | "))
     };
-    rows.iter().map(section).collect::<Vec<_>>().join("\n\n")
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 fn page() -> String {
@@ -39,6 +26,7 @@ fn page() -> String {
     let healthy = Reason::Healthy { voters: 3, warnings: vec![] };
     format!(
         include_str!("page.md.in"),
+        head = "| status | meaning | what to do |\n| --- | --- | --- |",
         health = lines(HealthReason::rows()),
         data = lines(DataReason::rows()),
         start = lines(StartReason::rows()),
@@ -49,9 +37,9 @@ fn page() -> String {
         versions = lines(VersionReason::rows()),
         obstacles = framed("channel 3.6/stable: ", Obstacle::rows(), ""),
         healthy = healthy,
-        warnings = framed(&format!("{healthy} ("), Warning::rows(), ")"),
-        backups = framed(&format!("{healthy} (backups: "), BackupTrouble::rows(), ")"),
-        access = framed(&format!("{healthy} (access: "), AccessTrouble::rows(), ")"),
+        warnings = framed("(", Warning::rows(), ")"),
+        backups = framed("(backups: ", BackupTrouble::rows(), ")"),
+        access = framed("(access: ", AccessTrouble::rows(), ")"),
         steps = lines(StepReason::rows()),
     )
 }
