@@ -3,12 +3,11 @@
 
 use std::fs;
 
-use crate::pages::line_matches;
 use crate::sim::Model;
 
 /// What is attached as `snapshot`, in words and as a file of [`MAKE`], and the failure of `restore`; `…`
 /// stands for what differs between machines.
-pub const ARCHIVES: &[(&str, &str, &str)] = &[
+const ARCHIVES: &[(&str, &str, &str)] = &[
     (
         "an empty file",
         "empty.gz",
@@ -147,4 +146,19 @@ pub fn are_refused(model: &Model) {
         model.failing_action("etcd/0", &["restore", "check=true", "skip-backup=false", "target=/none"]);
     assert!(said.starts_with("target: /none is not a directory"), "{said}");
     assert_eq!(files(), before, "a refused restore left something behind");
+}
+
+/// Whether `actual` matches `expected`, where `…` stands for anything.
+fn line_matches(expected: &str, actual: &str) -> bool {
+    let Some((before, after)) = expected.split_once('…') else { return expected == actual };
+    let Some(rest) = actual.strip_prefix(before) else { return false };
+    let starts = rest.char_indices().map(|(at, _)| at).chain([rest.len()]);
+    starts.into_iter().any(|at| line_matches(after, &rest[at..]))
+}
+
+#[test]
+fn a_line_may_leave_parts_open() {
+    assert!(line_matches("etcd/0* active … Healthy …", "etcd/0* active 10.0.0.1 Healthy with 3"));
+    assert!(line_matches("a…", "a") && line_matches("…", ""));
+    assert!(!line_matches("a…c", "ab") && !line_matches("", "x"));
 }

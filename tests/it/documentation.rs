@@ -1,43 +1,24 @@
 //! Documentation is executed: every command in a console block of README.md and docs/ runs, top to bottom,
 //! on the page's own model or on one shared with other pages, and must print what the page shows.
+//! With `WRITE_PAGES=1`, a page that differs gets the output of this run instead.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::pages::{self, Page, Start, Step};
+use serde_json::Value;
+
+use crate::pages::{self, Page, Role, Start, Step, output};
 use crate::sim::{Kind, Model, given, wait_until};
 use crate::{OLD, PRESENT};
 use crate::{migrating, sources, taking_over};
 
-/// The pages' `juju` is juju-sim here, the store is this checkout, and the cloud's disks are small files.
-/// Upstream's releases are files on this host, which the machines can read; `sources` tests the download.
-const JUJU: &str = "#!/bin/bash
-set -- \"${@/#data=ebs,16G/data=loop,1G}\"
-words=()
-for word; do
-    if [[ $word =~ ^bin-source=([0-9.]+)$ ]]; then
-        read -r sum name < <(grep -F \"etcd-v${BASH_REMATCH[1]}-\" \"$UPSTREAM/SHA256SUMS\") || exit
-        words+=(\"bin-source=$UPSTREAM/$name\")
-        [ \"$1\" = deploy ] && words+=(--config)
-        word=source-sum=$sum
-    fi
-    words+=(\"$word\")
-done
-set -- \"${words[@]}\"
-case \"$1 $2\" in
-'deploy easyrsa') shift 2; set -- deploy \"$TEST_CHARMS/easyrsa.charm\" --config signer=builtin \"$@\" ;;
-'deploy nrpe') shift 2; set -- deploy \"$TEST_CHARMS/nrpe.charm\" nrpe \"$@\" ;;
-'deploy prometheus') shift 2; set -- deploy \"$TEST_CHARMS/prometheus.charm\" prometheus \"$@\" ;;
-'deploy grafana') shift 2; set -- deploy \"$TEST_CHARMS/grafana.charm\" grafana \"$@\" ;;
-'deploy my-app') shift 2; set -- deploy \"$TEST_CHARMS/consumer.charm\" my-app \"$@\" ;;
-esac
-exec \"$JUJU_SIM\" \"$@\"
-";
+/// Commands with these words change nothing, so a reader repeats them until the model has caught up.
+const LOOKS: [&str; 5] = ["status", "health", "checkup", "list-backups", "list-clients"];
+const LOOK_PATIENCE: Duration = Duration::from_secs(90);
 
 /// Releases as pages name them, and the channels that have the same version here.
 const RELEASES: [(&str, &str); 2] = [("=3.5.33", "3.5/candidate"), ("=3.6.16", "3.6/stable")];
@@ -46,103 +27,101 @@ const RELEASES: [(&str, &str); 2] = [("=3.5.33", "3.5/candidate"), ("=3.6.16", "
 const MAKE: &str =
     concat!("#!/bin/sh\n[ \"$*\" = demo ] && exec ", env!("CARGO_MANIFEST_DIR"), "/../scripts/demo\n");
 
-/// Pages read one after the other on the same model: each one except the last leaves it as the next one needs
-/// it.
-const SHARED: [&[&str]; 5] = [
-    &[
-        "docs/how-to/change-ports.md",
+/// Makes a test of each list of pages. They are read in turn on one model, so each leaves it as the next one needs it.
+macro_rules! readings {
+    ($($(#[$condition:meta])? $name:ident: [$($path:literal),+],)+) => {
+        const RUN: &[&str] = &[$($($path),+),+];
+        $(
+            #[test]
+            $(#[$condition])?
+            fn $name() {
+                read_in_turn(&[$($path),+]);
+            }
+        )+
+    };
+}
+
+readings! {
+    readme_and_tutorial: ["README.md", "docs/tutorial.md"],
+    #[cfg(target_arch = "x86_64")]
+    how_to_deploy_back_up_and_restore: [
+        "docs/how-to/deploy.md",
+        "docs/how-to/monitor.md",
+        "docs/how-to/back-up.md",
+        "docs/how-to/undo-a-mistake.md",
+        "docs/how-to/restore.md"
+    ],
+    how_to_with_one_unit: [
+        "docs/how-to/kubernetes.md",
         "docs/how-to/use-storage.md",
         "docs/how-to/certificates.md",
-        "docs/how-to/install-without-a-store.md",
-        "docs/how-to/use-an-upstream-release.md",
-        "docs/how-to/restore.md",
-    ],
-    &[
-        "docs/how-to/deploy.md",
-        "docs/how-to/take-a-snapshot.md",
-        "docs/how-to/change-options.md",
-        "docs/how-to/users-and-roles.md",
-        "docs/how-to/client-credentials.md",
+        "docs/reference/access.md",
         "docs/how-to/control-access.md",
-        "docs/how-to/debug-bundle.md",
-        "docs/how-to/monitor.md",
-        "docs/how-to/full-database.md",
-        "docs/how-to/scale.md",
-        "docs/how-to/replace-a-lost-machine.md",
+        "docs/reference/etcd-versions.md"
     ],
-    &["README.md", "docs/how-to/try-without-juju.md"],
-    &["docs/how-to/upgrade-etcd.md", "docs/how-to/downgrade-etcd.md"],
-    &["docs/how-to/back-up.md", "docs/how-to/undo-a-mistake.md", "docs/how-to/restore-from-the-store.md"],
-];
-
-/// Pages with their own model.
-const ALONE: [&str; 4] = [
-    "docs/tutorial.md",
-    "docs/how-to/recover-lost-quorum.md",
-    "docs/how-to/migrate-from-the-debian-package.md",
-    "docs/how-to/refresh.md",
-];
+    how_to_with_three_units: [
+        "docs/how-to/change-options.md",
+        "docs/how-to/full-database.md",
+        "docs/how-to/reboot.md",
+        "docs/how-to/scale.md",
+        "docs/how-to/replace-a-lost-machine.md"
+    ],
+    how_to_upgrade_etcd: ["docs/how-to/upgrade-etcd.md"],
+    how_to_recover_lost_quorum: ["docs/how-to/recover-lost-quorum.md"],
+    how_to_migrate_from_the_debian_package: ["docs/how-to/migrate-from-the-debian-package.md"],
+    how_to_refresh: ["docs/how-to/refresh.md"],
+}
 
 /// Every command that is shown but not run, with its page.
 const NOT_RUN: &[(&str, &str)] = &[
     ("README.md", "make test"),
-    ("docs/how-to/refresh.md", "juju refresh etcd --path ./earlier/etcd_amd64.charm"),
+    ("docs/how-to/back-up.md", "juju deploy azure-storage-integrator"),
+    ("docs/how-to/back-up.md", "juju add-secret azure-key secret-key=YOUR-ACCOUNT-KEY"),
+    ("docs/how-to/back-up.md", "juju grant-secret azure-key azure-storage-integrator"),
+    (
+        "docs/how-to/back-up.md",
+        "juju config azure-storage-integrator storage-account=NAME container=NAME credentials=secret:ID",
+    ),
+    ("docs/how-to/back-up.md", "juju integrate etcd azure-storage-integrator"),
+    (
+        "docs/how-to/kubernetes.md",
+        "juju exec --application k8s -- snap stop k8s.kube-controller-manager k8s.kube-scheduler",
+    ),
+    (
+        "docs/how-to/kubernetes.md",
+        "juju exec --application kubernetes-control-plane -- snap stop kube-controller-manager kube-scheduler",
+    ),
+    ("docs/how-to/reboot.md", "juju ssh etcd/1 sudo reboot"),
+    ("docs/how-to/reboot.md", "juju upgrade-machine 1 prepare ubuntu@24.04"),
+    ("docs/how-to/reboot.md", "juju ssh 1 sudo do-release-upgrade"),
+    ("docs/how-to/reboot.md", "juju upgrade-machine 1 complete"),
+    ("docs/how-to/undo-a-mistake.md", "juju exec --application k8s -- snap stop k8s.kube-controller-manager"),
     (
         "docs/how-to/undo-a-mistake.md",
         "juju exec --application kubernetes-control-plane -- snap stop kube-controller-manager",
     ),
-    ("docs/how-to/undo-a-mistake.md", "juju exec --application k8s -- snap stop k8s.kube-controller-manager"),
 ];
 
+/// juju-sim deploys no bundles, so the bundle may say only what the page's commands have tried.
 #[test]
-fn readme() {
-    read_in_turn(SHARED[2]);
-}
-
-#[test]
-fn tutorial() {
-    read_in_turn(&ALONE[..1]);
-}
-
-#[test]
-fn how_to_upgrade_etcd() {
-    read_in_turn(SHARED[3]);
-}
-
-#[test]
-fn how_to_recover_lost_quorum() {
-    read_in_turn(&ALONE[1..2]);
-}
-
-#[test]
-fn how_to_migrate_from_the_debian_package() {
-    read_in_turn(&ALONE[2..3]);
-}
-
-#[test]
-#[cfg(target_arch = "x86_64")]
-fn how_to_back_up() {
-    read_in_turn(SHARED[4]);
-}
-
-#[test]
-fn how_to_refresh() {
-    read_in_turn(&ALONE[3..]);
-}
-
-#[test]
-fn how_to_with_one_unit() {
-    read_in_turn(SHARED[0]);
-}
-
-#[test]
-fn how_to_with_three_units() {
-    read_in_turn(SHARED[1]);
+fn the_bundle_has_the_options_and_relations_of_its_page() {
+    let (commands, rest) = include_str!("../../docs/how-to/deploy.md").split_once("```yaml").unwrap();
+    let bundle: Value = yaml_serde::from_str(rest.split_once("```").unwrap().0).unwrap();
+    for application in bundle["applications"].as_object().unwrap().values() {
+        for (name, value) in application["options"].as_object().into_iter().flatten() {
+            let setting = format!("{name}={}", value.as_str().unwrap().replace("YOUR-PUBLIC-KEY", ""));
+            assert!(commands.replace('"', "").contains(&setting), "no command sets {setting}");
+        }
+    }
+    let relations: Vec<[String; 2]> = serde_json::from_value(bundle["relations"].clone()).unwrap();
+    let related: Vec<&str> =
+        commands.lines().filter_map(|line| line.strip_prefix("$ juju integrate ")).collect();
+    assert_eq!(relations.iter().map(|ends| ends.join(" ")).collect::<Vec<_>>(), related);
 }
 
 #[test]
 fn every_page_with_commands_is_run() {
-    let mut run: Vec<&str> = SHARED.iter().copied().flatten().chain(&ALONE).copied().collect();
+    let mut run = RUN.to_vec();
     run.sort_unstable();
     let pages = pages::all();
     let with_commands: Vec<&str> =
@@ -203,7 +182,7 @@ fn read_in_turn(paths: &[&str]) {
     };
     let first = page(&paths[0]);
     let mut reader = Reader::new(first.start.unwrap());
-    if paths.contains(&"docs/how-to/use-an-upstream-release.md") {
+    if paths.contains(&"docs/reference/etcd-versions.md") {
         sources::release("3.5", "upstream", reader.home.path());
     }
     let is_named = |release: &str| {
@@ -216,6 +195,11 @@ fn read_in_turn(paths: &[&str]) {
         reader.begin(page(path).start.unwrap());
         reader.read(page(path));
     }
+    assert!(
+        reader.mismatches.is_empty(),
+        "{}\nIf the new output is right, run this test with WRITE_PAGES=1.",
+        reader.mismatches.join("\n")
+    );
     reader.model.assert_no_hook_failed();
 }
 
@@ -227,6 +211,10 @@ struct Reader {
     upstream: tempfile::TempDir,
     /// What the shell has been told to `export` so far.
     exports: String,
+    /// The output of each command so far.
+    printed: Vec<String>,
+    /// A report for each output that is not what its page shows.
+    mismatches: Vec<String>,
 }
 
 impl Reader {
@@ -242,16 +230,14 @@ impl Reader {
         };
         let home = tempfile::tempdir().unwrap();
         fs::create_dir(home.path().join("bin")).unwrap();
-        for (name, text) in [("juju", JUJU), ("juju-sim", JUJU), ("make", MAKE)] {
-            let script = home.path().join("bin").join(name);
-            fs::write(&script, text).unwrap();
-            fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
-        }
+        let make = home.path().join("bin/make");
+        fs::write(&make, MAKE).unwrap();
+        fs::set_permissions(&make, fs::Permissions::from_mode(0o755)).unwrap();
         symlink(given("ETCD_CHARM"), home.path().join("etcd_amd64.charm")).unwrap();
         symlink(given("JUJU_SIM_SNAPS").join("etcd/3.5/stable.snap"), home.path().join("etcd.snap")).unwrap();
         // Machines have their own `/var/tmp`.
         let upstream = tempfile::Builder::new().prefix("upstream-").tempdir_in("/srv").unwrap();
-        Reader { model, home, upstream, exports: String::new() }
+        Reader { model, home, upstream, exports: String::new(), printed: Vec::new(), mismatches: Vec::new() }
     }
 
     /// The previous page must have left what this one requires.
@@ -266,51 +252,95 @@ impl Reader {
     }
 
     fn read(&mut self, page: &Page) {
-        let mut printed = String::new();
+        let mut performed = Vec::new();
         for step in &page.steps {
+            let place = format!("{}:{}: {}", page.path, step.lines.start, step.command);
             let begun = Instant::now();
-            printed += &self.perform(page, step, &printed);
+            let real = self.perform(step, &place);
             if begun.elapsed() > Duration::from_secs(1) {
-                eprintln!("{}:{}: {:.1?}: {}", page.path, step.line, begun.elapsed(), step.command);
+                eprintln!("{:.1?}: {place}", begun.elapsed());
+            }
+            if differs(step, &real) {
+                let shown = output::comparable(&step.output).join("\n");
+                let printed = output::comparable(&real.output).join("\n");
+                self.mismatches
+                    .push(format!("{place}\n-- the page shows:\n{shown}\n-- it printed:\n{printed}\n"));
+            }
+            performed.push(real);
+        }
+        // The whole page is written, so that its ids and times are those of one run.
+        if is_writing() && !self.mismatches.is_empty() {
+            let path = Path::new(crate::PROJECT).join(&page.path);
+            fs::write(&path, pages::rewritten(&fs::read_to_string(&path).unwrap(), &performed)).unwrap();
+            self.mismatches.clear();
+        }
+    }
+
+    /// Runs a step, and returns it with the command and the output of this run.
+    fn perform(&mut self, step: &Step, place: &str) -> Step {
+        let mut real = step.clone();
+        match step.role {
+            Role::Shown => real.command = step.copied_from(&self.printed),
+            Role::Fixture => {}
+            Role::Wait => {
+                wait_until(place, || self.shell(&step.command).status.success());
+                return real;
             }
         }
-    }
-
-    fn perform(&mut self, page: &Page, step: &Step, printed: &str) -> String {
-        let place = format!("{}:{}: {}", page.path, step.line, step.command);
-        let command = step.copied_from(printed);
-        if command.starts_with("export ") {
-            self.exports += &format!("{command}\n");
+        if step.command.starts_with("export ") {
+            self.exports += &format!("{}\n", step.command);
         }
-        let mut shell = self.model.host_shell(&format!("{}{command}", self.exports));
-        let path = std::env::var("PATH").unwrap_or_default();
-        shell.env("PATH", format!("{}/bin:{path}", self.home.path().display())).current_dir(self.home.path());
-        shell.env("UPSTREAM", self.upstream.path());
-        if step.interrupted {
-            return self.interrupt(shell.stdin(Stdio::null()), step, &place);
+        let is_look = step.command.split(' ').any(|word| LOOKS.contains(&word));
+        let begun = Instant::now();
+        loop {
+            let answer = self.shell(&real.command);
+            let text = String::from_utf8_lossy(&answer.stdout).into_owned();
+            if !step.output.is_empty() {
+                real.output = output::for_page(&text, &step.output);
+            }
+            if is_look && !is_writing() && differs(step, &real) && begun.elapsed() < LOOK_PATIENCE {
+                std::thread::sleep(Duration::from_secs(1));
+                continue;
+            }
+            let is_as_promised = tells_of_failure(&text) == tells_of_failure(&step.output.join("\n"));
+            let earlier = self.mismatches.join("\n");
+            assert!(
+                answer.status.success() && is_as_promised,
+                "{earlier}\n{place}: {}\n{text}",
+                answer.status
+            );
+            self.printed.push(text);
+            break;
         }
-        let output = shell.stdin(Stdio::null()).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() != step.must_fail(), "{place}: {}\n{text}", output.status);
-        assert!(step.promises(&text), "{place}\nprinted this, which is not what the page shows:\n{text}");
-        if ["juju ", "juju-sim "].iter().any(|word| step.command.starts_with(word)) {
+        if step.command.starts_with("juju ") {
             self.model.wait_all_idle();
         }
-        text.into_owned()
+        real
     }
 
-    /// Ends a command that runs forever, with all its children, once it has printed what the page shows.
-    fn interrupt(&self, shell: &mut Command, step: &Step, place: &str) -> String {
-        let shown = self.home.path().join("shown");
-        let mut child = shell.process_group(0).stdout(fs::File::create(&shown).unwrap()).spawn().unwrap();
-        let text = || String::from_utf8_lossy(&fs::read(&shown).unwrap()).into_owned();
-        wait_until(place, || !text().is_empty() && step.promises(&text()));
-        assert_eq!(child.try_wait().unwrap(), None, "{place}: it ended too early:\n{}", text());
-        let group = format!("-{}", child.id());
-        assert!(Command::new("kill").args(["-TERM", "--", &group]).status().unwrap().success(), "{place}");
-        child.wait().unwrap();
-        text()
+    fn shell(&self, command: &str) -> Output {
+        let mut shell = self.model.host_shell(&format!("{}{command}", self.exports));
+        let path = std::env::var("PATH").unwrap_or_default();
+        shell.env(
+            "PATH",
+            format!("{}/bin:{}/scripts/manual:{path}", self.home.path().display(), crate::PROJECT),
+        );
+        shell.env("UPSTREAM", self.upstream.path()).current_dir(self.home.path());
+        shell.stdin(Stdio::null()).output().unwrap()
     }
+}
+
+fn is_writing() -> bool {
+    std::env::var_os("WRITE_PAGES").is_some()
+}
+
+fn differs(shown: &Step, real: &Step) -> bool {
+    output::comparable(&shown.output) != output::comparable(&real.output)
+}
+
+/// `juju run` exits with 0 even if its action has failed.
+fn tells_of_failure(output: &str) -> bool {
+    output.lines().any(|line| line.starts_with("Action id "))
 }
 
 impl Drop for Reader {

@@ -1,17 +1,18 @@
 //! Pages of documentation as scenarios: what a page runs, what it promises to print, and what it says it
 //! cannot run.
 //!
-//! - Each `$ ` line of a `console` block is a command; the lines below are its output, where `…` stands for
-//!   anything (on its own line: for any lines). A command whose output starts with `ERROR` must fail, others
-//!   must succeed. In a command `…` stands for what an earlier output shows in its place, since readers copy
-//!   that.
-//! - `^C` after the output: the command does not end by itself; the reader ends it once the lines above have
-//!   appeared.
+//! - Each `$ ` line of a `console` block is a command, which must succeed. The lines below it, if any, are its real
+//!   output; [`output`] says what is left out and what may differ. An id or a revision in a command is replaced
+//!   by the one that this run has printed, since readers copy those.
 //! - `<!-- starts from: three healthy units -->` says what the page's reader has.
-//! - `<!-- run: … -->` is a command that readers do not need to see: a fault to cause, something to wait for.
+//! - `<!-- run: … -->` is a command that readers do not need to see: data to write, a fault to cause.
+//! - `<!-- until: … -->` is such a command too, and is repeated until it succeeds.
 //! - Commands in other blocks are not run; `<!-- not run: why -->` must precede them.
 
+pub mod output;
+
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 /// Precedes a block with commands that cannot run here.
@@ -48,70 +49,67 @@ pub struct Page {
     pub not_run: Vec<String>,
 }
 
-/// A command and what it must print.
+/// How a page gives a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Readers type it.
+    Shown,
+    /// It is hidden, and prepares what the page is about.
+    Fixture,
+    /// It is hidden, and is repeated until it succeeds.
+    Wait,
+}
+
+/// A command and what it prints.
+#[derive(Clone)]
 pub struct Step {
-    /// Line number in the page.
-    pub line: usize,
+    /// The numbers of its lines in the page, with those of the output.
+    pub lines: Range<usize>,
+    pub role: Role,
     /// For a shell.
     pub command: String,
-    /// `None` if nothing is promised.
-    pub output: Option<Vec<String>>,
-    /// It runs until its reader ends it.
-    pub interrupted: bool,
+    /// Empty if the page shows none.
+    pub output: Vec<String>,
 }
 
 impl Step {
-    fn new(line: usize, command: &str) -> Step {
-        Step { line, command: command.to_owned(), output: None, interrupted: false }
+    fn new(line: usize, role: Role, command: &str) -> Step {
+        Step { lines: line..line + 1, role, command: command.to_owned(), output: Vec::new() }
     }
 
-    pub fn must_fail(&self) -> bool {
-        self.output.as_ref().is_some_and(|lines| lines[0].starts_with("ERROR"))
-    }
-
-    /// The command with each `…` replaced by earlier output, as a reader would do; the latest match counts.
-    ///
-    /// Panics if nothing printed so far matches.
-    pub fn copied_from(&self, printed: &str) -> String {
-        let fill = |word: &str| {
-            let Some((before, after)) = word.split_once('…') else { return word.to_owned() };
-            let fitting = printed.split_whitespace().rev().find_map(|seen| {
-                let (_, rest) = seen.split_once(before)?;
-                let middle = if after.is_empty() { rest } else { rest.split_once(after)?.0 };
-                Some(format!("{before}{middle}{after}"))
-            });
-            fitting.unwrap_or_else(|| panic!("{}: the output has nothing like {word}", self.line))
+    /// The command with the ids and revisions of this run, whose outputs so far are `printed`.
+    pub fn copied_from(&self, printed: &[String]) -> String {
+        let copy = |word: &str| {
+            if let Some(seen) = counterpart(word, printed) {
+                return seen.to_owned();
+            }
+            match word.split_once('=') {
+                Some((name, value)) => format!("{name}={}", counterpart(value, printed).unwrap_or(value)),
+                None => word.to_owned(),
+            }
         };
-        self.command.split(' ').map(fill).collect::<Vec<_>>().join(" ")
-    }
-
-    /// Whether `actual` is what the page shows. Column widths are not compared.
-    pub fn promises(&self, actual: &str) -> bool {
-        let Some(expected) = &self.output else { return true };
-        let plain = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
-        let expected: Vec<String> = expected.iter().map(|line| plain(line)).collect();
-        let actual: Vec<String> = actual.lines().map(plain).filter(|line| !line.is_empty()).collect();
-        lines_match(&expected, &actual)
+        self.command.split(' ').map(copy).collect::<Vec<_>>().join(" ")
     }
 }
 
-fn lines_match(expected: &[String], actual: &[String]) -> bool {
-    match (expected, actual) {
-        ([], actual) => actual.is_empty(),
-        ([any, rest @ ..], actual) if any == "…" => {
-            (0..=actual.len()).any(|skipped| lines_match(rest, &actual[skipped..]))
-        }
-        ([line, rest @ ..], [first, others @ ..]) => line_matches(line, first) && lines_match(rest, others),
-        (_, []) => false,
+/// The word that differs from this one only in what varies: the first in the latest output that has any.
+fn counterpart<'a>(word: &str, printed: &'a [String]) -> Option<&'a str> {
+    let shape = output::masked(word);
+    if !shape.contains('<') {
+        return None;
     }
+    let words = printed.iter().rev().flat_map(|text| text.split_whitespace());
+    words.map(|seen| seen.trim_matches(['\'', '"'])).find(|seen| output::masked(seen) == shape)
 }
 
-/// Whether `actual` matches `expected`, where `…` stands for anything.
-pub fn line_matches(expected: &str, actual: &str) -> bool {
-    let Some((before, after)) = expected.split_once('…') else { return expected == actual };
-    let Some(rest) = actual.strip_prefix(before) else { return false };
-    let starts = rest.char_indices().map(|(at, _)| at).chain([rest.len()]);
-    starts.into_iter().any(|at| line_matches(after, &rest[at..]))
+/// A page's text with these steps, which are in its order, in place of those on the same lines.
+pub fn rewritten(text: &str, steps: &[Step]) -> String {
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    for step in steps.iter().rev().filter(|step| step.role == Role::Shown) {
+        let new = [format!("$ {}", step.command)].into_iter().chain(step.output.clone());
+        lines.splice(step.lines.start - 1..step.lines.end - 1, new);
+    }
+    lines.join("\n") + "\n"
 }
 
 /// All pages: README.md and everything below docs/, sorted by path.
@@ -164,19 +162,17 @@ fn parse(path: &str, text: &str) -> Page {
 
 fn console(page: &mut Page, number: usize, line: &str) {
     if let Some(command) = line.strip_prefix("$ ") {
-        page.steps.push(Step::new(number, command));
+        page.steps.push(Step::new(number, Role::Shown, command));
         return;
     }
     let Some(step) = page.steps.last_mut() else {
         panic!("{}:{number}: output without a command", page.path)
     };
-    if line == "^C" {
-        step.interrupted = true;
-        return;
-    }
-    match (&mut step.output, step.command.strip_suffix('\\')) {
-        (None, Some(begun)) => step.command = format!("{begun}{}", line.trim_start()),
-        (output, _) => output.get_or_insert_default().push(line.to_owned()),
+    step.lines.end = number + 1;
+    if step.command.ends_with('\\') {
+        step.command += &format!("\n{line}");
+    } else {
+        step.output.push(line.to_owned());
     }
 }
 
@@ -194,7 +190,9 @@ fn prose(page: &mut Page, number: usize, line: &str) {
             _ => panic!("{}:{number}: there is no start {start:?}", page.path),
         });
     } else if let Some(command) = note.strip_prefix("run: ") {
-        page.steps.push(Step::new(number, command));
+        page.steps.push(Step::new(number, Role::Fixture, command));
+    } else if let Some(command) = note.strip_prefix("until: ") {
+        page.steps.push(Step::new(number, Role::Wait, command));
     }
 }
 
@@ -210,15 +208,11 @@ const PAGE: &str = "\
 ```console
 $ juju run etcd/0 \\
     health
-…
 alarms: none
-$ juju debug-log --tail
-…
-^C
-$ false
-ERROR no
+$ true
 ```
 <!-- run: juju lab x -->
+<!-- until: false -->
 
 <!-- not run: it would run itself -->
 
@@ -231,28 +225,26 @@ make test
 fn a_page_is_read_as_its_reader_does() {
     let page = parse("x.md", PAGE);
     let commands: Vec<&str> = page.steps.iter().map(|step| step.command.as_str()).collect();
-    assert_eq!(commands, ["juju run etcd/0 health", "juju debug-log --tail", "false", "juju lab x"]);
+    assert_eq!(commands, ["juju run etcd/0 \\\n    health", "true", "juju lab x", "false"]);
     assert_eq!(page.start, Some(Start::OneUnit));
     assert_eq!(page.not_run, ["make test"]);
-    let [health, endless, fails, hidden] = &page.steps[..] else { panic!("{commands:?}") };
-    assert!(endless.interrupted && endless.promises("anything") && !health.interrupted);
-    assert!(!health.must_fail() && fails.must_fail());
-    assert!(health.promises("Running\n\nalarms:   none\n") && hidden.promises("anything"));
-    assert!(!health.promises("alarms: none\nmore") && !health.promises("alarms: 1"));
+    let roles: Vec<Role> = page.steps.iter().map(|step| step.role).collect();
+    assert_eq!(roles, [Role::Shown, Role::Shown, Role::Fixture, Role::Wait]);
+    assert_eq!(page.steps[0].output, ["alarms: none"]);
 }
 
 #[test]
-fn a_line_may_leave_parts_open() {
-    assert!(line_matches("etcd/0* active … Healthy …", "etcd/0* active 10.0.0.1 Healthy with 3"));
-    assert!(line_matches("a…", "a") && line_matches("…", ""));
-    assert!(!line_matches("a…c", "ab") && !line_matches("", "x"));
+fn new_output_replaces_the_old_and_nothing_else() {
+    let mut steps = parse("x.md", PAGE).steps;
+    steps[0].output = vec!["one".to_owned(), "two".to_owned()];
+    assert_eq!(rewritten(PAGE, &steps), PAGE.replace("alarms: none", "one\ntwo"));
 }
 
 #[test]
 fn what_was_printed_is_copied_into_a_command() {
-    let step = Step::new(1, "juju scp etcd/0:/a-….gz .");
-    let printed = "path: /a-1.gz\ncmd: juju scp etcd/0:/a-1.gz .\ncmd: juju scp etcd/0:/a-2.gz .";
-    assert_eq!(step.copied_from(printed), "juju scp etcd/0:/a-2.gz .");
+    let step = Step::new(1, Role::Shown, "run revision=4 identity=secret:abc days=30");
+    let printed = ["revision=7 secret:xyz", "'revision=8' revision=9 days=1"].map(str::to_owned);
+    assert_eq!(step.copied_from(&printed), "run revision=8 identity=secret:xyz days=30");
 }
 
 #[test]
