@@ -32,7 +32,7 @@ reasons! {
         remedy: "the command in the status; the charm then creates the user itself";
     NotServed { application: String = "my-app", why: String }
         Active: "{application} is not served: {why}",
-        meaning: "a [request on `etcd-client`](../how-to/control-access.md#consumers-of-the-newer-etcd-charm) is refused, or cannot be answered",
+        meaning: "a [request on `etcd-client`](access.md#consumers-on-etcd-client) is refused, or cannot be answered",
         remedy: "correct the request in that application, or allow its prefix in `client_prefixes`";
     NotSigned { unit: String = "etcd/1" }
         Active: "the certificate request of {unit} is not signed: it has names that are not that unit's",

@@ -10,7 +10,7 @@ reasons! {
     Reported { report: String = "the log is behind; last backup: 3 h ago; log: 90 s behind; last drill: passed 2 days ago" }
         Active: "{report}",
         meaning: "the backup service reports its most serious problem, or a step to set it up has failed",
-        remedy: "[look the problem up](../how-to/back-up.md#when-backups-fail); backups continue by themselves";
+        remedy: "[look the problem up](backups.md#when-backups-fail); backups continue by themselves";
     Silent
         Active: "their service does not work: see journalctl -u etcd-backup",
         meaning: "the backup service has stopped reporting, so recent writes may be in no backup",

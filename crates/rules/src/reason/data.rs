@@ -14,7 +14,7 @@ reasons! {
         Blocked: "storage {id} ({path}) holds {what} and was not touched: detach it; {remedy}to erase it: \
             blkdiscard -z {path}",
         meaning: "the device is neither empty nor the charm's",
-        remedy: "[use storage](../how-to/use-storage.md#what-happens-to-a-device)";
+        remedy: "[use storage](machines.md#what-happens-to-a-device)";
     StorageUnusable { id: String = "data/0", how: &'static str = "used", why: String }
         Blocked: "storage {id} cannot be {how}: {why}; detach it (juju detach-storage {id}), or {AGAIN}",
         meaning: "it cannot be found, formatted or mounted; with `cannot be read`, it is mounted but \
@@ -87,7 +87,7 @@ reasons! {
         Blocked: "No room to join the cluster: {shortage}; free some space, or run the action remove-old-data",
         meaning: "the disk cannot hold the cluster's database and a write-ahead log, perhaps because of data \
             that was set aside",
-        remedy: "[make room](../explanation/what-is-kept-where.md#room-on-the-disk); every hook retries";
+        remedy: "[make room](machines.md#room-on-the-disk); every hook retries";
     PlaceUnknown { key: &'static str = "data-dir", usual: String = "/var/snap/etcd/current" }
         Blocked: "{COMMON}/etcd.conf.yml has lost {key}, so etcd is not started: set {key} in that file to \
             the directory that etcd last used, which is {usual} unless you moved it",
@@ -125,7 +125,7 @@ reasons! {
         Blocked: "{place} holds data of {whose}: it is not started; remove this unit, or to start without \
             that data: juju exec --unit {unit} 'mv {data}/member {data}/member.earlier'",
         meaning: "the data on this machine belongs to another application, or to an earlier one",
-        remedy: "[a machine with existing data](../how-to/deploy.md#machines-that-already-have-etcd-data)";
+        remedy: "[a machine with existing data](machines.md#machines-that-already-have-etcd-data)";
     ForeignAndRunning {
         place: String = "/var/snap/etcd/current", whose: String, unit: UnitName = "etcd/0", data: String,
         service: &'static str
@@ -135,7 +135,7 @@ reasons! {
             {data}/member.earlier'",
         meaning: "the data on this machine belongs to another application, or to an earlier one, and etcd is \
             running on it",
-        remedy: "[a machine with existing data](../how-to/deploy.md#machines-that-already-have-etcd-data)";
+        remedy: "[a machine with existing data](machines.md#machines-that-already-have-etcd-data)";
     Lost { id: MemberId, why: String }
         Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}; {AGAIN}",
         meaning: "replacing it would cost the others their quorum, or it was replaced less than a day ago",

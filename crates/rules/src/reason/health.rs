@@ -58,7 +58,7 @@ reasons! {
             grant-role {user} root",
         meaning: "etcd serves the clients that have access; the charm changes nothing",
         remedy: "the two commands in the status: [users and \
-            roles](../how-to/users-and-roles.md#when-the-charm-is-locked-out)";
+            roles](access.md#when-the-charm-is-locked-out)";
     Rivals { first: UnitName = "etcd/0", others: String = "etcd/1", last: UnitName = "etcd/1" }
         Blocked: "{first} and {others} each serve as a separate cluster, so writes to one never reach the \
             other: stop the clients, run the action snapshot on each, keep one and remove the other, for \
@@ -81,7 +81,7 @@ reasons! {
         meaning: "this member came back after the quorum was recovered without it, and the units of the \
             recovered cluster have since been removed. etcd stays stopped, since its data lacks their \
             writes",
-        remedy: "restore newer data [from the store](../how-to/restore-from-the-store.md) or [from a \
+        remedy: "restore newer data [from the store](../how-to/restore.md) or [from a \
             snapshot](../how-to/restore.md), or [recover the \
             quorum](../how-to/recover-lost-quorum.md) from this unit's data";
     AllDataLost {
@@ -122,5 +122,5 @@ reasons! {
             member is wrong: compare with `juju exec --unit etcd/0 -- bash -lc 'etcdctl endpoint hashkv \
             --cluster -w table'`. If exactly one differs, remove that unit, run `alarm-disarm`, and add \
             another; otherwise restore the time before the alarm [from the \
-            store](../how-to/restore-from-the-store.md), or [the correct snapshot](../how-to/restore.md)";
+            store](../how-to/restore.md), or [the correct snapshot](../how-to/restore.md)";
 }

@@ -11,7 +11,7 @@ reasons! {
     Invalid { errors: String = "port: 70000 is not a port; accepted: 1 to 65535" }
         Blocked: "{errors}",
         meaning: "an option is invalid; etcd keeps running with the old value",
-        remedy: "set another value: [bad input](bad-input.md)";
+        remedy: "set a value that [the option](options.md) accepts";
     NotWritten { why: String = "cannot write /var/snap/etcd/common/etcd.conf.yml: …" }
         Blocked: "{why}; the next hook will retry",
         meaning: "etcd's configuration was not changed, so the changed option has no effect yet; etcd runs \
@@ -37,11 +37,11 @@ reasons! {
     PortsSwapped { port: u16 = "2379" }
         Blocked: "management_port: {port} is still the client port: set port to an unused port first",
         meaning: "the two ports cannot be swapped in one change",
-        remedy: "follow the status: [change ports](../how-to/change-ports.md)";
+        remedy: "follow the status: [change ports](../how-to/change-options.md#change-ports)";
     PortUsedByClients { port: u16 = "2379" }
         Waiting: "management_port: waiting until clients no longer use {port}",
         meaning: "members switch to the new port one at a time, once clients no longer use it",
-        remedy: "nothing, or follow the status: [change ports](../how-to/change-ports.md)";
+        remedy: "nothing, or follow the status: [change ports](../how-to/change-options.md#change-ports)";
     PortNotAccepted { to: String = "https://10.0.0.1:2390", why: String }
         Waiting: "management_port: waiting until the other members use {to}: {why}",
         meaning: "the cluster does not accept this member's new port yet",

@@ -82,6 +82,6 @@ reasons! {
         meaning: "the cluster has already switched to the new version, or the charm cannot tell; all data is \
             still there",
         remedy: "if other members serve, replace this unit. Otherwise restore in a new application, [from the \
-            store](../how-to/restore-from-the-store.md#when-the-model-is-lost) or [from the newest \
+            store](../how-to/restore.md#when-the-model-is-lost) or [from the newest \
             snapshot](../how-to/restore.md) in `/var/lib/etcd-charm/before-upgrade`";
 }

@@ -37,7 +37,7 @@ reasons! {
         Blocked: "{named} is older than the installed {installed}{remedy}",
         meaning: "etcd keeps running. It must prepare its data before a downgrade, which only 3.6 and later \
             can do",
-        remedy: "[downgrade the cluster](../how-to/downgrade-etcd.md), or set the \
+        remedy: "[downgrade the cluster](../how-to/upgrade-etcd.md#go-back), or set the \
             channel given in the status";
     Preparing {
         named: String = "channel 3.6/stable", installed: Minor = "3.5", minor: Minor = "3.6",
@@ -62,7 +62,7 @@ reasons! {
         Blocked: "{named}: {why}; {AGAIN}",
         meaning: "the new etcd could not be fetched or installed; the old one keeps running",
         remedy: "fix the cause; every hook retries. For `bin-source`, see [an upstream \
-            release](../how-to/use-an-upstream-release.md)";
+            release](etcd-versions.md#upstream-releases)";
     Interrupted { to: String = "3.5/stable", why: String }
         Waiting: "Switching etcd to {to}: {why}",
         meaning: "the switch was interrupted, or waits for its turn",
@@ -91,7 +91,7 @@ reasons! {
         Blocked: "channel {channel}: etcd comes from the attached resource: attach another and {how}, or set \
             channel={stay}",
         meaning: "an attached snap takes precedence over the store",
-        remedy: "[upgrade with the attached snap](../how-to/upgrade-etcd.md#with-an-attached-snap), or set \
+        remedy: "[upgrade with the attached snap](../how-to/upgrade-etcd.md#with-the-snap), or set \
             the channel given in the status";
     AttachedSkips { name: String = "the attached snap (etcd 3.6.16)", next: Minor = "3.5" }
         Blocked: "{name} skips {next}: attach etcd {next}, then run the action upgrade on the leader",
@@ -112,11 +112,11 @@ reasons! {
         Blocked: "bin-source: this unit runs etcd {version} from a release, not the snap: set the option \
             again, or replace the unit (juju add-unit, then juju remove-unit)",
         meaning: "the option was reset, but the snap cannot replace a release; etcd keeps running",
-        remedy: "[follow the status](../how-to/use-an-upstream-release.md)";
+        remedy: "[follow the status](etcd-versions.md#upstream-releases)";
     ReleaseRolledBack { why: String, previous: &'static str = "set the previous release again" }
         Blocked: "bin-source: {why}: {previous}, or set a later one",
         meaning: "the release was tried and did not become healthy",
-        remedy: "[follow the status](../how-to/use-an-upstream-release.md)";
+        remedy: "[follow the status](etcd-versions.md#upstream-releases)";
     ReleaseFailedElsewhere { why: String, unit: UnitName = "etcd/0" }
         Blocked: "bin-source: not tried here, since it failed on {unit}: {why}; set another release, or fix the \
             cause and run juju run {unit} retry-change",

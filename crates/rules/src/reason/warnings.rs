@@ -78,7 +78,7 @@ reasons! {
         meaning: "healthy; the data was moved to another disk, and the usual one has no room for the quota, \
             the write-ahead log and snapd's copy of both",
         remedy: "nothing; the charm moves the data once there is \
-            [room](../explanation/what-is-kept-where.md#room-on-the-disk), or storage";
+            [room](machines.md#room-on-the-disk), or storage";
     Backups { trouble: BackupTrouble }
         Active: "backups: {trouble}",
         meaning: "etcd is healthy, but its backups fail, are late, or cannot be set up",
