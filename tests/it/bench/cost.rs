@@ -51,11 +51,13 @@ fn an_old_bucket_is_compared_with_a_new_one() {
     let old_restore = time(&restore);
     let old_changes = time(&["list-changes"]);
 
+    // Reading the folder would take seconds. It changes only with the segment that has this write.
+    let last_change = || model.shell(S3, "stat -c %y /srv/s3/backups/prod/*/*/log");
+    let before = last_change();
     let first_upload = seconds(|| {
         model.shell(UNIT, "systemctl start etcd-backup");
-        let revision = put(&model, "after restart");
-        let find = format!("find /srv/s3/backups/prod/*/*/log -maxdepth 1 -name '{revision:0>19}-*'");
-        wait_until("the write in the store", || !model.shell(S3, &find).is_empty());
+        put(&model, "after restart");
+        wait_until("the write in the store", || last_change() != before);
     });
     relay.kill().and_then(|()| relay.wait()).unwrap();
     let rows = [
