@@ -89,9 +89,13 @@ pub fn ranges(history: &History<'_>, all: &[History<'_>]) -> Vec<Range> {
 fn end_before(history: &History<'_>, all: &[History<'_>]) -> Option<Point> {
     let own = history.id();
     let first = history.whole_fulls().next()?.id.revision;
-    let kin = all.iter().filter(|other| other.id().cluster == own.cluster && other.id().era == own.era);
+    let mut earlier: Vec<&History<'_>> = all.iter().collect();
+    earlier.retain(|other| other.id().cluster == own.cluster && other.id().era == own.era);
     // A unit that was cut off from the store may have continued an earlier history in a timeline that sorts later.
-    let spans = kin.filter(|other| other.root().id < own).flat_map(History::spans);
+    earlier.retain(|other| other.root().id < own && other.whole_fulls().any(|full| full.id.revision < first));
+    // Only those that began like the last one count. Others may have the same revisions from before a set-back.
+    let family = earlier.first()?.root().id;
+    let spans = earlier.into_iter().filter(|other| other.root().id == family).flat_map(History::spans);
     let end = spans.filter(|span| span.from.revision < first).map(|span| span.to).max()?;
     (end.revision < first).then_some(end)
 }
@@ -168,6 +172,13 @@ mod tests {
         let source = source([timeline(id(1), &[5], &[(6, 15)]), timeline(id(2), &[25], &[]), late]);
         let all = history::all(&source);
         assert!(ranges(&all[1], &all)[0].to_string().starts_with("    hole       revisions 21 to 24"));
+    }
+
+    #[test]
+    fn revisions_from_before_a_set_back_hide_no_hole() {
+        let undone = timeline(id(1), &[47], &[(48, 50)]);
+        let source = source([undone, timeline(id(2), &[14], &[(15, 37)]), timeline(id(3), &[48], &[])]);
+        assert_eq!(shown(&source)[0], "    hole       revisions 38 to 47, 00:37 to 00:48");
     }
 
     #[test]
