@@ -80,6 +80,10 @@ impl Step {
     /// The command with the ids and revisions of this run, whose outputs so far are `printed`.
     pub fn copied_from(&self, printed: &[String]) -> String {
         let copy = |word: &str| {
+            // A size in bytes looks like an id, but readers choose it.
+            if word.contains("_bytes=") {
+                return word.to_owned();
+            }
             if let Some(seen) = counterpart(word, printed) {
                 return seen.to_owned();
             }

@@ -13,7 +13,6 @@ const VARYING: &[(&str, &str)] = &[
     // YAML quotes an id if it happens to look like a number.
     (r#"['"]"#, ""),
     (r"\b(\d{4}-\d\d-\d\d([T -]\d\d[:.]\d\d[\d:.]*Z?)?|\d{8}T[\d.]+Z)\b", "<time>"),
-    (r"\b\d\d:\d\d:\d\d(\.\d+)?Z?", "<time>"),
     (r"\b\d+\.\d+\.\d+\.\d+\b", "<address>"),
     (r"\b(secret:|age1)[0-9a-z]+", "$1<id>"),
     (r"\b[0-9a-f]{8,}\b(-[0-9a-f]+\b)*", "<id>"),
@@ -21,7 +20,7 @@ const VARYING: &[(&str, &str)] = &[
     (r"\b\d+(\.\d+)? ?([KMG]iB|[kMG]?B|[KMG]|bytes)\b", "<size>"),
     (r"\b\d+(\.\d+)? ?(ms|s|min|h|seconds?|minutes?)\b", "<duration>"),
     (r"revisions (\d+|<id>) to (\d+|<id>)", "revisions <number>"),
-    (r"\b(revision|through|index|term|hash|bytes|size|days-left|Action id)(:? |=)(\d+|<id>)", "$1$2<number>"),
+    (r"\b(revisions?|through|index|bytes|days-left|Action id)(:? |=)(\d+|<id>)", "$1$2<number>"),
     (r"-db-\d+", "-db-<number>"),
     // A unit's row in the status: whether it leads, and its machine.
     (r"^(\S+/\d+)\*? (\w+ \w+) \d+ ", "$1 $2 "),
