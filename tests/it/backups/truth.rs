@@ -185,6 +185,11 @@ fn the_service_remembers_and_reports_what_it_cannot_do() {
     an_unmounted_share_is_critical_until_it_is_accepted(&model);
     model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null");
     let other = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
+    store(&model, "plain 5");
+    let last_plain =
+        format!("backup-id={}", text(&model.run_action(UNIT, &["create-backup"])["backup"]["id"]));
+    // The service records this write only when it starts again, and so encrypts it to the new recipient.
+    model.shell(UNIT, "systemctl stop etcd-backup; . /etc/profile.d/etcd.sh; etcdctl put encrypted 6");
     model.run(&[
         "config",
         "etcd",
@@ -193,6 +198,8 @@ fn the_service_remembers_and_reports_what_it_cannot_do() {
     ]);
     await_health(&model, UNIT, "backup_identity: it has no key for backup_recipients");
     assert!(model.await_backups(UNIT, "  encrypted").contains("PLAIN TEXT"));
+    let told = model.failing_action(UNIT, &["verify-backup", &last_plain]);
+    assert!(told.starts_with("the drill could not run") && told.contains("both keys"), "{told}");
     model.assert_no_hook_failed();
 }
 

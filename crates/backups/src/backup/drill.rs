@@ -3,13 +3,14 @@
 //!
 //! Invariant: a drill fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
-use anyhow::{Context as _, Error, Result, anyhow, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use etcd_charm_ports::etcd::{self, Hash};
 
 use super::full::Taker;
 use crate::catalog::history;
 use crate::catalog::listing::{self, Depth};
 use crate::coordinator::lineage::Lineage;
+use crate::format::codec::OtherKey;
 use crate::format::names::{Drill, Point};
 use crate::restore::log_reader::Unsound;
 use crate::restore::plan::{self, Plan, SEE_LIST};
@@ -119,7 +120,15 @@ async fn conclude(taker: Taker<'_>, plan: &Plan, outcome: Result<()>) -> Result<
 
 /// Rebuilds the plan's revision, and lets a scratch etcd read all of it.
 async fn serve(rebuild: &Rebuild<'_>, plan: &Plan) -> Result<()> {
-    rebuild.write(plan, plan.revision, &Selection::All).await?;
+    match rebuild.write(plan, plan.revision, &Selection::All).await {
+        // After a change of recipients, the log has the new ones before the next full backup does.
+        Err(error) if error.is::<OtherKey>() && !plan.segments.is_empty() => {
+            bail!(
+                "{error:#}; if backup_recipients has changed, give a secret or file with both keys in identity="
+            )
+        }
+        written => written?,
+    };
     rebuild.on_scratch(async |scratch| Ok(scratch.hash_at(None).await?)).await?;
     Ok(())
 }

@@ -4,7 +4,7 @@
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_ports::host::files;
 use etcd_charm_rules::options::{PRIVATE_KEY, recipient};
 use etcd_charm_rules::world::backups::PrivateKeys;
@@ -37,6 +37,11 @@ fn compress(from: impl Read, to: impl Write) -> io::Result<()> {
     io::copy(&mut io::BufReader::with_capacity(1 << 17, from), &mut compressor)?;
     compressor.finish().map(drop)
 }
+
+/// The error for an object that none of the private keys opens.
+#[derive(Debug, thiserror::Error)]
+#[error("it is encrypted to another key")]
+pub(crate) struct OtherKey;
 
 /// The private keys that an operator has provided.
 #[derive(Clone, Default)]
@@ -112,7 +117,7 @@ impl Keys {
             let opened =
                 age::Decryptor::new_buffered(from)?.decrypt(self.0.iter().map(|(key, _)| &**key as _));
             Box::new(opened.map_err(|error| match error {
-                age::DecryptError::NoMatchingKeys => anyhow!("it is encrypted to another key"),
+                age::DecryptError::NoMatchingKeys => Error::new(OtherKey),
                 other => other.into(),
             })?)
         } else {
