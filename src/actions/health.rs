@@ -12,7 +12,7 @@ use super::report::{Report, Results, grouped};
 use super::{alarms, cluster};
 use crate::decide::reports::status;
 use crate::etcd::{self, Member, MemberId};
-use crate::juju::Status;
+use crate::juju::{Status, UnitName};
 use crate::observe::{self, Local};
 use crate::reconcile::{fast_path, remembered};
 use crate::relations::port_trust::Anchor;
@@ -40,8 +40,7 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     }
     weigh(&mut look.etcd, &reads);
     let mut report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
-    if let (Some(failure), Some(unit)) = (&mut report.failure, world.as_ref().and_then(World::awaited_pause))
-    {
+    if let (Some(failure), Some(unit)) = (&mut report.failure, world.as_ref().and_then(paused_unit)) {
         *failure += &format!("; {unit} is paused: juju run {unit} resume");
     }
     // Juju sorts the results by name, and shows the log before them.
@@ -49,10 +48,25 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     for (_, warning) in report.results.iter().filter(|(key, _)| key.ends_with(".warning")) {
         tools.progress(&format!("warning: {warning}")).await;
     }
-    if let Err(error) = follow(report.failure.as_deref(), call).await {
+    let is_expected = world.is_some_and(|world| lacks_only_paused(&look.etcd, &world));
+    let news = report.failure.as_deref().filter(|_| !is_expected);
+    if let Err(error) = follow(news, call).await {
         tracing::warn!(error = format!("{error:#}"), "could not update the status; the next check will");
     }
     Ok(report)
+}
+
+fn paused_unit(world: &World) -> Option<&UnitName> {
+    if world.is_paused() { Some(&world.unit) } else { world.awaited_pause() }
+}
+
+/// Whether nothing is wrong but other units' pauses, which the status already shows.
+fn lacks_only_paused(etcd: &Etcd, world: &World) -> bool {
+    let Membership::Confirmed(members) = &etcd.membership else { return false };
+    let mut sick = members.iter().filter(|member| etcd.health.get(&member.id) != Some(&Health::Healthy));
+    world.awaited_pause().is_some()
+        && etcd.has_no_alarms()
+        && sick.all(|member| world.is_member_paused(member))
 }
 
 /// A unit does not go on saying that all is well, nor that it is not. A failure changes nothing but the status, which
@@ -284,6 +298,18 @@ mod tests {
         assert_eq!(weighed(&unconfirmed, [true; 3]), (true, true));
         assert_eq!(weighed(&unconfirmed, [false, true, true]), (true, false));
         assert_eq!(weighed(&Membership::Confirmed(three()), [false; 3]), (false, true));
+    }
+
+    #[test]
+    fn a_pause_excuses_only_the_paused_member() {
+        let down = Health::Unhealthy("unreachable".into());
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(member(1, false).id, down.clone());
+        assert!(!lacks_only_paused(&w.etcd, &w));
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
+        assert!(lacks_only_paused(&w.etcd, &w));
+        w.etcd.health.insert(member(2, false).id, down);
+        assert!(!lacks_only_paused(&w.etcd, &w));
     }
 
     #[tokio::test]
