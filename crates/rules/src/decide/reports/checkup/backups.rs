@@ -61,7 +61,9 @@ pub(super) fn off_the_machines(w: &World, measured: &Measured) -> Option<Finding
             "{path} is on this machine; set backup_directory to a share, or deploy s3-integrator with a bucket and switch to that"
         ),
     };
-    Some(Finding::new(problem).config(w, "--reset backup_directory").command(relate_bucket(w)))
+    // The directory stays in use if there is no such application to relate.
+    let reset = format!("juju config {} --reset backup_directory", w.unit.application());
+    Some(Finding::new(problem).command(format!("{} && {reset}", relate_bucket(w))))
 }
 
 pub(super) fn taken(w: &World) -> Option<Finding> {

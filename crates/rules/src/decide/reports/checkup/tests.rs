@@ -198,3 +198,12 @@ fn without_kubernetes_etcd_has_to_compact_by_itself() {
     converge_files(&mut scene.w);
     assert_eq!(scene.told("compaction"), "ok");
 }
+
+#[test]
+fn a_directory_is_given_up_only_once_a_bucket_is_related() {
+    let mut scene = Scene::ready_for_production();
+    scene.measured.is_store_shared = Reading::Known(false);
+    let steps = steps(&all(&scene.w, &scene.measured)).unwrap();
+    let switch = "juju integrate etcd s3-integrator && juju config etcd --reset backup_directory";
+    assert!(steps.lines().any(|line| line.trim() == switch), "{steps}");
+}
