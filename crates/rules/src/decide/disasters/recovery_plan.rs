@@ -181,8 +181,14 @@ fn why_not_lost(
         return Some(format!("nothing was changed: {rivals}"));
     }
     if let Some((unit, _)) = world.paused_peers().find(|(unit, _)| !without.contains(unit)) {
+        let resume =
+            format!("nothing was changed: {unit} is only paused; resume it first: juju run {unit} resume");
+        if heard.there.contains(unit) {
+            return Some(resume);
+        }
         return Some(format!(
-            "nothing was changed: {unit} is only paused; resume it first: juju run {unit} resume"
+            "{resume}; its machine does not answer: if that is lost for good, run this action again with without={}",
+            given_up(without, [unit])
         ));
     }
     if let Some((unit, mark)) = recovery_marks::later_unit(world) {

@@ -130,6 +130,19 @@ fn a_quorum_that_is_lost_during_a_pause_is_not_recovered_but_resumed() {
     let told = alarm_first(&w, reason).to_string();
     assert!(told.ends_with("juju run etcd/1 resume") && !told.contains("recover-quorum"), "{told}");
     let consent = recovery_plan::Consent { is_confirmed: true, ..Default::default() };
-    let refusal = recovery_plan::plan(&w, &Heard::default(), &consent).unwrap_err();
+    let heard = Heard { there: ["etcd/1".parse().unwrap()].into(), ..Heard::default() };
+    let refusal = recovery_plan::plan(&w, &heard, &consent).unwrap_err();
     assert!(refusal.ends_with("juju run etcd/1 resume"), "{refusal}");
+}
+
+#[test]
+fn a_recovery_names_the_way_past_a_paused_machine_that_never_returns() {
+    let mut w = beside_a_pause(3);
+    lose_quorum(&mut w);
+    let mut consent = recovery_plan::Consent::default();
+    let refusal = recovery_plan::plan(&w, &Heard::default(), &consent).unwrap_err();
+    assert!(refusal.contains("juju run etcd/1 resume") && refusal.ends_with("without=etcd/1"), "{refusal}");
+    consent.without.insert("etcd/1".parse().unwrap());
+    let refusal = recovery_plan::plan(&w, &Heard::default(), &consent).unwrap_err();
+    assert!(!refusal.contains("paused"), "{refusal}");
 }
