@@ -14,19 +14,25 @@ fn enforce(w: &World, verdict: Verdict) {
 
 /// The action `pause` stops this unit's server.
 pub(crate) fn enforce_pause(w: &World, is_forced: bool, heir: Option<MemberId>) {
-    enforce(w, data::check_restart(w));
-    enforce(w, demand(is_forced || !members::is_needed(w), "the others have no quorum without this member"));
-    enforce(w, heir.map_or(Ok(()), |heir| members::check_new_leader(w, heir)));
+    enforce(w, check_pause(w, is_forced, heir));
+}
+
+fn check_pause(w: &World, is_forced: bool, heir: Option<MemberId>) -> Verdict {
+    data::check_restart(w)?;
+    demand(is_forced || !members::is_needed(w), "the others have no quorum without this member")?;
+    heir.map_or(Ok(()), |heir| members::check_new_leader(w, heir))
 }
 
 /// The action `restart` asks for a rolling restart.
 pub(crate) fn enforce_restart(w: &World) {
-    enforce(w, data::check_restart(w).and(check_step(w, &Step::RestartService)));
-    enforce(
-        w,
-        demand(w.host.server.service == Service::Running, "the charm may be keeping this server down"),
-    );
-    enforce(w, demand(!actions::is_replaced(w), "a restore has replaced this member's cluster"));
+    enforce(w, check_restart(w));
+}
+
+fn check_restart(w: &World) -> Verdict {
+    data::check_restart(w)?;
+    check_step(w, &Step::RestartService)?;
+    demand(w.host.server.service == Service::Running, "the charm may be keeping this server down")?;
+    demand(!actions::is_replaced(w), "a restore has replaced this member's cluster")
 }
 
 pub(super) fn is_paused(w: &World) -> bool {
@@ -72,4 +78,72 @@ fn lacks_a_paused_member(w: &World) -> bool {
         units.any(|(_, peer)| peer.record.is_paused && peer.record.member == Some(member.id))
     };
     confirmed(w).is_ok_and(|all| all.iter().any(|member| is_paused(member) && !w.is_healthy(member.id)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::Next;
+    use crate::decide::rig::check::verdict;
+    use crate::decide::rig::worlds::{settled, three};
+    use crate::event::{Event, LeavingHook};
+    use crate::world::{Health, Membership, OwnServer, SetAside};
+
+    #[track_caller]
+    fn assert_objects(verdict: Verdict, words: &str) {
+        let fault = verdict.unwrap_err();
+        assert!(fault.contains(words), "{fault}");
+    }
+
+    fn beside_a_pause() -> World {
+        let mut w = settled(0, &three());
+        w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+        w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
+        w
+    }
+
+    #[test]
+    fn only_a_forced_pause_may_end_the_quorum() {
+        let mut w = settled(0, &three());
+        assert_eq!(check_pause(&w, false, Some(MemberId(101))), Ok(()));
+        w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
+        for mut w in [w, beside_a_pause(), settled(0, &three()[..2]), settled(0, &three()[..1])] {
+            assert_objects(check_pause(&w, false, None), "no quorum without this member");
+            assert_eq!(check_pause(&w, true, None), Ok(()));
+            w.event = Event::Leaving(LeavingHook::Stop);
+            assert_objects(check_pause(&w, true, None), "a leaving unit");
+        }
+        assert_objects(check_pause(&beside_a_pause(), true, Some(MemberId(101))), "healthy voter");
+    }
+
+    #[test]
+    fn no_hook_starts_a_paused_member_or_moves_its_data() {
+        let mut w = settled(0, &three());
+        w.host.server.is_paused = true;
+        assert_eq!(verdict(&w, &Next::Do(Step::EndPause)), Ok(()), "its server still runs");
+        w.etcd.own_server = OwnServer::Down;
+        w.host.disk.runs_in = None;
+        assert_objects(verdict(&w, &Next::Do(Step::EndPause)), "only an operator resumes");
+        let aside = Step::MoveDataAside { why: SetAside::ClusterRestored, place: w.host.disk.place.clone() };
+        for step in [Step::StartService, Step::RestartService, aside] {
+            assert_objects(verdict(&w, &Next::Do(step)), "this member is paused");
+        }
+    }
+
+    #[test]
+    fn nobody_restarts_or_joins_beside_a_paused_member() {
+        let join = Step::AddLearner { peer_url: "https://10.0.0.1:2380".into() };
+        for step in [Step::RestartService, Step::Defragment, join] {
+            assert_objects(verdict(&beside_a_pause(), &Next::Do(step)), "another member is paused");
+        }
+        assert_objects(check_restart(&beside_a_pause()), "another member is paused");
+    }
+
+    #[test]
+    fn the_action_restart_starts_no_server_that_is_down() {
+        let mut w = settled(0, &three());
+        assert_eq!(check_restart(&w), Ok(()));
+        w.host.server.service = Service::Stopped;
+        assert_objects(check_restart(&w), "keeping this server down");
+    }
 }
