@@ -87,6 +87,21 @@ mod long {
         assert_eq!(restored["restore"]["source-revision"], wanted);
         assert_eq!(new.get(UNIT, "state"), "wanted");
         assert_eq!(new.shell(UNIT, LARGE_VALUES), large_values);
+        old_backups_are_deleted(&new);
         new.assert_no_hook_failed();
+    }
+
+    /// Azure deletes through a request of another kind than S3.
+    fn old_backups_are_deleted(model: &Model) {
+        model.settle(1);
+        let mut ids = Vec::new();
+        for round in 0..3 {
+            put(model, &format!("round {round}"));
+            ids.push(text(&model.run_action(UNIT, &["create-backup"])["backup"]["id"]).to_owned());
+        }
+        model.run_action(UNIT, &["verify-backup"]);
+        model.await_backups(UNIT, &ids[1]);
+        model.run(&["config", "etcd", "backup_keep=1", "backup_log_window=0"]);
+        wait_until("an old backup to go", || !model.await_backups(UNIT, &ids[2]).contains(&ids[1]));
     }
 }
