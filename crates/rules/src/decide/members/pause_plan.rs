@@ -38,7 +38,7 @@ pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
 
 /// A refusal that `force` overrides.
 pub fn unless_forced(w: &World, why: &str) -> String {
-    format!("{why}; to stop it anyway: juju run {} pause force=true", w.unit)
+    format!("{why}; to stop it anyway, even if all writes stop with it: juju run {} pause force=true", w.unit)
 }
 
 /// Whether an upgrade of Ubuntu pauses this unit. Fewer than three voters can never spare one, so theirs keep running
