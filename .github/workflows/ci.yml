@@ -40,7 +40,7 @@ jobs:
       matrix:
         target: [test-full, test-versions, faults]
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
