@@ -3,7 +3,7 @@
 mod long {
     use crate::PRESENT;
     use crate::backups::put;
-    use crate::backups::truth::{UNIT, await_health, checked};
+    use crate::backups::truth::{UNIT, await_health, checked, now, store};
     use crate::sim::{Bucket, Model, RESTART_MS, Writer, given};
 
     #[test]
@@ -15,6 +15,9 @@ mod long {
         model.integrate("etcd", "easyrsa").settle(3);
         model.make_bucket(Bucket::MinioOnTrack2, None);
         model.await_backups(UNIT, "last drill passed");
+        let early_revision = store(&model, "state early");
+        let early_time = now(&model);
+        store(&model, "state later");
         let writer = Writer::deploy(&model);
         let members = model.member_ids(UNIT);
 
@@ -22,6 +25,7 @@ mod long {
         for charm in [given("ETCD_CHARM"), released] {
             model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
             model.settle(3);
+            assert_eq!(checked(&model, &model.leader(), &[&early_time]), Ok(early_revision.clone()));
             // Each revision restarts all members, and takes a backup, so that it has written what it can.
             heartbeat_ms += 10;
             model.configure(&format!("heartbeat_interval={heartbeat_ms}")).settle(3);
