@@ -87,10 +87,11 @@ impl ListingSchedule {
         matches!(self.last, Some(Attempt::Succeeded(_)))
     }
 
-    /// `accept-loss` accepts every flaw that a complete listing shows. So if the accepted flaws have changed and one
-    /// still seems open, this unit may have missed a late upload, and it lists everything again.
+    /// `accept-loss` takes a full backup, and accepts every flaw that a complete listing shows, which may be none. If
+    /// one still seems open after either, this unit may have missed a late upload, and it lists everything again.
     pub fn compare(&mut self, before: &View, view: &View, now: ServiceTime) {
-        if before.accepted != view.accepted && view.open_flaws().next().is_some() {
+        let may_be_accepted = before.accepted != view.accepted || before.full != view.full;
+        if may_be_accepted && view.open_flaws().next().is_some() {
             self.doubted_at = Some(now);
         }
     }

@@ -6,7 +6,7 @@ use super::faults::Fault::{self, *};
 use super::faults::{busy, idle};
 use super::run::{self, Mode};
 use super::scenario::{Deployment, ONE_UNIT, Scenario, THREE_UNITS};
-use super::stage::Link::Refuses;
+use super::stage::Link::{Hangs, Refuses};
 use super::stage::MINUTE;
 use super::stage::Supervision::{Dies, Stopped};
 
@@ -79,4 +79,13 @@ fn a_unit_that_is_set_back_may_report_an_accepted_loss_again() {
 #[test]
 fn latest_names_an_earlier_timeline_that_goes_further() {
     assert_true(Deployment { window: Duration::ZERO, ..THREE_UNITS }, &[CreateBackup(1), busy(2)]);
+}
+
+/// The earlier writer fills the hole late, so `accept-loss` finds nothing to accept.
+#[test]
+fn a_hole_that_a_late_upload_has_filled_is_not_reported_after_accept_loss() {
+    let recovered = [Calm, Recover(2), busy(45)];
+    let outage = [Link(2, Refuses), Pass { ticks: 10, busy: 5 }, Store(Hangs), busy(2), Compact, Calm];
+    let deployment = Deployment { keep: 4, window: Duration::from_hours(24), ..THREE_UNITS };
+    assert_true(deployment, &[&recovered[..], &outage].concat());
 }
