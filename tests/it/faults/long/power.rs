@@ -24,7 +24,6 @@ fn cluster(units: u32, more: &[&str]) -> Model {
     model.deploy_etcd_with(units, &[&["--config", "certificate_authority=internal"], more].concat());
     model.settle(units as usize);
     model.run(&["model-config", "disks=memory"]);
-    model.shell(UNIT, WRAP_DISPATCH);
     model
 }
 
@@ -69,7 +68,9 @@ fn is_idle(model: &Model) -> bool {
 }
 
 /// Calls `round` with the number of each sync, until the work has none with that number.
-fn for_each_sync(mut round: impl FnMut(usize) -> Ending) {
+fn for_each_sync(model: &Model, mut round: impl FnMut(usize) -> Ending) {
+    model.wait_all_idle();
+    model.shell(UNIT, WRAP_DISPATCH);
     let last = (1..=SYNCS_MAX).find(|sync| round(*sync) == Ending::Finished);
     assert!(last.expect("the syncs do not end") > 2, "the work has not even synced a file and its directory");
 }
@@ -78,7 +79,7 @@ fn for_each_sync(mut round: impl FnMut(usize) -> Ending) {
 fn the_power_fails_at_every_sync_while_an_option_restarts_all_members() {
     let model = cluster(3, &["--storage", "data=loop,2G"]);
     let writer = Writer::deploy(&model);
-    for_each_sync(|sync| {
+    for_each_sync(&model, |sync| {
         let interval_ms = 100 + sync;
         let ending =
             cut_before(&model, sync, &["config", "etcd", &format!("heartbeat_interval={interval_ms}")]);
@@ -98,7 +99,7 @@ fn the_power_fails_at_every_sync_while_an_option_restarts_all_members() {
 fn the_power_fails_at_every_sync_while_the_only_member_gets_another_etcd() {
     let model = cluster(1, &[]);
     let writer = Writer::deploy(&model);
-    for_each_sync(|sync| {
+    for_each_sync(&model, |sync| {
         let before = upgrading::version(&model, UNIT);
         let channel = ["channel=3.5/stable", "channel=3.5/candidate"][sync % 2];
         let ending = cut_before(&model, sync, &["config", "etcd", channel]);
@@ -118,7 +119,7 @@ fn the_power_fails_at_every_sync_while_a_snapshot_is_restored() {
     assert!(restoring::keys(&model, UNIT, "put", 500, "old-"));
     let snapshot = restoring::fetched_snapshot(&model, UNIT, &home, "v3");
     model.attach(&format!("snapshot={snapshot}")).settle(1);
-    for_each_sync(|sync| {
+    for_each_sync(&model, |sync| {
         assert!(restoring::keys(&model, UNIT, "put", 500, "new-"));
         let ending = cut_before(&model, sync, &["run", UNIT, "restore", "--wait", "10m"]);
         if !restoring::keys(&model, UNIT, "compare", 500, "old-") {
