@@ -6,11 +6,12 @@ readonly key=$2
 
 start() {
     mkdir -p /srv/azurite /srv/blobs
-    tar -C /srv/azurite -xf /tmp/azurite.tar
+    # To unpack links, tar needs directories to keep their inode numbers, and on an overlay they do not.
+    tar -C /srv/azurite --exclude .bin -xf /tmp/azurite.tar
     cat >/etc/systemd/system/azurite.service <<END
 [Service]
 Environment=AZURITE_ACCOUNTS=shop:$key
-ExecStart=/srv/azurite/node /srv/azurite/node_modules/.bin/azurite-blob --disableTelemetry --blobHost 127.0.0.1 --location /srv/blobs
+ExecStart=/srv/azurite/node /srv/azurite/node_modules/azurite/dist/src/blob/main.js --disableTelemetry --blobHost 127.0.0.1 --location /srv/blobs
 END
     systemctl daemon-reload
     systemctl start azurite
