@@ -52,8 +52,11 @@ impl Clock {
 pub struct Clocks {
     /// The clocks of the other voters that have answered.
     others: Vec<Clock>,
-    /// The clock that was last believed, and when it was.
+    /// The clock that was last believed, and when it was. Only 0.3.0 reads that time.
     believed: Option<(Clock, Uptime)>,
+    /// When this machine's clock was first seen to differ from that one, which may be long after the jump.
+    #[serde(rename = "doubted-ms", skip_serializing_if = "Option::is_none")]
+    doubted_since: Option<Uptime>,
 }
 
 impl Clocks {
@@ -62,16 +65,17 @@ impl Clocks {
         self.others = others.into_iter().map(Clock::of).collect();
     }
 
-    /// Updates the believed clock: one that two voters agree on, or else this machine's unless it has jumped within the
-    /// last hour.
+    /// Updates the believed clock: one that two voters agree on, or else this machine's unless a jump of it was noticed
+    /// within the last hour.
     pub fn tick(&mut self, now: ClockReading) {
         let own = Clock::of(now);
-        let has_jumped =
-            self.believed.is_some_and(|(clock, at)| !clock.agrees_with(own) && now.uptime < at + DOUBTED_FOR);
-        if let Some(clock) = self.majority(own) {
-            self.believed = Some((clock, now.uptime));
-        } else if !has_jumped {
-            self.believed = Some((own, now.uptime));
+        let majority = self.majority(own);
+        let has_jumped = self.believed.is_some_and(|(clock, _)| !clock.agrees_with(own));
+        let noticed_at = self.doubted_since.take().unwrap_or(now.uptime);
+        if majority.is_none() && has_jumped && now.uptime < noticed_at + DOUBTED_FOR {
+            self.doubted_since = Some(noticed_at);
+        } else {
+            self.believed = Some((majority.unwrap_or(own), now.uptime));
         }
     }
 
@@ -132,8 +136,8 @@ mod tests {
     #[test]
     fn a_lone_member_doubts_its_clock_for_an_hour_after_a_jump() {
         let mut clocks = Clocks::default();
-        let times = [at(0, 9000), at(10, 510), at(20, 9020), at(30, 530), at(3620, 4120)]
+        let times = [at(0, 9000), at(10, 510), at(20, 9020), at(30, 530), at(3630, 4130)]
             .map(|now| time(&mut clocks, now));
-        assert_eq!(times, [(9000, 9000), (510, 9010), (9020, 9020), (530, 9030), (4120, 4120)]);
+        assert_eq!(times, [(9000, 9000), (510, 9010), (9020, 9020), (530, 9030), (4130, 4130)]);
     }
 }

@@ -74,10 +74,15 @@ impl Lag {
         self.sightings.extend(recent);
     }
 
-    /// A time at which this revision had not happened yet; zero if none is known.
-    pub fn time_before(&self, revision: i64) -> Timestamp {
+    /// A time at which this revision had not happened yet; zero if none is known. `wall` is the earliest that the wall
+    /// time can be `now`.
+    pub fn time_before(&self, revision: i64, now: ServiceTime, wall: Timestamp) -> Timestamp {
         let earlier = self.sightings.iter().rfind(|sighting| sighting.revision < revision);
-        earlier.map_or(Timestamp::ZERO, |sighting| sighting.until_wall)
+        let Some(earlier) = earlier else { return Timestamp::ZERO };
+        // Service time counts whole seconds.
+        let least_age = now.since(earlier.until).saturating_sub(Duration::from_secs(1));
+        // The clock that dated the sighting may have been set back since.
+        earlier.until_wall.min(wall - least_age)
     }
 
     /// The revision that the last read has returned.
@@ -152,7 +157,8 @@ mod tests {
             lag.saw(second as i64, at(second), Timestamp::from_secs(second));
         }
         assert_eq!(lag.at_most(at(1000)), None);
-        assert_eq!(lag.time_before(990), Timestamp::from_secs(989));
+        let before = |wall_s| lag.time_before(990, at(1000), Timestamp::from_secs(wall_s)).as_secs();
+        assert_eq!([1000, 5000, 500].map(before), [989, 989, 490]);
         lag.confirm(1, at(1000));
         assert_eq!(lag.at_least(), seconds(998));
         assert_eq!(lag.at_most(at(1000)), Some(seconds(999)));

@@ -98,9 +98,9 @@ impl Coordinator {
 
     /// When a revision that arrives now has happened.
     pub fn time_of(&self, revision: i64) -> TimeRange {
-        let latest = self.time().latest;
-        let earliest = self.saved.lag.time_before(revision).min(latest);
-        TimeRange { earliest, latest }
+        let now = self.time();
+        let earliest = self.saved.lag.time_before(revision, self.now(), now.earliest);
+        TimeRange { earliest, ..now }
     }
 
     /// Notes that this segment is complete and waits on the unit for its upload.

@@ -81,6 +81,20 @@ fn latest_names_an_earlier_timeline_that_goes_further() {
     assert_true(Deployment { window: Duration::ZERO, ..THREE_UNITS }, &[CreateBackup(1), busy(2)]);
 }
 
+#[test]
+fn a_lone_member_doubts_a_clock_that_has_jumped_while_its_service_was_stopped() {
+    let stopped = [busy(20), Supervise(0, Stopped), Hours(16), Heal];
+    let misdated = [Clock(0, -771_327_852), Empty(0), busy(20), idle(25)];
+    assert_true(ONE_UNIT, &[stopped, misdated].concat());
+}
+
+/// The service has last seen the earlier revision by the clock that was ahead.
+#[test]
+fn the_first_write_after_a_clock_is_set_right_is_not_dated_by_the_wrong_one() {
+    let faults = [Clock(0, 62_730), busy(10), idle(5), Heal, busy(1), Pass { ticks: 45, busy: 3 }];
+    assert_true(ONE_UNIT, &faults);
+}
+
 /// The earlier writer fills the hole late, so `accept-loss` finds nothing to accept.
 #[test]
 fn a_hole_that_a_late_upload_has_filled_is_not_reported_after_accept_loss() {
