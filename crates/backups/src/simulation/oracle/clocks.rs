@@ -9,6 +9,8 @@ use crate::time::Timestamp;
 
 #[derive(Default)]
 pub struct WrongClocks {
+    /// When a clock first went wrong.
+    first_wrong_at: Option<Timestamp>,
     /// Since when some clock has been wrong, while one is.
     wrong_since: Option<Timestamp>,
     /// The latest time, true or shown, at which a clock was wrong.
@@ -22,7 +24,10 @@ pub struct WrongClocks {
 impl WrongClocks {
     pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         match fault {
-            Fault::Clock(..) => self.wrong_since = self.wrong_since.or(Some(stage.now)),
+            Fault::Clock(..) => {
+                self.first_wrong_at.get_or_insert(stage.now);
+                self.wrong_since.get_or_insert(stage.now);
+            }
             // The action has only what the service has found out about the clocks since the machine has booted.
             Fault::CreateBackup(unit) if stage.machines[unit].skew_ms != 0 => {
                 self.watch_unit(stage, unit, !self.has_seen_jump(stage, &services[unit]));
@@ -63,6 +68,10 @@ impl WrongClocks {
     /// Whether a believed clock has moved something from one side of this time to the other.
     pub fn has_blurred(&self, at: Timestamp) -> bool {
         self.blurred.iter().any(|times| times.contains(&at))
+    }
+
+    pub fn has_been_wrong_by(&self, at: Timestamp) -> bool {
+        self.first_wrong_at.is_some_and(|first| first <= at)
     }
 
     pub fn is_believed(&self, now: Timestamp) -> bool {

@@ -1,4 +1,7 @@
-//! Judges the tiers of retention by the true times of the backups, with a calendar of its own.
+//! Judges the tiers of retention, with a calendar of its own.
+//!
+//! A backup counts for the period in which it was taken. Once a clock has been wrong, it counts for the period in its id,
+//! which is all that the store knows of its time.
 
 use std::collections::BTreeSet;
 
@@ -14,18 +17,6 @@ struct Tier {
     count: usize,
     /// The name of the period that has a time. Names sort like their periods.
     period: fn(Timestamp) -> String,
-}
-
-impl Tier {
-    /// The periods in which the backups were really taken.
-    fn true_periods(&self, shelf: &Shelf) -> BTreeSet<String> {
-        shelf.backups().map(|backup| (self.period)(backup.taken_at)).collect()
-    }
-
-    /// The periods that the backups' names show.
-    fn named_periods(&self, shelf: &Shelf) -> BTreeSet<String> {
-        shelf.backups().map(|backup| (self.period)(backup.full.id.at)).collect()
-    }
 }
 
 fn week(at: Timestamp) -> String {
@@ -45,11 +36,13 @@ impl Oracle {
             Tier { count: promised.yearly, period: |at| at.to_string()[..4].to_owned() },
         ];
         for tier in tiers.iter().filter(|tier| tier.count > 0) {
-            let left = tier.true_periods(after);
-            for period in tier.true_periods(before).iter().rev().take(tier.count) {
-                let is_left = left.contains(period);
-                let is_displaced = !is_left && self.is_displaced(stage, tier, period, before, after);
-                let verdict = Verdict::of(is_left).excuse(Excuse::BackupMisdated, is_displaced);
+            let present = (tier.period)(stage.now);
+            let left = self.periods(tier, after);
+            for period in self.periods(tier, before).range(..=present).rev().take(tier.count) {
+                // A clock that is ahead and believed gives places to periods that have not begun.
+                let later = left.iter().filter(|other| *other > period).count();
+                let is_displaced = self.clocks.is_believed(stage.now) && later >= tier.count;
+                let verdict = Verdict::of(left.contains(period)).excuse(Excuse::ClockBelieved, is_displaced);
                 self.verdicts.record(Lie::TierDeleted, verdict, || {
                     format!("at {} no backup of {period} is left, of\n{before}", stage.now)
                 });
@@ -57,23 +50,14 @@ impl Oracle {
         }
     }
 
-    /// Whether wrong dates explain that a period has lost its backups.
-    fn is_displaced(
-        &self,
-        stage: &Stage,
-        tier: &Tier,
-        period: &String,
-        before: &Shelf,
-        after: &Shelf,
-    ) -> bool {
-        let mut own = before.backups().filter(|backup| (tier.period)(backup.taken_at) == *period);
-        let was_recognizable = own.any(|backup| (tier.period)(backup.full.id.at) == *period);
-        let mut named = tier.named_periods(after);
-        // A service that knows the time gives no place to the future.
-        if !self.clocks.is_believed(stage.now) {
-            named.retain(|other| *other <= (tier.period)(stage.now));
+    /// The periods that have a backup.
+    fn periods(&self, tier: &Tier, shelf: &Shelf) -> BTreeSet<String> {
+        let mut periods = BTreeSet::new();
+        for backup in shelf.backups() {
+            let may_be_misdated = self.clocks.has_been_wrong_by(backup.taken_at);
+            let at = if may_be_misdated { backup.full.id.at } else { backup.taken_at };
+            periods.insert((tier.period)(at));
         }
-        let later = named.iter().filter(|other| *other > period).count();
-        !was_recognizable || named.contains(period) || later >= tier.count
+        periods
     }
 }

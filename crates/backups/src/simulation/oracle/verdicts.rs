@@ -50,8 +50,6 @@ pub enum Excuse {
     RecoveryUnseen,
     /// The writes of that time were undone by a set-back, and the store does not have them.
     WritesUndone,
-    /// Backups with wrong dates have taken this period's place in its tier, one place for each wrong period.
-    BackupMisdated,
 }
 
 /// The outcome of one check.
