@@ -1,0 +1,359 @@
+//! What each of the service's loops does in one tick.
+
+use std::time::Duration;
+
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_rules::world::backups::Settings;
+
+use super::{Disk, Listing, Process, Servers, Snapshot, Watch, read_clock, servers, snapshot};
+use crate::catalog::listing::{self, Depth};
+use crate::catalog::tests::at_once;
+use crate::catalog::{Source, Timeline, audit, batches, flaws, history, retention};
+use crate::coordinator::clocks::ClockReading;
+use crate::coordinator::lineage::{self, Lineage};
+use crate::coordinator::tests::{manifest, settings};
+use crate::coordinator::{Audit, Coordinator, Disposition, Found, ListingStart, Member, Start, WatchEnd};
+use crate::format::names::{Drill, Point, Segment, Sums, Tip};
+use crate::restore::plan;
+use crate::simulation::cluster::Cluster;
+use crate::simulation::shelf::{self, Entry, Shelf};
+use crate::simulation::stage::{Link, MINUTE, Stage, TICK};
+use crate::time::Timestamp;
+
+/// So many segments fill a unit's spool.
+const SPOOL_MAX: usize = 60;
+
+/// One unit's surroundings during its turn.
+pub(super) struct Turn<'a> {
+    pub stage: &'a Stage,
+    pub unit: usize,
+    pub shelf: &'a mut Shelf,
+    pub disk: &'a mut Disk,
+    pub random: fastrand::Rng,
+}
+
+impl<'a> Turn<'a> {
+    pub fn now(&self) -> ClockReading {
+        read_clock(self.stage, self.unit)
+    }
+
+    fn member(&self) -> Option<&'a Cluster> {
+        self.stage.member(self.unit)
+    }
+
+    fn reaches_store(&self) -> bool {
+        self.stage.machines[self.unit].link == Link::Works
+    }
+
+    fn settings(&self) -> Settings {
+        let told = &self.stage.etcd.clusters[self.stage.machines[self.unit].told];
+        Settings {
+            keep: self.stage.options.keep,
+            tiers: self.stage.options.tiers,
+            log_window_s: self.stage.options.window.as_secs(),
+            ..settings(told.id, told.era)
+        }
+    }
+
+    fn spool(&self) -> Vec<Segment> {
+        self.disk.spool.keys().copied().collect()
+    }
+
+    pub fn save(&mut self, process: &Process) {
+        self.disk.saved.clone_from(&process.coordinator.saved);
+    }
+
+    pub fn start(&self) -> Process {
+        let coordinator = Coordinator::new(
+            self.settings(),
+            self.disk.saved.clone(),
+            &self.stage.boot(self.unit),
+            self.now(),
+        );
+        Process {
+            coordinator,
+            known: Source::folded(""),
+            listing: None,
+            watch: None,
+            snapshot: None,
+            compared_at: Timestamp::ZERO,
+            turns: 0,
+        }
+    }
+
+    pub fn poll_member(&self, process: &mut Process) {
+        let stage = self.stage;
+        let coordinator = &mut process.coordinator;
+        let Some(member) = self.member() else {
+            process.compared_at = Timestamp::ZERO;
+            return coordinator.member_fails();
+        };
+        let quorum = stage.quorum(stage.machines[self.unit].cluster);
+        if stage.now >= process.compared_at + MINUTE / 2 {
+            let others = quorum.iter().filter(|other| **other != self.unit);
+            coordinator.saved.clocks.compare(
+                others.map(|other| ClockReading { wall: read_clock(stage, *other).wall, ..self.now() }),
+            );
+            process.compared_at = stage.now;
+        }
+        let mut voters: Vec<usize> = if member.voters == 1 { quorum } else { (0..member.voters).collect() };
+        voters.sort_by_key(|voter| *voter != member.leader);
+        let voters = voters.into_iter().map(|voter| MemberId(voter as u64)).collect();
+        let own = Member {
+            id: MemberId(self.unit as u64),
+            minor: manifest().minor().unwrap(),
+            db_bytes: 0,
+            users: manifest().users,
+            voters,
+        };
+        coordinator.member_answers(coordinator.begin_read(), own, member.revision());
+    }
+
+    pub fn list(&mut self, process: &mut Process) {
+        if process.listing.is_none()
+            && self.reaches_store()
+            && let Some(depth) = process.coordinator.due_audit()
+        {
+            self.audit(process, depth);
+        }
+        let coordinator = &mut process.coordinator;
+        let now = self.stage.now;
+        if process.listing.is_none() && coordinator.is_listing_due() {
+            let end = now + TICK * u32::from(self.random.u8(..4) == 0);
+            let start = coordinator.begin_listing(&self.spool());
+            process.listing = Some(match self.stage.machines[self.unit].link {
+                Link::Works => {
+                    let mut source = process.known.clone();
+                    at_once(listing::poll(self.shelf, &mut source, start.scope));
+                    Listing { start, ends_at: end, source: Some(source) }
+                }
+                Link::Refuses => Listing { start, ends_at: now, source: None },
+                Link::Hangs => Listing { start, ends_at: now + MINUTE, source: None },
+            });
+        }
+        match process.listing.take_if(|listing| now >= listing.ends_at) {
+            Some(Listing { start, source: Some(source), .. }) => self.end_listing(process, start, source),
+            Some(_) => coordinator.listing_fails(),
+            None => {}
+        }
+    }
+
+    fn end_listing(&mut self, process: &mut Process, start: ListingStart, source: Source) {
+        let coordinator = &mut process.coordinator;
+        let own = MemberId(self.unit as u64);
+        // A watch that has broken says so at once.
+        if process.watch.as_ref().is_some_and(|watch| !self.is_still(watch.servers)) {
+            self.record(process);
+            return self.end_listing(process, start, source);
+        }
+        let answer = self.member().map(|member| shelf::answer(member, coordinator.tip_to_prove(&source)));
+        let found = Found { source: &source, manifest: Some(manifest()), answer };
+        coordinator.end_listing(start, found, &self.spool(), self.random.u32(..));
+        if self.reaches_store() && coordinator.misses_backups() {
+            self.shelf.names.is_lost = true;
+            coordinator.list_again();
+        } else if self.reaches_store() && !self.shelf.names.members.contains(&own) {
+            self.shelf.names.members.push(own);
+        }
+        process.known = source;
+        self.save(process);
+    }
+
+    /// Whether the member still runs as it did. Without a quorum it does.
+    fn is_still(&self, Servers { cluster, starts }: Servers) -> bool {
+        self.stage.machines[self.unit].cluster == cluster
+            && self.stage.etcd.clusters[cluster].starts == starts
+    }
+
+    fn open_watch(&mut self, coordinator: &mut Coordinator) -> Option<Watch> {
+        self.disk.spool.retain(|segment, _| coordinator.disposition(segment) != Disposition::Delete);
+        if self.disk.spool.len() >= SPOOL_MAX {
+            return None;
+        }
+        let start = coordinator.where_to_start()?;
+        let member = self.member()?;
+        let revision = if let Start::From(tip) = start { tip.revision } else { member.revision() };
+        let seen = member.at(revision).map(|state| Tip { revision, fingerprint: state as u64 });
+        if !coordinator.begin_recording(start, seen, self.random.u32(..)) {
+            return None;
+        }
+        Some(Watch { servers: servers(self.stage, self.unit)?, last: revision, open: Vec::new() })
+    }
+
+    pub fn record(&mut self, process: &mut Process) {
+        let coordinator = &mut process.coordinator;
+        let Some(Watch { servers, mut last, mut open }) = process.watch.take() else {
+            process.watch = self.open_watch(coordinator);
+            return;
+        };
+        let timeline = match coordinator.recorded_timeline() {
+            Some(timeline) if self.disk.spool.len() < SPOOL_MAX => timeline,
+            _ => return coordinator.end_recording(WatchEnd::Interrupted),
+        };
+        if let Some(end) = open.last() {
+            let first = Point {
+                revision: last + 1 - open.len() as i64,
+                at: open.iter().map(|it| it.after).min().unwrap(),
+            };
+            let last = Point { revision: last, at: open.iter().map(|it| it.at).max().unwrap() };
+            let sums = Some(Sums { fingerprint: end.state as u64, crc32c: 0 });
+            let is_encrypted = false;
+            let is_damaged = false;
+            let segment = Segment { timeline, first, last, sums, is_encrypted, is_damaged };
+            self.disk.spool.insert(segment, std::mem::take(&mut open));
+            coordinator.note_recorded(&segment);
+            self.disk.saved.clone_from(&coordinator.saved);
+        }
+        if !self.is_still(servers) {
+            return coordinator.end_recording(WatchEnd::Interrupted);
+        }
+        for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
+            let Some(state) =
+                self.member().unwrap().at(revision).filter(|it| !self.stage.etcd.huge.contains(it))
+            else {
+                // What has arrived before it is kept first.
+                if open.is_empty() {
+                    return coordinator.end_recording(WatchEnd::Gap);
+                }
+                break;
+            };
+            let time = coordinator.time_of(revision);
+            open.push(Entry { state, after: time.earliest, at: time.latest });
+            last = revision;
+        }
+        process.watch = Some(Watch { servers, last, open });
+    }
+
+    pub fn upload(&mut self, process: &mut Process) {
+        self.disk.spool.retain(|segment, _| process.coordinator.disposition(segment) != Disposition::Delete);
+        if !self.reaches_store() {
+            return;
+        }
+        while let Some(origin) = process.coordinator.unsent_origin() {
+            self.save(process);
+            self.shelf.folder(origin.timeline).origin = Some(origin);
+            process.coordinator.note_sent(origin);
+        }
+        let mut due = self.spool();
+        due.retain(|segment| process.coordinator.disposition(segment) == Disposition::Upload);
+        // A backlog takes a while.
+        for segment in due.into_iter().take(10) {
+            self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
+        }
+    }
+
+    /// Like `Lister::audit`, without the regular listing that follows.
+    fn audit(&self, process: &mut Process, depth: Depth) -> Source {
+        let found = at_once(listing::folded(&*self.shelf, "", depth));
+        let outcome = audit::correct(&mut process.known, found.clone());
+        let audit = Audit { begun_at: process.coordinator.now(), pages: found.pages::<Shelf>(), outcome };
+        process.coordinator.audited(depth, audit);
+        found
+    }
+
+    /// Lists what is new without any delay, as the jobs do between their steps.
+    fn list_now(&mut self, process: &mut Process) {
+        process.coordinator.list_again();
+        let start = process.coordinator.begin_listing(&self.spool());
+        let mut source = process.known.clone();
+        at_once(listing::poll(self.shelf, &mut source, start.scope));
+        process.listing = None;
+        self.end_listing(process, start, source);
+    }
+
+    pub fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
+        let is_due =
+            process.coordinator.due_full_backup().is_some() || process.coordinator.due_drill(true).is_some();
+        if process.snapshot.is_none() && is_due && self.reaches_store() {
+            self.audit(process, Depth::LATEST);
+            self.list_now(process);
+            if process.coordinator.due_full_backup().is_some() {
+                process.snapshot = snapshot(self.stage, self.unit, process.coordinator.time().latest, false);
+            } else if process.coordinator.due_drill(true).is_some() {
+                self.drill(process);
+            }
+        }
+        if !self.place(&mut process.snapshot) {
+            return None;
+        }
+        process.coordinator.took_full();
+        let source = self.audit(process, Depth::All);
+        self.list_now(process);
+        let expired: Vec<_> = retention::expired(&source, process.coordinator.policy(&source)?).collect();
+        if expired.is_empty() {
+            return None;
+        }
+        let before = self.shelf.clone();
+        for merged in expired {
+            let delete = async |batch: Vec<_>| {
+                batch.into_iter().for_each(|object| self.shelf.delete(object));
+                Ok(())
+            };
+            at_once(batches::unfold(&before, "", merged, delete));
+        }
+        self.audit(process, Depth::LATEST);
+        self.list_now(process);
+        Some(before)
+    }
+
+    /// Rebuilds the last revision that the store has, in place of waiting for the present one.
+    fn drill(&mut self, process: &mut Process) {
+        let source = self.shelf.list_to(Depth::LATEST);
+        let member = self.member().unwrap();
+        let newest = history::newest(&source).unwrap();
+        let plan = plan::to_revision(&newest, newest.last_restorable(), None).unwrap();
+        if plan.revision < member.first {
+            return;
+        }
+        let is_same = self.shelf.rebuild(&plan).last().is_some_and(|state| member.line.contains(state));
+        let has_passed = is_same || !self.stage.options.has_log();
+        let at = process.coordinator.time().latest;
+        let scope = manifest().scope();
+        self.shelf.names.drills.push(Drill { backup: plan.full.id, at, scope, has_passed });
+        self.list_now(process);
+    }
+
+    /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is in the store now.
+    pub fn place(&mut self, waiting: &mut Option<Snapshot>) -> bool {
+        let is_on =
+            |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
+        let Some(snapshot) = waiting.take().filter(is_on) else { return false };
+        let source = self.shelf.list_to(Depth::LATEST);
+        let member = self.member().unwrap();
+        let settings = self.settings();
+        let saved = &self.disk.saved;
+        let is_missing = saved.misses_backups(&settings, &source);
+        let has_log = settings.has_log();
+        let home = lineage::timeline_for_backup(&source, saved, &settings, snapshot.id.revision);
+        let timeline = match home
+            .filter(|(_, tip)| shelf::answer(member, Some(*tip)).fingerprint == Some(tip.fingerprint))
+        {
+            _ if is_missing && !snapshot.accepts_loss => return false,
+            Some((timeline, _)) => timeline,
+            None if has_log
+                && !is_missing
+                && self.stage.now < snapshot.taken_at + Duration::from_secs(45) =>
+            {
+                *waiting = Some(snapshot);
+                return false;
+            }
+            None => {
+                let of = |newest: &Timeline| {
+                    lineage::of(newest, &settings, saved.era(&settings), shelf::answer(member, newest.tip()))
+                };
+                if source.timelines.last().map(of) == Some(Lineage::Superseded) && !snapshot.accepts_loss {
+                    return false;
+                }
+                let origin = lineage::home_without_log(&source, saved, &settings, snapshot.id);
+                self.shelf.folder(origin.timeline).origin = Some(origin);
+                origin.timeline
+            }
+        };
+        self.shelf.put_full(timeline, snapshot.id, snapshot.state, snapshot.taken_at, self.stage.now);
+        if snapshot.accepts_loss {
+            self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
+            self.shelf.names.is_lost = false;
+        }
+        true
+    }
+}
