@@ -7,6 +7,7 @@ mod directory;
 mod lists;
 mod route;
 mod s3;
+mod tail;
 
 use std::fs::File;
 use std::io::Read as _;
@@ -24,6 +25,7 @@ use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
 
 use self::route::Route;
+use self::tail::{KnownTail, Stamp};
 use crate::room;
 
 /// The time limit for one call, one part of an object, or one page of a listing.
@@ -55,6 +57,7 @@ pub struct Store {
     quota_bytes: u64,
     /// How the store is reached, unless it is a directory.
     route: Option<Route>,
+    tail: KnownTail,
 }
 
 impl Store {
@@ -67,6 +70,7 @@ impl Store {
                 directory: Some((path.into(), settings.source.clone())),
                 quota_bytes: settings.quota_bytes,
                 route: None,
+                tail: KnownTail::default(),
             },
             Location::Bucket(bucket) => s3::open(bucket, &settings.proxies)?,
             Location::Container(container) => azure::open(container, &settings.proxies)?,
@@ -76,7 +80,14 @@ impl Store {
     /// A folder of an object store.
     fn remote(client: impl ObjectStore, folder: &str, route: Route) -> Result<Store> {
         let root = Path::parse(folder)?;
-        Ok(Store { objects: Box::new(client), root, directory: None, quota_bytes: 0, route: Some(route) })
+        Ok(Store {
+            objects: Box::new(client),
+            root,
+            directory: None,
+            quota_bytes: 0,
+            route: Some(route),
+            tail: KnownTail::default(),
+        })
     }
 
     fn path(&self, name: &str) -> Path {
@@ -127,6 +138,23 @@ impl Store {
         self.prepare(bytes.len() as u64).await?;
         let put = self.ask(self.objects.put(&self.path(name), bytes.into())).await;
         put.map(drop).with_context(|| format!("cannot write {name}"))
+    }
+
+    /// Uploads a segment to a change log, of which this client is the only writer.
+    pub(crate) async fn append(&self, name: &str, file: File) -> Result<()> {
+        let (folder, file_name) = name.rsplit_once('/').unwrap_or(("", name));
+        let path = PathBuf::from(folder);
+        let before = self.in_directory(move |root, _| Ok(Stamp::of(&root.join(path)))).await?.flatten();
+        self.upload(name, file, drop).await?;
+
+        let tail = self.tail.clone();
+        let path = PathBuf::from(folder);
+        let file_name = file_name.to_owned();
+        let note = move |root: PathBuf, _| {
+            tail.note_put(&root.join(path), &file_name, before);
+            Ok(())
+        };
+        self.in_directory(note).await.map(drop)
     }
 
     /// Uploads a file with constant memory, and returns its CRC-32C. `progress` gets the bytes so far.
@@ -252,8 +280,8 @@ impl Store {
         let mut after = after.to_owned();
         for _ in 0..OBJECTS_MAX / directory::BATCH {
             let path = folder.to_owned();
-            let read =
-                move |_, _| Ok(directory::first_names(&path, directory::BATCH, |name| *name > *after)?);
+            let tail = self.tail.clone();
+            let read = move |_, _| Ok(tail.names_after(&path, &after)?);
             let names = self.in_directory(read).await?.unwrap_or_default();
             // On a share each size is a request, so each page has its own time limit.
             for page in names.chunks(PAGE).map(<[String]>::to_vec) {

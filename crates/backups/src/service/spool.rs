@@ -72,7 +72,7 @@ impl Spool {
     /// Moves a segment to this application's folder in the store.
     pub async fn upload(&self, segment: &Segment, store: &Store, source: &str) -> Result<()> {
         match File::open(self.path(segment)) {
-            Ok(file) => drop(store.upload(&format!("{source}/{}", segment.object()), file, drop).await?),
+            Ok(file) => store.append(&format!("{source}/{}", segment.object()), file).await?,
             // Somebody has deleted the file, which the store will show as a hole.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
