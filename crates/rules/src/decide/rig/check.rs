@@ -147,8 +147,9 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(is_agreed || w.host.daemons.backups.is_some(), "no such cluster is agreed")
         }
         Step::RemoveBackupService => {
-            let has_store = w.related.iter().any(|one| one.endpoint.offers_store())
-                || w.unread.iter().any(|one| one.endpoint().is_some_and(Endpoint::offers_store))
+            let is_store = |endpoint| matches!(endpoint, Endpoint::S3 | Endpoint::Azure);
+            let has_store = w.related.iter().any(|one| is_store(one.endpoint))
+                || w.unread.iter().any(|one| one.endpoint().is_some_and(is_store))
                 || !w.options.as_ref().is_ok_and(|options| options.backups.directory.is_none());
             demand(!has_store || w.event.is_leaving(), "backups may still be wanted")
         }
