@@ -9,7 +9,7 @@ use crate::backups::cluster;
 use crate::sim::{Bucket, Model, S3};
 use crate::snapshots::fill;
 
-pub const COLUMNS: [&str; 4] = ["what", "the charm", "beside", "ratio"];
+pub const COLUMNS: [&str; 4] = ["what", "the charm", "compared to", "ratio"];
 pub const UNIT: &str = "etcd/0";
 pub const MEMBER: &str = "https://127.0.0.1:2379";
 
