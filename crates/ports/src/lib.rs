@@ -28,6 +28,7 @@ pub mod juju;
 pub mod lists;
 pub mod network;
 pub mod paths;
+pub mod plural;
 pub mod process;
 pub mod retry;
 pub mod times;

@@ -20,6 +20,7 @@ use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::selection::Selection;
 use etcd_charm_backups::undo::tally::Tally;
+use etcd_charm_ports::plural::counted;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -292,11 +293,8 @@ async fn given_up(
     let is_ancestor = |history: &History<'_>| history.has(plan.timeline, plan.revision);
     let mut source = source.clone();
     history::newest(&source).filter(is_ancestor).filter(|_| plan.timeline.cluster == living.cluster)?;
-    let revisions = format!(
-        "at least {} revisions after revision {}",
-        (living.revision - plan.revision).max(0),
-        plan.revision
-    );
+    let later = counted((living.revision - plan.revision).max(0), "revision", "revisions");
+    let revisions = format!("at least {later} after revision {}", plan.revision);
     if !is_counted || living.revision <= plan.revision {
         return Some(revisions);
     }
@@ -321,13 +319,15 @@ async fn given_up(
         };
         rebuild.reader().each_revision(&source.name, &later, take).await
     };
-    Some(match count.await {
+    let outcome = count.await;
+    let changes = counted(places.total, "change", "changes");
+    Some(match outcome {
         Err(error) => format!("{revisions}, whose changes cannot be counted: {error:#}"),
-        Ok(()) if reached == plan.revision => format!("{revisions}, which are not in the log"),
+        Ok(()) if reached == plan.revision => format!("{revisions}, which the log lacks"),
         Ok(()) if reached < living.revision => {
-            format!("{revisions}; up to {reached} they have {} changes: {places}", places.total)
+            format!("{revisions}; up to {reached} they have {changes}: {places}")
         }
-        Ok(()) => format!("{} changes after revision {}: {places}", places.total, plan.revision),
+        Ok(()) => format!("{changes} after revision {}: {places}", plan.revision),
     })
 }
 

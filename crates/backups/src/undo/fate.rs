@@ -1,38 +1,26 @@
 //! What `restore-keys` does with each key of an earlier revision. Pure.
 
 use etcd_charm_ports::etcd::Stored;
+use etcd_charm_ports::plural::counted;
 use etcd_charm_rules::options::OWN_KEYS;
 
 use super::kubernetes::{self, Content, Object};
 
-/// What becomes of a key. Its text follows "12 are".
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+/// What becomes of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fate {
-    #[display("gone, and come back")]
     Absent,
-    #[display("being deleted by Kubernetes, and lose their marks")]
     Spared,
-    #[display("changed, and get their earlier values")]
     Overwritten,
-    #[display("created anew, and are replaced by the earlier objects")]
     Replaced,
-    #[display("there with the same value")]
     Same,
-    #[display("changed, and stay so without overwrite=true")]
     Differs,
-    #[display("created anew, and stay so without overwrite=true")]
     Anew,
-    #[display("changed claims or volumes, and stay so: only key= replaces one")]
     Storage,
-    #[display("being deleted by Kubernetes, which through= or overwrite=true stops")]
     Doomed,
-    #[display("written while this action runs, and stay so")]
     Busy,
-    #[display("left out, since they have a lease")]
     Leased,
-    #[display("left out, since Kubernetes had begun to delete them")]
     Terminating,
-    #[display("left out, since Kubernetes or the charm keeps them itself")]
     Managed,
 }
 
@@ -49,6 +37,67 @@ pub(super) struct Leave {
 }
 
 impl Fate {
+    /// Says that so many keys have this fate.
+    pub fn heading(self, count: u64) -> String {
+        match self {
+            Fate::Absent => counted(count, "is gone, and comes back", "are gone, and come back"),
+            Fate::Spared => counted(
+                count,
+                "is being deleted by Kubernetes, and loses its mark",
+                "are being deleted by Kubernetes, and lose their marks",
+            ),
+            Fate::Overwritten => counted(
+                count,
+                "is changed, and gets its earlier value",
+                "are changed, and get their earlier values",
+            ),
+            Fate::Replaced => counted(
+                count,
+                "is created anew, and is replaced by the earlier object",
+                "are created anew, and are replaced by the earlier objects",
+            ),
+            Fate::Same => counted(count, "is there with the same value", "are there with the same value"),
+            Fate::Differs => counted(
+                count,
+                "is changed, and stays so without overwrite=true",
+                "are changed, and stay so without overwrite=true",
+            ),
+            Fate::Anew => counted(
+                count,
+                "is created anew, and stays so without overwrite=true",
+                "are created anew, and stay so without overwrite=true",
+            ),
+            Fate::Storage => counted(
+                count,
+                "is a changed claim or volume, and stays so: only key= replaces one",
+                "are changed claims or volumes, and stay so: only key= replaces one",
+            ),
+            Fate::Doomed => counted(
+                count,
+                "is being deleted by Kubernetes, which through= or overwrite=true stops",
+                "are being deleted by Kubernetes, which through= or overwrite=true stops",
+            ),
+            Fate::Busy => counted(
+                count,
+                "is written while this action runs, and stays so",
+                "are written while this action runs, and stay so",
+            ),
+            Fate::Leased => {
+                counted(count, "is left out, since it has a lease", "are left out, since they have a lease")
+            }
+            Fate::Terminating => counted(
+                count,
+                "is left out, since Kubernetes had begun to delete it",
+                "are left out, since Kubernetes had begun to delete them",
+            ),
+            Fate::Managed => counted(
+                count,
+                "is left out, since Kubernetes or the charm keeps it itself",
+                "are left out, since Kubernetes or the charm keeps them itself",
+            ),
+        }
+    }
+
     /// The fate of the key `then` of the earlier revision. `now` is the same key in the cluster, if it is there.
     pub fn of(then: &Stored, now: Option<&Stored>, object: Option<Object<'_>>, leave: Leave) -> Fate {
         let is_managed = then.key.is_empty()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use etcd_charm_ports::etcd::Stored;
+use etcd_charm_ports::plural::counted;
 
 use super::changes::STOP_NOW;
 use super::command::Target;
@@ -166,13 +167,16 @@ impl Preview {
         let count = self.count(|_| true);
         let mut lines = vec![match (selection, target.through) {
             (Selection::Key(_), _) => format!("The {selection} of revision {revision}:"),
-            (_, None) => format!("At revision {revision} the {selection} had {count} keys:"),
+            (_, None) => {
+                format!("At revision {revision} the {selection} had {}:", counted(count, "key", "keys"))
+            }
             (_, Some(_)) => {
-                format!("After revision {revision}, {count} keys were deleted or marked for deletion:")
+                let keys = counted(count, "key was", "keys were");
+                format!("After revision {revision}, {keys} deleted or marked for deletion:")
             }
         }];
         for (fate, names) in &self.fates {
-            let heading = format!("  {} are {fate}", names.total);
+            let heading = format!("  {}", fate.heading(names.total));
             lines.extend(if *fate == Fate::Same {
                 vec![heading]
             } else {

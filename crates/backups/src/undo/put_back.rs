@@ -7,6 +7,7 @@ use std::cell::OnceCell;
 
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_ports::etcd::{Receipt, Stored, Swap};
+use etcd_charm_ports::plural::counted;
 
 use super::Results;
 use super::command::{Commands, Target, Through};
@@ -288,8 +289,10 @@ impl<S: Site> Run<'_, S> {
 
 /// The result `changed`.
 pub(super) fn changed(made: u64, wanted: u64, what: &str) -> String {
+    let keys = counted(made, "key was", "keys were");
     match wanted.saturating_sub(made) {
-        0 => format!("{made} keys were {what}"),
-        left => format!("{made} keys were {what}; {left} were written meanwhile, and are left as they are"),
+        0 => format!("{keys} {what}"),
+        1 => format!("{keys} {what}; 1 was written meanwhile, and is left as it is"),
+        left => format!("{keys} {what}; {left} were written meanwhile, and are left as they are"),
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::etcd::{Stored, Swap};
+use etcd_charm_ports::plural::counted;
 
 use super::Results;
 use super::command::Target;
@@ -184,15 +185,30 @@ impl<S: Site> Run<'_, S> {
 
 fn describe(revision: i64, traces: &Traces, overwritten: &Names) -> String {
     let mut lines = vec![format!("Of the keys that all runs for revision {revision} have put back:")];
-    for (names, what) in [
-        (&traces.created, "were absent, and are deleted"),
-        (overwritten, "were overwritten, and get their earlier values"),
-        (&traces.adopted, "were written since they came back, and stay"),
-        (&traces.spared, "had a mark for deletion or may have had one, and stay"),
-        (&traces.kept, "stay, since deleting one takes its contents too; only kubectl does that safely"),
-    ] {
-        lines.extend(names.under(&format!("  {} {what}:", names.total)));
-    }
+    let mut list = |names: &Names, one, many| {
+        lines.extend(names.under(&format!("  {}:", counted(names.total, one, many))));
+    };
+    list(&traces.created, "was absent, and is deleted", "were absent, and are deleted");
+    list(
+        overwritten,
+        "was overwritten, and gets its earlier value",
+        "were overwritten, and get their earlier values",
+    );
+    list(
+        &traces.adopted,
+        "was written since it came back, and stays",
+        "were written since they came back, and stay",
+    );
+    list(
+        &traces.spared,
+        "had a mark for deletion or may have had one, and stays",
+        "had a mark for deletion or may have had one, and stay",
+    );
+    list(
+        &traces.kept,
+        "stays, since deleting it takes its contents too; only kubectl does that safely",
+        "stay, since deleting one takes its contents too; only kubectl does that safely",
+    );
     if traces.has_owners {
         let heading = "WARNING: Kubernetes deletes these claims and their data if their owners are among the deleted keys:";
         lines.extend(traces.owned.under(heading));

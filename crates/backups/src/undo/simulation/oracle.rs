@@ -116,9 +116,12 @@ impl Run<'_> {
         let truly_replaced = changed.iter().filter(stays).count();
         let truth = [changed.len() - truly_replaced, truly_replaced];
         require!([whole, replaced] == truth, Kind::Count, "{whole} and {replaced}, but {truth:?}");
-        let total = self.told.first().and_then(|it| it.number_before(" keys"));
+        let total = self.told.first().and_then(|it| it.number_before(" key"));
         require!(total.is_none_or(|total| total == all), Kind::Count, "{total:?} in all, but {all}");
-        let result = format!("{} keys were {deed}", changed.len());
+        let result = match changed.len() {
+            1 => format!("1 key was {deed}"),
+            count => format!("{count} keys were {deed}"),
+        };
         require!(
             changed.is_empty() || self.results.get("changed") == Some(&result),
             Kind::Count,
@@ -187,7 +190,7 @@ impl Truth {
         for key in &changed {
             judge_object(cluster, run, key)?;
         }
-        run.judge_counts("gone, and come back", "put back")?;
+        run.judge_counts("gone, and come", "put back")?;
         Ok(outcome)
     }
 }
@@ -289,5 +292,5 @@ pub fn judge_undo(
             require!((must_stay || may_have_had_mark) && back.leaves(key), Kind::Undo, "{key} has stayed");
         }
     }
-    back.judge_counts("are deleted", "taken back")
+    back.judge_counts(" deleted", "taken back")
 }

@@ -13,6 +13,8 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::plural::counted;
+
 use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, leaving};
@@ -46,7 +48,7 @@ pub fn why_not(world: &World) -> Option<String> {
     let refused = || etcd_users::why_refused(world).map(|refused| format!("nothing was changed: {refused}"));
     let not_here = why_not_here(world).map(|why| advice::checked(world, why));
     not_here.or_else(|| outdated::why_data_stays(world)).or_else(refused).or_else(|| {
-        let members = counted(world.members()?.len());
+        let members = counted(world.members()?.len(), "member", "members");
         Some(format!(
             "a quorum of the {members} answers, so there is nothing to recover; run the health action"
         ))
@@ -201,7 +203,7 @@ fn why_not_lost(
     if present > voters / 2 && voters > 0 {
         return Some(format!(
             "{present} of {} answer, which is a quorum: wait until they have elected a raft leader, then run the health action",
-            counted(voters)
+            counted(voters, "member", "members")
         ));
     }
     // A second cluster would cost the first one its members, and with them everything written there since.
@@ -285,10 +287,6 @@ fn given_up<'a>(without: &'a BTreeSet<UnitName>, more: impl IntoIterator<Item = 
 
 fn named(units: &BTreeSet<&UnitName>) -> String {
     units.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
-}
-
-fn counted(members: usize) -> String {
-    if members == 1 { "1 member".to_owned() } else { format!("{members} members") }
 }
 
 #[cfg(test)]
