@@ -1,7 +1,8 @@
 //! Spares the writer of a long change log in a directory from reading all its names to find the last ones.
 //!
 //! The last names stay known for as long as only this client changes the folder. They are no proof that the files still
-//! exist: every listing asks the file system for each of them.
+//! exist: every listing asks the file system for each of them. A name that somebody else adds in the very moment of an
+//! upload shows only when the folder is read again, at the latest in the next complete audit.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -33,66 +34,78 @@ impl Stamp {
     }
 }
 
-/// All names in a folder that sort after `after`.
+/// All names that sort after `after`, for as long as their folder has this stamp.
 struct Tail {
-    folder: PathBuf,
     after: String,
     names: BTreeSet<String>,
     stamp: Stamp,
-    /// This client writes the folder. Any other cannot rely on the stamp, since two changes may share one tick.
-    is_own: bool,
 }
 
-/// The tail of the long folder that was read last. Its methods block.
+/// The folder that this client has last put a file into. The stamp of any other proves nothing, since two changes may
+/// share one tick.
+#[derive(Default)]
+struct OwnFolder {
+    path: PathBuf,
+    /// How many files this client has put, into any folder.
+    puts: u64,
+    tail: Option<Tail>,
+}
+
+/// What a client knows of the folder that it writes. Its methods block, but never hold the lock meanwhile.
 #[derive(Clone, Default)]
-pub(super) struct KnownTail(Arc<Mutex<Option<Tail>>>);
+pub(super) struct KnownTail(Arc<Mutex<OwnFolder>>);
 
 impl KnownTail {
-    fn lock(&self) -> MutexGuard<'_, Option<Tail>> {
+    fn lock(&self) -> MutexGuard<'_, OwnFolder> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The first batch of the names that sort after `after`, in order.
     pub fn names_after(&self, folder: &Path, after: &str) -> io::Result<Vec<String>> {
-        // The lock is held while the folder is read, so that a name that is put meanwhile is noted afterwards.
-        let mut known = self.lock();
         let stamp = Stamp::of(folder);
-        if let Some(tail) = known.as_ref().filter(|tail| tail.folder == folder && tail.is_own)
-            && Some(tail.stamp) == stamp
-            && tail.after.as_str() <= after
-        {
-            return Ok(tail.names.iter().filter(|name| name.as_str() > after).cloned().collect());
+        let mut own = self.lock();
+        let is_own = own.path == folder;
+        if is_own {
+            own.tail.take_if(|tail| Some(tail.stamp) != stamp || after < tail.after.as_str());
+            if let Some(tail) = &own.tail {
+                return Ok(tail.names.iter().filter(|name| name.as_str() > after).cloned().collect());
+            }
         }
+        let puts_before = own.puts;
+        drop(own);
 
-        let is_own = known.take_if(|tail| tail.folder == folder).is_some_and(|tail| tail.is_own);
         let mut skipped = 0;
         let is_wanted = |name: &str| {
             skipped += usize::from(name <= after);
             name > after
         };
         let found = directory::first_names(folder, BATCH, is_wanted)?;
+        let is_worth_keeping = is_own && skipped > PAGE && found.len() < NAMES_MAX;
+        let mut own = self.lock();
+        // The names may lack a file that was put meanwhile.
         if let Some(stamp) = stamp
-            && skipped > PAGE
-            && found.len() < NAMES_MAX
+            && is_worth_keeping
+            && own.puts == puts_before
         {
-            let names = found.iter().cloned().collect();
-            *known = Some(Tail { folder: folder.to_owned(), after: after.to_owned(), names, stamp, is_own });
+            own.tail = Some(Tail { after: after.to_owned(), names: found.iter().cloned().collect(), stamp });
         }
         Ok(found)
     }
 
     /// Notes that this client has put a file into a folder that had the stamp `before`.
     pub fn note_put(&self, folder: &Path, name: &str, before: Option<Stamp>) {
-        let mut known = self.lock();
-        known.take_if(|tail| tail.names.len() >= NAMES_MAX);
-        let Some(tail) = known.as_mut().filter(|tail| tail.folder == folder) else { return };
-        tail.names.insert(name.to_owned());
-        tail.is_own = true;
-        if before == Some(tail.stamp)
-            && let Some(now) = Stamp::of(folder)
+        let stamp = Stamp::of(folder);
+        let mut own = self.lock();
+        if let Some((mut tail, stamp)) = own.tail.take().zip(stamp)
+            && own.path == folder
+            && before == Some(tail.stamp)
+            && tail.names.len() < NAMES_MAX
         {
-            tail.stamp = now;
+            tail.names.insert(name.to_owned());
+            own.tail = Some(Tail { stamp, ..tail });
         }
+        own.path = folder.to_owned();
+        own.puts += 1;
     }
 }
 
@@ -102,13 +115,14 @@ mod tests {
 
     use super::*;
 
-    /// A long folder that ends with the name `c`, and a client that has read that end.
+    /// A long folder that ends with the name `c`, and its writer, which has read that end.
     fn long_folder() -> (TempDir, KnownTail) {
         let home = tempfile::tempdir().unwrap();
         for name in (0..=PAGE).map(|number| format!("a{number:04}")).chain(["c".to_owned()]) {
             File::create(home.path().join(name)).unwrap();
         }
         let known = KnownTail::default();
+        known.note_put(home.path(), "c", None);
         assert_eq!(known.names_after(home.path(), "b").unwrap(), ["c"]);
         (home, known)
     }
