@@ -9,8 +9,8 @@ use crate::time::Timestamp;
 
 #[derive(Default)]
 pub struct WrongClocks {
-    /// When a clock first went wrong.
-    first_wrong_at: Option<Timestamp>,
+    /// The times at which a unit may have gone by a wrong clock, in order.
+    misled_at: Vec<Timestamp>,
     /// Since when some clock has been wrong, while one is.
     wrong_since: Option<Timestamp>,
     /// The latest time, true or shown, at which a clock was wrong.
@@ -24,14 +24,13 @@ pub struct WrongClocks {
 impl WrongClocks {
     pub fn note(&mut self, stage: &Stage, services: &[Service], fault: Fault) {
         match fault {
-            Fault::Clock(..) => {
-                self.first_wrong_at.get_or_insert(stage.now);
-                self.wrong_since.get_or_insert(stage.now);
-            }
+            Fault::Clock(..) => self.wrong_since = self.wrong_since.or(Some(stage.now)),
             // The action has only what the service has found out about the clocks since the machine has booted.
             Fault::CreateBackup(unit) if stage.machines[unit].skew_ms != 0 => {
                 self.watch_unit(stage, unit, !self.has_seen_jump(stage, &services[unit]));
             }
+            // A service that is stopped leaves the action a clock of any age.
+            Fault::CreateBackup(_) if !self.misled_at.is_empty() => self.misled_at.push(stage.now),
             _ => {}
         }
     }
@@ -59,6 +58,7 @@ impl WrongClocks {
         let earliest = stage.now.min(stage.wall(unit));
         let latest = stage.now.max(stage.wall(unit));
         self.wrong_until = self.wrong_until.max(latest);
+        self.misled_at.push(stage.now);
         if is_believed {
             self.believed_at = stage.now;
             self.blurred.push(earliest..=latest);
@@ -70,8 +70,10 @@ impl WrongClocks {
         self.blurred.iter().any(|times| times.contains(&at))
     }
 
-    pub fn has_been_wrong_by(&self, at: Timestamp) -> bool {
-        self.first_wrong_at.is_some_and(|first| first <= at)
+    /// Whether a clock was wrong at this time, or so shortly before that a service may still have doubted it.
+    pub fn may_have_misdated(&self, at: Timestamp) -> bool {
+        let earlier = &self.misled_at[..self.misled_at.partition_point(|misled| *misled <= at)];
+        earlier.last().is_some_and(|misled| at < *misled + 2 * HOUR)
     }
 
     pub fn is_believed(&self, now: Timestamp) -> bool {

@@ -1,7 +1,7 @@
 //! Judges the tiers of retention, with a calendar of its own.
 //!
-//! A backup counts for the period in which it was taken. Once a clock has been wrong, it counts for the period in its id,
-//! which is all that the store knows of its time.
+//! A backup counts for the period in which it was taken. If a clock was wrong or in doubt then, it counts for the period
+//! in its id, which is all that the store knows of its time.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ impl Oracle {
     fn periods(&self, tier: &Tier, shelf: &Shelf) -> BTreeSet<String> {
         let mut periods = BTreeSet::new();
         for backup in shelf.backups() {
-            let may_be_misdated = self.clocks.has_been_wrong_by(backup.taken_at);
+            let may_be_misdated = self.clocks.may_have_misdated(backup.taken_at);
             let at = if may_be_misdated { backup.full.id.at } else { backup.taken_at };
             periods.insert((tier.period)(at));
         }
