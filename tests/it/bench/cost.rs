@@ -29,7 +29,7 @@ fn an_old_directory_is_compared_with_a_new_one() {
     let old = processor_ms(&model);
     start_with_more_days(53);
     let rows = [
-        row("the service's processor time a second with a week, beside a new store", "ms", &[(old, new)]),
+        row("the service's processor time a second, with a week", "ms", &[(old, new)]),
         memory(&model, "60 days"),
     ];
     tell("an old directory", &COLUMNS, &rows);
@@ -61,8 +61,8 @@ fn an_old_bucket_is_compared_with_a_new_one() {
     });
     relay.kill().and_then(|()| relay.wait()).unwrap();
     let rows = [
-        row("`restore revision=latest check=true`, beside a new store", "s", &[(old_restore, new_restore)]),
-        row("`list-changes`, beside a new store", "s", &[(old_changes, new_changes)]),
+        row("`restore revision=latest check=true`", "s", &[(old_restore, new_restore)]),
+        row("`list-changes`", "s", &[(old_changes, new_changes)]),
         alone("from a restart of the service until a write is in the store", first_upload, "s"),
     ];
     tell("an old bucket", &COLUMNS, &rows);

@@ -38,7 +38,7 @@ fn a_restore_from_a_short_log_is_timed_beside_writing_it() {
     stored(&model, &last);
     let check = || model.run_action(UNIT, &["restore", "check=true", "revision=latest"]);
     let replaying = median((0..3).map(|_| seconds(check)));
-    let row = row("rebuilding 60,000 revisions, beside writing them", "s", &[(replaying, writing)]);
+    let row = row("rebuilding 60,000 revisions", "s", &[(replaying, writing)]);
     tell("a short log", &COLUMNS, &[row]);
 }
 
@@ -127,10 +127,10 @@ fn a_long_log() -> Vec<Vec<String>> {
     let far = restore(&model, &[&id, &revision]);
     relay.kill().and_then(|()| relay.wait()).unwrap();
     vec![
-        row("restore of a million revisions, beside a bare loop", "s", &[(whole, bare)]),
-        row("the same from a store 30 ms away, beside a near one", "s", &[(far, whole)]),
+        row("restore of a million revisions", "s", &[(whole, bare)]),
+        row("the same from a store 30 ms away, compared to a near one", "s", &[(far, whole)]),
         alone("memory of a rebuild with a million keys", most["action restore"], "MiB"),
-        row("`list-changes` over that log, beside the restore", "s", &[(finding, whole)]),
+        alone("`list-changes` over that log and a million more keys", finding, "s"),
         alone("memory of `list-changes`", most["action list-changes"], "MiB"),
         alone("memory of `restore-keys`", most["action restore-keys"], "MiB"),
     ]
@@ -149,7 +149,7 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
         "cp -r /srv/backups/week/*/log /root/log && zstd -qdcr /root/log >/dev/null && rm -r /root/log";
     let by_hand = seconds(|| model.shell(UNIT, unpack));
     vec![
-        row("`list-changes` over a week, beside fetching and unpacking it", "s", &[(week, by_hand)]),
+        row("`list-changes` over a week", "s", &[(week, by_hand)]),
         alone("its memory", peaks(&model)["action list-changes"], "MiB"),
     ]
 }
@@ -160,7 +160,10 @@ fn the_log() -> [Vec<String>; 2] {
     let write = || load(&model, "fast", "1 1");
     stored(&model, &load(&model, "fast", "20000 16"));
     let delay = median((0..3).map(|_| write()).map(|it| seconds(|| stored(&model, &it))));
-    [alone("from a write until the store lists it", delay, "s"), memory(&model, "under the log")]
+    [
+        alone("from a write until the store lists it", delay, "s"),
+        memory(&model, "after a burst of 20,000 writes"),
+    ]
 }
 
 fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
@@ -204,8 +207,8 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
     assert!(!stored(&last).contains("hole"));
     let version = kind.channel.trim_end_matches("/stable");
     vec![
-        alone(&format!("until the store lists it, {version}"), median(delays), "s"),
-        row(&format!("etcd's processor time, {version}"), "s", &costs),
-        memory(&model, &format!("catching up, {version}")),
+        alone(&format!("until the store lists it, etcd {version}"), median(delays), "s"),
+        row(&format!("the server's processor time, etcd {version}"), "s", &costs),
+        memory(&model, &format!("recording it after a restart, etcd {version}")),
     ]
 }

@@ -30,17 +30,17 @@ fn snapshots_are_timed_beside_etcdctl_and_gzip() {
         fill(&model, there..size, RECORDS);
         there = size;
         let pairs: Vec<(f64, f64)> = (0..times).map(|_| pair(&model)).collect();
-        let ratio = median(pairs.iter().map(|(action, hand)| hand / action));
+        let ratio = median(pairs.iter().map(|(action, hand)| action / hand));
         let seconds = median(pairs.iter().map(|pair| pair.0));
         vec![
             format!("{size} MiB"),
             format!("{seconds:.1}"),
             format!("{:.1}", median(pairs.iter().map(|pair| pair.1))),
-            format!("{ratio:.1}"),
+            format!("{ratio:.3}"),
             format!("{:.1} MiB", peaks(&model)["action snapshot"]),
         ]
     });
-    let columns = ["database", "action (s)", "by hand (s)", "times as fast", "memory"];
+    let columns = ["database", "action (s)", "by hand (s)", "ratio", "memory"];
     tell("snapshots", &columns, &rows);
 }
 
