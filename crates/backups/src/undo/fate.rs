@@ -92,8 +92,8 @@ impl Fate {
             ),
             Fate::Managed => counted(
                 count,
-                "is left out, since Kubernetes or the charm keeps it itself",
-                "are left out, since Kubernetes or the charm keeps them itself",
+                "is left out, since Kubernetes or the charm manages it",
+                "are left out, since Kubernetes or the charm manages them",
             ),
         }
     }
