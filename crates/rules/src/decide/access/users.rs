@@ -220,7 +220,8 @@ fn changes_to_take_back(access_list: &AccessList, users: &Users) -> Vec<UserChan
 /// Records in each grant the prefixes to which etcd confines it. A watch goes on after its user has lost the right to
 /// it. So whenever a client that may have a watch loses keys, the epoch grows, and the members restart.
 pub(super) fn record(w: &World, access_list: &mut AccessList) {
-    let (Ok(options), Some(users)) = (&w.options, w.etcd.users.known()) else { return };
+    let Some(users) = w.etcd.users.known() else { return };
+    let Ok(options) = &w.options else { return forget_outdated_prefixes(users, access_list) };
     let (access, Some(cluster)) = (&options.access, w.cluster()) else { return };
     let is_enforced = access.by_role && users.is_on;
     let mut narrows = false;
@@ -239,6 +240,14 @@ pub(super) fn record(w: &World, access_list: &mut AccessList) {
         grant.confined = now.map(|now| (cluster, now));
     }
     access_list.epoch += u64::from(narrows);
+}
+
+/// A hook that failed may have changed a user without recording it, and invalid options do not say how. Such a client
+/// counts as unconfined, so its watches end when it is confined again. A consumer's prefix does not come from an option.
+fn forget_outdated_prefixes(users: &Users, access_list: &mut AccessList) {
+    for grant in access_list.grants.values_mut().filter(|grant| grant.holder != Holder::EtcdClient) {
+        grant.confined.take_if(|(_, prefixes)| !confines(users, &grant.name, prefixes));
+    }
 }
 
 /// On the leader, with `client_access=by_role`: the first reason why clients are not confined as the options say.
