@@ -124,7 +124,10 @@ pub(super) fn voter_count(w: &World, units: usize) -> usize {
 fn units_with_voters(w: &World) -> Vec<UnitName> {
     if w.last_known().is_empty() {
         let published = w.peers.visible().filter(|(unit, peer)| may_have_data(w, unit, peer));
-        return published.map(|(unit, _)| unit.clone()).collect();
+        // Juju was asked when the hook began, and a unit may have left since.
+        let is_removed = |id| w.host.member.roster.known().is_some_and(|roster| roster.removed.contains(&id));
+        let remaining = published.filter(|(_, peer)| !peer.record.member.is_some_and(is_removed));
+        return remaining.map(|(unit, _)| unit.clone()).collect();
     }
     let units = voters(w.last_known()).filter_map(|member| unit_of(w, member).parse().ok());
     units.filter(|unit| *unit != w.unit && w.peers.may_exist(unit)).collect()

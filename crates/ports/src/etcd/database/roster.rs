@@ -19,6 +19,8 @@ pub struct Roster {
     pub voters: BTreeSet<MemberId>,
     /// All that were ever added: voters, learners, and removed members.
     pub known: BTreeSet<MemberId>,
+    /// Those that were removed.
+    pub removed: BTreeSet<MemberId>,
 }
 
 #[derive(Deserialize)]
@@ -41,6 +43,7 @@ pub fn roster(database: &Path) -> io::Result<Roster> {
     })?;
     pages.walk_bucket(b"members_removed", &mut |item| {
         roster.known.insert(id(item.key)?);
+        roster.removed.insert(id(item.key)?);
         Ok(())
     })?;
     Ok(roster)
@@ -58,11 +61,12 @@ mod against_etcd {
         for binaries in binaries() {
             let server = Server::alone(&binaries, &pki).await;
             let own = server.client.status().await.unwrap().member;
-            let mut wanted = Roster { voters: [own].into(), known: [own].into() };
+            let mut wanted = Roster { voters: [own].into(), known: [own].into(), ..Roster::default() };
             for is_removed in [true, false] {
                 let (learner, _) = server.client.add_learner(&free_url()).await.unwrap();
                 if is_removed {
                     server.client.remove(learner).await.unwrap();
+                    wanted.removed.insert(learner);
                 }
                 wanted.known.insert(learner);
             }

@@ -91,7 +91,7 @@ fn a_unit_that_may_only_be_cut_off_makes_no_second_cluster() {
 fn servers_that_are_only_slow_to_start_are_waited_for() {
     let planned = |count: u64, without: &[&str]| {
         let (mut w, voters) = (survivor(), BTreeSet::from_iter((100..100 + count).map(MemberId)));
-        w.host.member.roster = Reading::Known(Roster { known: voters.clone(), voters });
+        w.host.member.roster = Reading::Known(Roster { known: voters.clone(), voters, ..Roster::default() });
         plan(&w, &there(&["etcd/1"]), &consent(true, without))
     };
     let told = planned(3, &[]).unwrap_err();

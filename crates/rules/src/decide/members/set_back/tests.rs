@@ -32,7 +32,8 @@ fn with_roster(own: u32, voters: &[u64], known: &[u64]) -> World {
     publish(&mut w, &peer_of(&unit(own)).record);
     w.host.member.identity = Some(Identity { member: member(own, false).id, cluster: CLUSTER });
     let ids = |all: &[u64]| all.iter().copied().map(MemberId).collect();
-    w.host.member.roster = Reading::Known(Roster { voters: ids(voters), known: ids(known) });
+    w.host.member.roster =
+        Reading::Known(Roster { voters: ids(voters), known: ids(known), ..Roster::default() });
     w
 }
 

@@ -326,7 +326,11 @@ pub(super) const FOUND: [Twist; 49] = [
         if let Some(member) = w.own_record().member.filter(|_| own_status(w).is_none() && knows_its_member(w))
         {
             w.host.member.identity = Some(Identity { member, cluster: CLUSTER });
-            w.host.member.roster = Reading::Known(Roster { voters: [member].into(), known: [member].into() });
+            w.host.member.roster = Reading::Known(Roster {
+                voters: [member].into(),
+                known: [member].into(),
+                ..Roster::default()
+            });
         }
     }),
     twist("another unit serves without this one", |w| {

@@ -21,7 +21,10 @@ impl Disk {
         let added =
             |entry: &Entry| if let Entry::Added { member, .. } = entry { Some(*member) } else { None };
         let voters = self.members().into_iter().filter(|member| !member.learner).map(|member| member.id);
-        Roster { voters: voters.collect(), known: self.log.iter().filter_map(added).collect() }
+        let known = || self.log.iter().filter_map(added);
+        let members = self.members();
+        let removed = known().filter(|id| members.iter().all(|member| member.id != *id));
+        Roster { voters: voters.collect(), known: known().collect(), removed: removed.collect() }
     }
 }
 
