@@ -46,6 +46,12 @@ pub(crate) fn of_voter(w: &World) -> Option<RecoveryMark> {
     recovered(&w.host).or(joined).or_else(|| own(&w.peers, &w.host))
 }
 
+/// Whether the quorum was recovered on this unit, and its databag does not say so yet.
+pub(crate) fn is_unpublished(w: &World) -> bool {
+    let mark = recovered(&w.host).filter(|_| !w.had_another_owner());
+    mark.is_some() && mark != w.own_record().mark
+}
+
 /// What the leader records in case no unit of the recovered cluster is left.
 pub(crate) fn agreed(w: &World) -> Option<RecoveryMark> {
     only(&newest(&w.peers, &w.host)).or_else(|| w.peers.cluster.mark.clone())

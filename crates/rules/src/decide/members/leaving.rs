@@ -259,7 +259,13 @@ fn stay(w: &World, why: &str) -> Option<Next> {
     if nobody_stays(w) && storage::keeps(w) && w.attempts.run_age_s >= LAST_S {
         return None;
     }
-    let waiting = Waiting::Leave(why.to_owned());
+    let mut why = why.to_owned();
+    // Juju discards what a failing hook has published, so after the last one only an action can tell the others.
+    let is_last = w.event == Event::Leaving(LeavingHook::Stop);
+    if is_last && w.peers.relation.is_some() && recovery_marks::is_unpublished(w) {
+        why += &format!("; to tell the other units of its recovery: juju run {} recover-quorum", w.unit);
+    }
+    let waiting = Waiting::Leave(why);
     let is_worth_it = nobody_stays(w) || ends_membership(w) || storage::keeps(w);
     Some(if is_worth_it { Next::Wait(waiting) } else { Next::Done(waiting.reason()) })
 }

@@ -144,8 +144,7 @@ fn while_leaving(w: &World) -> Option<(RelationId, Changes)> {
 
 /// Whether the remaining units cannot go on until this departing unit has published its member or its recovery.
 pub(crate) fn owes_news(w: &World) -> bool {
-    let recovered = recoveries::recovered(&w.host).filter(|_| !w.had_another_owner());
-    owes_its_member(w) || (recovered.is_some() && recovered != w.own_record().mark)
+    owes_its_member(w) || recovery_marks::is_unpublished(w)
 }
 
 /// The remaining units need this departing unit's member, and no databag leads them to the cluster.

@@ -167,7 +167,10 @@ impl Model {
         if told.iter().any(|(_, words)| words.contains("grant-role")) {
             self.lock_out(false);
         }
-        let advised = told.iter().filter(|(_, words)| words.contains("run the action recover-quorum"));
+        let advised = told.iter().filter(|(number, words)| {
+            let command = format!("juju run {} recover-quorum", name(*number));
+            words.contains("run the action recover-quorum") || words.contains(&command)
+        });
         let units: Vec<Machine> = advised.map(|(unit, _)| *unit).collect();
         for unit in &units {
             self.ask_to_recover(*unit);

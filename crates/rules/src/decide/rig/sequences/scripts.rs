@@ -296,3 +296,20 @@ fn a_hook_ends_although_its_server_exits_during_a_recovery() {
     let back = [SwitchOn(1), SwitchOn(2), Advance(0), Advance(0), Hook(1), Hook(2)];
     assert_eq!(play(3, &[&behind[..], &[Advance(0); 6], &back, &[Advance(0); 6], &[Write]].concat()), Ok(()));
 }
+
+/// The other unit leaves during the hook that restarts the last member.
+#[test]
+fn a_lone_member_that_starts_slowly_is_not_told_to_recover_the_quorum() {
+    use Op::{Advance, Hook, RemoveUnit, SlowDown, SpoilOption};
+    let ops =
+        [SpoilOption(true), Advance(1), RemoveUnit(0), SlowDown(1), Hook(0), Advance(0), Advance(0), Hook(0)];
+    assert_eq!(play(2, &ops), Ok(()));
+}
+
+/// The unit is in its last hook, which has to fail and so can publish nothing.
+#[test]
+fn a_departing_unit_says_how_to_publish_a_recovery_that_was_cut_off() {
+    use Op::{Advance, Hook, LockOut, RecoverQuorum, RemoveUnit, SwitchOff};
+    let alone = [LockOut(true), RemoveUnit(0), Hook(0), SwitchOff(1), SwitchOff(2), RecoverQuorum(0)];
+    assert_eq!(play(3, &[&alone[..], &[Advance(0); 6], &[SwitchOff(0)]].concat()), Ok(()));
+}
