@@ -52,6 +52,8 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         Step::WarnOfConfig => {
             cluster(model, number, w)?;
+            // The warning is a lock, which is taken from a unit that no longer exists.
+            model.warner.take_if(|warner| !model.units.contains_key(warner));
             model.warner.get_or_insert(number);
             Ok(())
         }

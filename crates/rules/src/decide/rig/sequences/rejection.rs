@@ -140,6 +140,14 @@ fn a_departing_member_that_is_needed_gets_its_earlier_configuration_back() {
     assert_eq!(play(2, &[SpoilOption(true), Advance(0), Advance(0), RemoveUnit(0), KillHook(0)]), Ok(()));
 }
 
+#[test]
+fn the_warning_of_a_unit_that_has_left_gives_way_to_the_next() {
+    use Op::*;
+    let left = [SpoilOption(true), Hook(2), RemoveUnit(2), Hook(2)];
+    let both_try = [Advance(0), Advance(1), Advance(2), Hook(2), Advance(2)];
+    assert_eq!(play(3, &[&left[..], &both_try].concat()), Ok(()));
+}
+
 /// A rejection would block the units until an operator acts, and nobody does here.
 #[test]
 fn a_slow_start_a_missing_quorum_and_a_full_disk_are_no_rejection() {
