@@ -38,6 +38,7 @@ impl Model {
             },
             leadership: self.leadership(number),
             peers: peers(self, unit),
+            heartbeat_ms: self.heartbeat_ms,
             attempts: Attempts::default(),
             begun_s: self.now_s,
             is_of_action,

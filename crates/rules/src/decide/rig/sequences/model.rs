@@ -337,6 +337,8 @@ pub(super) struct Run {
     pub event: Event,
     pub leadership: Leadership,
     pub peers: Peers,
+    /// The option as it was when the hook began.
+    pub heartbeat_ms: u64,
     pub attempts: Attempts,
     pub begun_s: u64,
     /// Whether an action observes the world here, in the same way as a hook.

@@ -61,7 +61,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     w.attempts = run.attempts.clone();
     w.now_s = model.now_s;
     if let Ok(options) = &mut w.options {
-        options.heartbeat_interval_ms = model.heartbeat_ms;
+        options.heartbeat_interval_ms = run.heartbeat_ms;
         options.channel = WantedChannel::Named(CHANNEL.parse().expect("a channel"));
     }
     w.addresses = Addresses {

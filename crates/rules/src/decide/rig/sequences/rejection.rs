@@ -52,7 +52,8 @@ impl Model {
     pub fn watch_write(&mut self, number: Machine, w: &World) {
         let is_failing = matches!(w.host.server.service, Service::Failing(_));
         let has_served = w.own_status().is_some() || (w.own_record().was_member() && !is_failing);
-        if is_bad(self.heartbeat_ms) && !has_served && !self.units[&number].is_misconfigured() {
+        let is_spoiled = w.options.as_ref().is_ok_and(|options| is_bad(options.heartbeat_interval_ms));
+        if is_spoiled && !has_served && !self.units[&number].is_misconfigured() {
             self.trials.excused.insert(number);
         }
     }
@@ -146,6 +147,14 @@ fn the_warning_of_a_unit_that_has_left_gives_way_to_the_next() {
     let left = [SpoilOption(true), Hook(2), RemoveUnit(2), Hook(2)];
     let both_try = [Advance(0), Advance(1), Advance(2), Hook(2), Advance(2)];
     assert_eq!(play(3, &[&left[..], &both_try].concat()), Ok(()));
+}
+
+#[test]
+fn the_option_may_change_again_during_the_hook_that_warns() {
+    use Op::*;
+    let rejected = [SpoilOption(true), Advance(0), Advance(0), Advance(0), Reboot(0)];
+    let warned = [Advance(0), Advance(0), Advance(1), ChangeOption];
+    assert_eq!(play(3, &[&rejected[..], &warned].concat()), Ok(()));
 }
 
 /// A rejection would block the units until an operator acts, and nobody does here.
