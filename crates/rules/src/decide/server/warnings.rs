@@ -5,14 +5,16 @@ use super::fallback;
 use crate::decide::Next;
 use crate::decide::versions::release;
 use crate::relations::refusal::Refusal;
-use crate::step::Step;
+use crate::step::{Step, StepKind};
 use crate::world::World;
 
 /// Warns once in each run that has a refusal to publish.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.members().filter(|members| members.len() > 1)?;
     let published = w.own_record();
-    if is_news(fallback::own_refusal(w), published.refused_config.as_ref())
+    // A new attempt withdraws the warning, and etcd may then reject it in the very words that are published.
+    let published_config = published.refused_config.filter(|_| !w.attempts.done(StepKind::RollBackConfig));
+    if is_news(fallback::own_refusal(w), published_config.as_ref())
         && let Some(next) = once(w, Step::WarnOfConfig)
     {
         return Some(next);

@@ -157,6 +157,14 @@ fn the_option_may_change_again_during_the_hook_that_warns() {
     assert_eq!(play(3, &[&rejected[..], &warned].concat()), Ok(()));
 }
 
+#[test]
+fn a_second_rejection_in_the_same_words_warns_the_others_again() {
+    use Op::*;
+    let ops =
+        [SpoilOption(true), Advance(2), ChangeOption, Advance(2), Advance(0), Hook(2), Hook(2), Advance(0)];
+    assert_eq!(play(3, &ops), Ok(()));
+}
+
 /// A rejection would block the units until an operator acts, and nobody does here.
 #[test]
 fn a_slow_start_a_missing_quorum_and_a_full_disk_are_no_rejection() {
