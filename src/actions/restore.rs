@@ -24,7 +24,7 @@ use super::cluster::own_client;
 use super::report::{HOME, Report, Results, grouped, target};
 use crate::decide::access::users;
 use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
-use crate::etcd::{Client, ClusterId, Permission};
+use crate::etcd::{self, Client, ClusterId, Permission};
 use crate::juju::Tools;
 use crate::retry::{insist, time_to_copy};
 use crate::servers::ClusterLock;
@@ -70,7 +70,9 @@ pub(super) async fn run(call: Call<'_>, world: World, parameters: &Parameters) -
     }
     let origin = Origin::of(&parameters.stored_state, parameters.skip_hash_check, &world, tools).await?;
     let world = observe::with_contacts(world).await;
-    if let Some(why) = restore_plan::why_not(&world).or_else(|| users::changes_for_restored(&world).err()) {
+    if let Some(why) =
+        restore_plan::why_not(&world).or_else(|| users::changes_for_restored(&world, false).err())
+    {
         bail!(why);
     }
     let target = place_for_old_data(&world, parameters).await?;
@@ -181,7 +183,10 @@ fn check_in_effect(journal: Option<&Journal>, leads: bool) -> Result<()> {
 
 /// Builds the new data directory beside the attached file, and returns where.
 async fn build(world: &World, attached: &Attached, plan: &Plan, token: &str) -> Result<(PathBuf, v3::Built)> {
-    let (user, mend) = (world.host.user(), users::changes_for_restored(world).map_err(anyhow::Error::msg)?);
+    let user = world.host.user();
+    // A backup of v2 keys has no database, and building reports one that cannot be read.
+    let has_users = etcd::has_users(&attached.database()).unwrap_or(false);
+    let mend = users::changes_for_restored(world, has_users).map_err(Error::msg)?;
     let member = v3::Member {
         programs: &host::etcd_programs(),
         name: &plan.name,

@@ -85,24 +85,42 @@ pub(crate) fn next(w: &World, access_list: &AccessList) -> Option<Next> {
 }
 
 /// A function that, given the users in restored data, returns the changes that they need before any client can reach
-/// that data. `None` if no data needs any: `client_access` is not known to be `by_role`, no grant is confined, and no
-/// single certificate is trusted.
+/// that data. `is_on` says whether that data has users and roles on. `None` if it needs no changes, whatever its users.
 ///
 /// # Errors
 ///
 /// The charm has users, and invalid options do not say what each of them may do.
-pub fn changes_for_restored(w: &World) -> Result<Option<impl Fn(&Users) -> Vec<Vec<UserChange>>>, String> {
+pub fn changes_for_restored(
+    w: &World,
+    is_on: bool,
+) -> Result<Option<impl Fn(&Users) -> Vec<Vec<UserChange>>>, String> {
     let access_list = &w.peers.access;
     let is_enforced = access_list.grants.values().any(|grant| grant.confined.is_some()) || trusts_singles(w);
     let has_users = w.etcd.users.known().is_some_and(|users| users.roles.contains_key(MARK));
     match &w.options {
-        Ok(Options { access, .. }) => Ok((access.by_role || is_enforced)
-            .then_some(move |users: &Users| changes_to_enforce(w, access, access_list, users))),
+        Ok(Options { access, .. }) => {
+            let enforces = access.by_role || is_enforced;
+            let changes = move |users: &Users| match enforces {
+                true => changes_to_enforce(w, access, access_list, users),
+                false => changes_to_admit(access, access_list, users),
+            };
+            Ok((enforces || is_on).then_some(changes))
+        }
         Err(_) if is_enforced || has_users => Err(
             "nothing was changed: an option is invalid, so it is unknown what each client may do with the restored data; correct the option that juju status names, then run this action again".to_owned(),
         ),
         Err(_) => Ok(None),
     }
+}
+
+/// Data from a time with `by_role` refuses later clients until a hook has turned its users and roles off.
+fn changes_to_admit(access: &Access, access_list: &AccessList, users: &Users) -> Vec<Vec<UserChange>> {
+    if !users.roles.contains_key(MARK) {
+        return Vec::new();
+    }
+    let mut all = changes_per_user(access, access_list, users);
+    all.retain(|group| group.iter().any(|change| matches!(change, UserChange::AddUser(_))));
+    all
 }
 
 /// Whether this unit's files have a single certificate, or any unit's server may still trust one.

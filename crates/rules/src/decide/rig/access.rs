@@ -160,7 +160,7 @@ fn play(start: usize, ops: &[Op]) -> Result<(), String> {
 fn sequences_that_have_found_a_fault_pass() {
     use Op::*;
     let confine = Prefixes(PREFIXES[3]);
-    let all: [(usize, &[Op]); 13] = [
+    let all: [(usize, &[Op]); 14] = [
         (2, &[LoseSecret, Hook(0), Pack(0)]),
         (3, &[confine, LoseSecret, Round, LoseSecret]),
         (0, &[Relate(3), Prefixes(PREFIXES[5]), Settle, Prefixes(PREFIXES[2])]),
@@ -173,6 +173,7 @@ fn sequences_that_have_found_a_fault_pass() {
         (0, &[ByRole(true), Settle, SaveSnapshot, Relate(1), Advance(0), Invalid(true), Restore]),
         (2, &[Invalid(true), Revoke(1), Restore, Restore]),
         (3, &[ByRole(false), Discard(0), ByRole(true), Stop(0)]),
+        (2, &[SaveSnapshot, Relate(2), ByRole(false), Advance(0), Restore]),
         (
             3,
             &[

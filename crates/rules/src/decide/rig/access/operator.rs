@@ -199,7 +199,7 @@ impl Cluster {
     pub fn restore(&mut self) {
         self.await_leader();
         let w = self.world(self.leader).clone();
-        let Ok(mend) = users::changes_for_restored(&w) else { return };
+        let Ok(mend) = users::changes_for_restored(&w, self.snapshot.is_on) else { return };
         if self.units.iter().any(|unit| unit.server.is_none()) {
             return;
         }
