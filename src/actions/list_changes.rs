@@ -6,10 +6,10 @@ use etcd_charm_backups::catalog::listing::Depth;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::log_reader::Reader;
 use etcd_charm_backups::time::Timestamp;
-use etcd_charm_backups::undo::changes::Changes;
 use etcd_charm_backups::undo::command::Commands;
-use etcd_charm_backups::undo::period;
-use etcd_charm_backups::undo::selection::Selection;
+use etcd_charm_backups::undo::detect::log_range;
+use etcd_charm_backups::undo::keys::selection::Selection;
+use etcd_charm_backups::undo::list_changes::report::Changes;
 use serde::{Deserialize, Serialize};
 
 use super::backups::{Opened, scratch_dir};
@@ -63,7 +63,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         progress.say("listing the log");
         let depth = Depth::since_time(since);
         let (source, living) = StoredState::latest(&given.source).source(&opened, world, depth).await?;
-        let found = period::find(&history::all(&source), &window, living.map(|it| it.revision));
+        let found = log_range::find(&history::all(&source), &window, living.map(|it| it.revision));
         let found = found.map_err(Error::msg)?;
         let scratch_dir = scratch_dir()?;
         let reader = Reader {

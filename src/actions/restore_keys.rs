@@ -1,4 +1,4 @@
-//! `restore-keys`: rebuilds some keys of an earlier revision into a database of their own, and gives [`put_back`] the
+//! `restore-keys`: rebuilds some keys of an earlier revision into a database of their own, and gives [`apply`] the
 //! backup store and the running cluster to work with.
 
 use std::path::Path;
@@ -11,10 +11,10 @@ use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::log_reader::Reader;
 use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
 use etcd_charm_backups::undo::command::{Commands, Target, Through};
-use etcd_charm_backups::undo::period;
-use etcd_charm_backups::undo::put_back::{self, Request};
-use etcd_charm_backups::undo::selection::Selection;
-use etcd_charm_backups::undo::site::{Site, Sizes};
+use etcd_charm_backups::undo::detect::log_range;
+use etcd_charm_backups::undo::keys::selection::Selection;
+use etcd_charm_backups::undo::restore_keys::apply::{self, Request};
+use etcd_charm_backups::undo::restore_keys::backend::{Backend, Sizes};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -116,7 +116,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         if let Some(Through::Revision(last)) = through {
             ensure!(last > revision, "through: {last} is not after revision {revision}; nothing was changed");
         }
-        let depth = period::depth_around(provenance.plan.full.id);
+        let depth = log_range::depth_around(provenance.plan.full.id);
         listing::update(&opened.store, &mut provenance.source, depth).await.context("nothing was changed")?;
         if is_own_log && opened.settings.has_log() {
             listing::await_revision(&opened.store, &mut provenance.source, begun, depth).await?;
@@ -143,7 +143,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
             progress: &progress,
             tools,
         };
-        let outcome = put_back::run(&unit, &scratch, &request, &mut results).await;
+        let outcome = apply::run(&unit, &scratch, &request, &mut results).await;
         let warnings = Vec::from_iter(provenance.warning.into_iter().chain(results.remove("warning")));
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
         outcome
@@ -152,7 +152,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
     Ok(Report::ended(results, outcome))
 }
 
-impl Site for Unit<'_> {
+impl Backend for Unit<'_> {
     /// The directory that has their database.
     type Keys = ScratchDir;
 
@@ -189,7 +189,7 @@ impl Site for Unit<'_> {
         let Provenance { source, plan, .. } = self.provenance;
         let goes_on_from_plan = |history: &History<'_>| history.has(plan.timeline, plan.revision);
         let history = history::all(source).into_iter().find(goes_on_from_plan);
-        let segments = history.map(|history| period::around(&history, after, last)).unwrap_or_default();
+        let segments = history.map(|history| log_range::around(&history, after, last)).unwrap_or_default();
         let keys = &self.stored_state.keys(self.opened, self.tools).await?;
         let reader = Reader {
             store: &self.opened.store,

@@ -4,30 +4,16 @@
 //! Invariant: whoever pastes the printed commands gets back all that the mistake took and loses nothing else, or is
 //! told beforehand what differs.
 //!
-//! The log is read in three steps. `cascade` says what each change does to its key, and which deletion it follows
-//! from; `removals` keeps those that are not routine; `bursts` groups them. [`changes`] lists the bursts. A command
-//! names a burst by its revisions, from which `taken` selects the keys, and [`put_back`] gives them the values that
-//! they had before the mistake.
+//! [`detect`] groups the log's changes into bursts, and [`list_changes`] lists those. A [`command`] names a burst by its
+//! revisions, and [`restore_keys`] carries it out.
 
-mod bursts;
-mod cascade;
-pub mod changes;
 pub mod command;
-mod fate;
-mod key_history;
-mod kubernetes;
-pub mod period;
-mod preview;
-pub mod put_back;
-mod receipts;
-mod removals;
-pub mod selection;
+pub mod detect;
+pub mod keys;
+pub mod list_changes;
+pub mod restore_keys;
 #[cfg(test)]
 mod simulation;
-pub mod site;
-mod take_back;
-mod taken;
-pub mod tally;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher as _};

@@ -16,7 +16,7 @@ use crate::restore::log_reader::Unsound;
 use crate::restore::plan::{self, Plan, SEE_LIST};
 use crate::restore::rebuild::Rebuild;
 use crate::service::state_file;
-use crate::undo::selection::Selection;
+use crate::undo::keys::selection::Selection;
 use crate::{member, room};
 
 /// A drill that has come to a result.

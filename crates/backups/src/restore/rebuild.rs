@@ -24,7 +24,7 @@ use crate::room;
 use crate::snapshot::restoring::archive::DATABASE;
 use crate::snapshot::restoring::{v3, versions};
 use crate::store::Store;
-use crate::undo::selection::Selection;
+use crate::undo::keys::selection::Selection;
 
 /// What is needed to rebuild a revision from the store.
 pub struct Rebuild<'a> {

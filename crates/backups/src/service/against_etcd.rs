@@ -31,7 +31,7 @@ use crate::restore::log_reader::Unsound;
 use crate::restore::plan::{Plan, to_revision};
 use crate::restore::rebuild::Rebuild;
 use crate::store::Store;
-use crate::undo::selection::Selection;
+use crate::undo::keys::selection::Selection;
 
 struct Stage {
     home: tempfile::TempDir,

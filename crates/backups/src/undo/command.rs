@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::kubernetes::{Object, REGISTRY};
-use super::selection::{Selection, printable};
+use super::keys::kubernetes::{Object, REGISTRY};
+use super::keys::selection::{Selection, printable};
 
 /// The most bytes of a printed parameter. Linux limits one argument of a program, and Juju the size of a result.
 pub(super) const TYPABLE_MAX: usize = 1000;

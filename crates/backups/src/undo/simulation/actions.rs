@@ -10,12 +10,12 @@ use futures_util::FutureExt as _;
 use super::etcd::{self, Etcd, text};
 use crate::time::Timestamp;
 use crate::undo::Results;
-use crate::undo::changes::Changes;
 use crate::undo::command::{Commands, Target, Through};
-use crate::undo::period::Found;
-use crate::undo::put_back::{self, Request};
-use crate::undo::selection::Selection;
-use crate::undo::site::{Site, Sizes};
+use crate::undo::detect::log_range::Found;
+use crate::undo::keys::selection::Selection;
+use crate::undo::list_changes::report::Changes;
+use crate::undo::restore_keys::apply::{self, Request};
+use crate::undo::restore_keys::backend::{Backend, Sizes};
 
 /// So few that most mistakes need several batches.
 const BATCH_KEYS: usize = 7;
@@ -61,8 +61,7 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     };
     let unit = Unit { etcd: RefCell::new(etcd), selection: &request.target.selection };
     let mut results = Results::new();
-    let outcome =
-        put_back::run(&unit, &unit.rebuild(revision), &request, &mut results).now_or_never().unwrap();
+    let outcome = apply::run(&unit, &unit.rebuild(revision), &request, &mut results).now_or_never().unwrap();
     results.extend(outcome.err().map(|error| ("message".to_owned(), format!("{error:#}"))));
     results
 }
@@ -78,7 +77,7 @@ impl Unit<'_> {
     }
 }
 
-impl Site for Unit<'_> {
+impl Backend for Unit<'_> {
     type Keys = Vec<Stored>;
 
     async fn rebuild_own(&self, revision: i64) -> Result<Vec<Stored>> {

@@ -4,11 +4,11 @@ use etcd_charm_ports::etcd::Stored;
 use etcd_charm_ports::plural::counted;
 use etcd_charm_rules::options::OWN_KEYS;
 
-use super::kubernetes::{self, Content, Object};
+use crate::undo::keys::kubernetes::{self, Content, Object};
 
 /// What becomes of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fate {
+pub(super) enum KeyOutcome {
     Absent,
     Spared,
     Overwritten,
@@ -26,7 +26,7 @@ pub(super) enum Fate {
 
 /// What the operator has allowed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Leave {
+pub(super) struct OverwritePolicy {
     pub overwrite: bool,
     /// The keys are those that a mistake has deleted or marked.
     pub is_by_mistake: bool,
@@ -36,61 +36,63 @@ pub(super) struct Leave {
     pub begun: i64,
 }
 
-impl Fate {
-    /// Says that so many keys have this fate.
+impl KeyOutcome {
+    /// Says that so many keys have this outcome.
     pub fn heading(self, count: u64) -> String {
         match self {
-            Fate::Absent => counted(count, "is gone, and comes back", "are gone, and come back"),
-            Fate::Spared => counted(
+            KeyOutcome::Absent => counted(count, "is gone, and comes back", "are gone, and come back"),
+            KeyOutcome::Spared => counted(
                 count,
                 "is being deleted by Kubernetes, and loses its mark",
                 "are being deleted by Kubernetes, and lose their marks",
             ),
-            Fate::Overwritten => counted(
+            KeyOutcome::Overwritten => counted(
                 count,
                 "is changed, and gets its earlier value",
                 "are changed, and get their earlier values",
             ),
-            Fate::Replaced => counted(
+            KeyOutcome::Replaced => counted(
                 count,
                 "is created anew, and is replaced by the earlier object",
                 "are created anew, and are replaced by the earlier objects",
             ),
-            Fate::Same => counted(count, "is there with the same value", "are there with the same value"),
-            Fate::Differs => counted(
+            KeyOutcome::Same => {
+                counted(count, "is there with the same value", "are there with the same value")
+            }
+            KeyOutcome::Differs => counted(
                 count,
                 "is changed, and stays so without overwrite=true",
                 "are changed, and stay so without overwrite=true",
             ),
-            Fate::Anew => counted(
+            KeyOutcome::Anew => counted(
                 count,
                 "is created anew, and stays so without overwrite=true",
                 "are created anew, and stay so without overwrite=true",
             ),
-            Fate::Storage => counted(
+            KeyOutcome::Storage => counted(
                 count,
                 "is a changed claim or volume, and stays so: only key= replaces one",
                 "are changed claims or volumes, and stay so: only key= replaces one",
             ),
-            Fate::Doomed => counted(
+            KeyOutcome::Doomed => counted(
                 count,
                 "is being deleted by Kubernetes, which through= or overwrite=true stops",
                 "are being deleted by Kubernetes, which through= or overwrite=true stops",
             ),
-            Fate::Busy => counted(
+            KeyOutcome::Busy => counted(
                 count,
                 "is written while this action runs, and stays so",
                 "are written while this action runs, and stay so",
             ),
-            Fate::Leased => {
+            KeyOutcome::Leased => {
                 counted(count, "is left out, since it has a lease", "are left out, since they have a lease")
             }
-            Fate::Terminating => counted(
+            KeyOutcome::Terminating => counted(
                 count,
                 "is left out, since Kubernetes had begun to delete it",
                 "are left out, since Kubernetes had begun to delete them",
             ),
-            Fate::Managed => counted(
+            KeyOutcome::Managed => counted(
                 count,
                 "is left out, since Kubernetes or the charm manages it",
                 "are left out, since Kubernetes or the charm manages them",
@@ -98,94 +100,120 @@ impl Fate {
         }
     }
 
-    /// The fate of the key `then` of the earlier revision. `now` is the same key in the cluster, if it is there.
-    pub fn of(then: &Stored, now: Option<&Stored>, object: Option<Object<'_>>, leave: Leave) -> Fate {
+    /// The outcome of the key `then` of the earlier revision. `now` is the same key in the cluster, if it is there.
+    pub fn of(
+        then: &Stored,
+        now: Option<&Stored>,
+        object: Option<Object<'_>>,
+        policy: OverwritePolicy,
+    ) -> KeyOutcome {
         let is_managed = then.key.is_empty()
             || then.key.starts_with(OWN_KEYS.as_bytes())
             || then.key.starts_with(b"compact_rev_key")
             || object.is_some_and(|it| it.is_allocation());
-        let fate = match (now, object) {
-            _ if is_managed => Fate::Managed,
-            _ if then.lease != 0 || now.is_some_and(|now| now.lease != 0) => Fate::Leased,
-            (_, Some(_)) if kubernetes::is_marked(&then.value) => Fate::Terminating,
-            (None, _) => Fate::Absent,
-            (Some(now), _) if now.value == then.value => Fate::Same,
-            (Some(now), Some(object)) => Fate::of_changed_object(then, now, object, leave),
-            (Some(_), None) if leave.overwrite => Fate::Overwritten,
-            (Some(_), None) => Fate::Differs,
+        let outcome = match (now, object) {
+            _ if is_managed => KeyOutcome::Managed,
+            _ if then.lease != 0 || now.is_some_and(|now| now.lease != 0) => KeyOutcome::Leased,
+            (_, Some(_)) if kubernetes::is_marked(&then.value) => KeyOutcome::Terminating,
+            (None, _) => KeyOutcome::Absent,
+            (Some(now), _) if now.value == then.value => KeyOutcome::Same,
+            (Some(now), Some(object)) => KeyOutcome::of_changed_object(then, now, object, policy),
+            (Some(_), None) if policy.overwrite => KeyOutcome::Overwritten,
+            (Some(_), None) => KeyOutcome::Differs,
         };
         // Kubernetes keeps writing an object while it deletes it, so a mark goes however recent the last write is.
-        let overwrites = matches!(fate, Fate::Overwritten | Fate::Replaced);
-        if overwrites && now.is_some_and(|now| now.revision > leave.begun) { Fate::Busy } else { fate }
+        let overwrites = matches!(outcome, KeyOutcome::Overwritten | KeyOutcome::Replaced);
+        if overwrites && now.is_some_and(|now| now.revision > policy.begun) {
+            KeyOutcome::Busy
+        } else {
+            outcome
+        }
     }
 
-    fn of_changed_object(then: &Stored, now: &Stored, object: Object<'_>, leave: Leave) -> Fate {
+    fn of_changed_object(
+        then: &Stored,
+        now: &Stored,
+        object: Object<'_>,
+        policy: OverwritePolicy,
+    ) -> KeyOutcome {
         let uid = |stored: &Stored| Content::of(&stored.value)?.uid();
         let is_anew = match (uid(then), uid(now)) {
             (Some(earlier), Some(later)) => earlier != later,
             _ => then.created != now.created,
         };
         let is_marked = kubernetes::is_marked(&now.value)
-            || (leave.is_by_mistake && kubernetes::is_encrypted(&now.value));
+            || (policy.is_by_mistake && kubernetes::is_encrypted(&now.value));
         if is_marked && !is_anew {
-            return if leave.overwrite || leave.is_by_mistake { Fate::Spared } else { Fate::Doomed };
+            return if policy.overwrite || policy.is_by_mistake {
+                KeyOutcome::Spared
+            } else {
+                KeyOutcome::Doomed
+            };
         }
         // Kubernetes deletes a volume whose claim has been replaced by another.
-        if object.is_storage() && !leave.is_by_key {
-            return Fate::Storage;
+        if object.is_storage() && !policy.is_by_key {
+            return KeyOutcome::Storage;
         }
-        match (is_anew, leave.overwrite) {
-            (true, true) => Fate::Replaced,
-            (true, false) => Fate::Anew,
-            (false, true) => Fate::Overwritten,
-            (false, false) => Fate::Differs,
+        match (is_anew, policy.overwrite) {
+            (true, true) => KeyOutcome::Replaced,
+            (true, false) => KeyOutcome::Anew,
+            (false, true) => KeyOutcome::Overwritten,
+            (false, false) => KeyOutcome::Differs,
         }
     }
 
     pub fn is_put(self) -> bool {
-        self == Fate::Absent || self.replaces()
+        self == KeyOutcome::Absent || self.replaces()
     }
 
     /// Whether a value that the cluster has is replaced.
     pub fn replaces(self) -> bool {
-        matches!(self, Fate::Spared | Fate::Overwritten | Fate::Replaced)
+        matches!(self, KeyOutcome::Spared | KeyOutcome::Overwritten | KeyOutcome::Replaced)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::undo::kubernetes::Roots;
+    use crate::undo::keys::kubernetes::Roots;
 
-    const PLAIN: Leave = Leave { overwrite: false, is_by_mistake: false, is_by_key: false, begun: 9 };
+    const PLAIN: OverwritePolicy =
+        OverwritePolicy { overwrite: false, is_by_mistake: false, is_by_key: false, begun: 9 };
 
     fn stored(key: &str, value: &str, lease: i64) -> Stored {
         Stored { key: key.into(), value: value.into(), lease, created: 5, revision: 5 }
     }
 
     /// Without and with `overwrite=true`.
-    fn fates(then: &Stored, now: Option<&Stored>, leave: Leave) -> [Fate; 2] {
+    fn outcomes(then: &Stored, now: Option<&Stored>, policy: OverwritePolicy) -> [KeyOutcome; 2] {
         let object = Roots::default().object(&then.key);
-        [false, true].map(|overwrite| Fate::of(then, now, object, Leave { overwrite, ..leave }))
+        [false, true]
+            .map(|overwrite| KeyOutcome::of(then, now, object, OverwritePolicy { overwrite, ..policy }))
     }
 
     #[test]
     fn only_keys_that_are_safe_to_bring_back_are_put() {
-        let fates = |then: &Stored, now: Option<&Stored>| fates(then, now, PLAIN);
+        let outcomes = |then: &Stored, now: Option<&Stored>| outcomes(then, now, PLAIN);
         let plain = stored("a", "1", 0);
         let other = stored("a", "2", 0);
-        assert_eq!([fates(&plain, None), fates(&plain, Some(&plain))], [[Fate::Absent; 2], [Fate::Same; 2]]);
-        assert_eq!(fates(&plain, Some(&other)), [Fate::Differs, Fate::Overwritten]);
-        assert_eq!(fates(&plain, Some(&Stored { revision: 10, ..other })), [Fate::Differs, Fate::Busy]);
+        assert_eq!(
+            [outcomes(&plain, None), outcomes(&plain, Some(&plain))],
+            [[KeyOutcome::Absent; 2], [KeyOutcome::Same; 2]]
+        );
+        assert_eq!(outcomes(&plain, Some(&other)), [KeyOutcome::Differs, KeyOutcome::Overwritten]);
+        assert_eq!(
+            outcomes(&plain, Some(&Stored { revision: 10, ..other })),
+            [KeyOutcome::Differs, KeyOutcome::Busy]
+        );
         let leased = stored("a", "3", 7);
-        assert_eq!([fates(&leased, None), fates(&plain, Some(&leased))], [[Fate::Leased; 2]; 2]);
+        assert_eq!([outcomes(&leased, None), outcomes(&plain, Some(&leased))], [[KeyOutcome::Leased; 2]; 2]);
         for key in ["etcd-charm/restart", "/registry/ranges/servicenodeports", ""] {
-            assert_eq!(fates(&stored(key, "", 0), None), [Fate::Managed; 2]);
+            assert_eq!(outcomes(&stored(key, "", 0), None), [KeyOutcome::Managed; 2]);
         }
         let marked = stored("/registry/namespaces/shop", r#"{"metadata":{"deletionTimestamp":"now"}}"#, 0);
-        assert_eq!(fates(&marked, None), [Fate::Terminating; 2]);
+        assert_eq!(outcomes(&marked, None), [KeyOutcome::Terminating; 2]);
         let unmarked = stored("/registry/namespaces/shop", r#"{"metadata":{}}"#, 0);
-        assert_eq!(fates(&unmarked, Some(&marked)), [Fate::Doomed, Fate::Spared]);
+        assert_eq!(outcomes(&unmarked, Some(&marked)), [KeyOutcome::Doomed, KeyOutcome::Spared]);
     }
 
     #[test]
@@ -197,12 +225,15 @@ mod tests {
             )
         };
         let (then, now) = pair("/registry/persistentvolumeclaims/shop/data");
-        assert_eq!(fates(&then, Some(&now), Leave { is_by_mistake: true, ..PLAIN }), [Fate::Storage; 2]);
         assert_eq!(
-            fates(&then, Some(&now), Leave { is_by_key: true, ..PLAIN }),
-            [Fate::Anew, Fate::Replaced]
+            outcomes(&then, Some(&now), OverwritePolicy { is_by_mistake: true, ..PLAIN }),
+            [KeyOutcome::Storage; 2]
+        );
+        assert_eq!(
+            outcomes(&then, Some(&now), OverwritePolicy { is_by_key: true, ..PLAIN }),
+            [KeyOutcome::Anew, KeyOutcome::Replaced]
         );
         let (then, now) = pair("/registry/secrets/shop/data");
-        assert_eq!(fates(&then, Some(&now), PLAIN), [Fate::Anew, Fate::Replaced]);
+        assert_eq!(outcomes(&then, Some(&now), PLAIN), [KeyOutcome::Anew, KeyOutcome::Replaced]);
     }
 }

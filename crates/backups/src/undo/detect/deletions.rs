@@ -6,16 +6,16 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use super::cascade::{Act, Event};
-use super::hashed;
-use super::kubernetes::Object;
-use super::selection::{common, directory, shown, stem};
-use super::tally::Tally;
+use super::cascade::{ChangeKind, Event};
 use crate::format::names::Point;
 use crate::time::Timestamp;
+use crate::undo::hashed;
+use crate::undo::keys::counts::Tally;
+use crate::undo::keys::kubernetes::Object;
+use crate::undo::keys::selection::{common, directory, shown, stem};
 
-/// The most removals that are kept.
-const REMOVALS_MAX: usize = 50_000;
+/// The most deletions that are kept.
+const DELETIONS_MAX: usize = 50_000;
 /// The most keys whose puts are remembered, in each of two generations.
 const WRITTEN_MAX: usize = 200_000;
 /// The most deleted keys of which it is noticed that they are put again.
@@ -25,11 +25,11 @@ const FAMILIES_MAX: usize = 20_000;
 /// After so many turns of creation and deletion, a family's deletions are routine.
 const TURNS: u32 = 3;
 /// Revisions whose deletions differ by this factor do not belong together: a range was deleted amid the usual work.
-pub(super) const LEAP: u64 = 10;
+pub(crate) const LEAP: u64 = 10;
 
 /// One key that was marked or deleted, or all keys that one revision has deleted.
 #[derive(Debug)]
-pub(super) struct Removal {
+pub(crate) struct Deletion {
     pub first: Point,
     /// The last mark or the deletion.
     pub last: Point,
@@ -39,8 +39,8 @@ pub(super) struct Removal {
     /// How many of the keys were put again, or have lost their mark.
     pub back: u64,
     /// The last thing that was done to remove the key.
-    pub act: Act,
-    /// The first revision of the removal from which this one follows.
+    pub kind: ChangeKind,
+    /// The first revision of the deletion from which this one follows.
     pub parent: Option<i64>,
     pub is_derived: bool,
     /// The length of the prefix that is the key's family.
@@ -51,7 +51,7 @@ pub(super) struct Removal {
     first_put: Option<Point>,
 }
 
-impl Removal {
+impl Deletion {
     pub fn family(&self) -> &[u8] {
         &self.key[..self.family]
     }
@@ -94,8 +94,8 @@ struct Family {
     turns: u32,
     /// The revision of the last turn, or else of the first deletion.
     turned: i64,
-    removals: u64,
-    /// The removals of keys whose put the log shows.
+    deletions: u64,
+    /// The deletions of keys whose put the log shows.
     of_new_keys: u64,
     /// The fewest keys that one revision has deleted.
     fewest: u64,
@@ -107,37 +107,37 @@ struct Family {
     puts_without_lease: u64,
 }
 
-/// Collects the removals of consecutive revisions.
+/// Collects the deletions of consecutive revisions.
 #[derive(Debug, Default)]
-pub(super) struct Removals {
+pub(crate) struct Deletions {
     /// By their first revisions.
-    pub all: BTreeMap<i64, Removal>,
+    pub all: BTreeMap<i64, Deletion>,
     /// The deletions that were routine and are not in `all`, by resource or directory.
     pub routine: Tally,
-    /// Removals up to this time were forgotten, or their keys' return was not noticed, for want of memory.
+    /// Deletions up to this time were forgotten, or their keys' return was not noticed, for want of memory.
     pub overflow_at: Option<Timestamp>,
     begun_at: Option<Timestamp>,
-    /// The first revision of the removal whose keys the current revision has deleted.
+    /// The first revision of the deletion whose keys the current revision has deleted.
     ending: Option<i64>,
     written: HashMap<u64, Written>,
     written_earlier: HashMap<u64, Written>,
-    /// The removal of each key that is deleted or marked.
+    /// The deletion of each key that is deleted or marked.
     gone: HashMap<u64, i64>,
     families: HashMap<u64, Family>,
 }
 
-impl Removals {
+impl Deletions {
     /// Takes in the next change of the revision `point`.
     pub fn add(&mut self, point: Point, event: &Event<'_>) {
         self.begun_at.get_or_insert(point.at);
         let key = hashed(&event.change.key);
         let cause = event.cause;
         let goes_on = self.update_earlier(point, key, event);
-        if event.act == Act::Put {
+        if event.kind == ChangeKind::Put {
             return self.note_put(point, key, event);
         }
         let written = self.written.remove(&key).or(self.written_earlier.remove(&key));
-        if event.act == Act::Suspected {
+        if event.kind == ChangeKind::Suspected {
             self.note_put(point, key, event);
         }
         if goes_on {
@@ -146,26 +146,26 @@ impl Removals {
         let had_lease = event.object.is_some_and(|it| it.expires()) || written.is_some_and(|it| it.has_lease);
         let is_routine = had_lease || (cause.is_derived && cause.parent.is_none());
         if !is_routine {
-            self.note_removal(point, key, event, written.map(|it| it.first));
-        } else if event.act == Act::Deleted {
+            self.note_deletion(point, key, event, written.map(|it| it.first));
+        } else if event.kind == ChangeKind::Deleted {
             self.routine.add(kind(&event.change.key, event.object), 1);
         }
     }
 
-    /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same removal.
+    /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same deletion.
     fn update_earlier(&mut self, point: Point, key: u64, event: &Event<'_>) -> bool {
-        let Some(removal) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
+        let Some(deletion) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
             return false;
         };
-        if event.act != Act::Put && removal.first.revision == event.cause.begun {
-            removal.last = point;
-            removal.act = event.act;
-            self.ending = (event.act == Act::Deleted).then_some(event.cause.begun);
+        if event.kind != ChangeKind::Put && deletion.first.revision == event.cause.begun {
+            deletion.last = point;
+            deletion.kind = event.kind;
+            self.ending = (event.kind == ChangeKind::Deleted).then_some(event.cause.begun);
             return true;
         }
-        match event.act {
-            Act::Deleted => removal.act = Act::Deleted,
-            _ => removal.back += 1,
+        match event.kind {
+            ChangeKind::Deleted => deletion.kind = ChangeKind::Deleted,
+            _ => deletion.back += 1,
         }
         self.gone.remove(&key);
         false
@@ -198,50 +198,50 @@ impl Removals {
         self.families.entry(family).or_default()
     }
 
-    fn note_removal(&mut self, point: Point, key: u64, event: &Event<'_>, first_put: Option<Point>) {
+    fn note_deletion(&mut self, point: Point, key: u64, event: &Event<'_>, first_put: Option<Point>) {
         let name = &event.change.key;
         if self.gone.len() >= GONE_MAX {
             self.gone.clear();
             self.overflow_at = Some(point.at);
         }
         self.gone.insert(key, point.revision);
-        self.ending = (event.act == Act::Deleted).then_some(point.revision);
-        if let Some(removal) = self.all.get_mut(&point.revision) {
-            removal.key.truncate(common(&removal.key, name).len());
-            removal.count += 1;
-            removal.family = plain_family(&removal.key).len();
-            removal.realm = removal.realm.min(removal.key.len());
-            removal.first_put = removal.first_put.min(first_put);
+        self.ending = (event.kind == ChangeKind::Deleted).then_some(point.revision);
+        if let Some(deletion) = self.all.get_mut(&point.revision) {
+            deletion.key.truncate(common(&deletion.key, name).len());
+            deletion.count += 1;
+            deletion.family = plain_family(&deletion.key).len();
+            deletion.realm = deletion.realm.min(deletion.key.len());
+            deletion.first_put = deletion.first_put.min(first_put);
             return;
         }
-        let removal = Removal {
+        let deletion = Deletion {
             first: point,
             last: point,
             key: name.clone(),
             count: 1,
             back: 0,
-            act: event.act,
+            kind: event.kind,
             parent: event.cause.parent,
             is_derived: event.cause.is_derived,
             family: family(name, event.object).len(),
             realm: event.object.map_or(stem(name), |it| it.root).len(),
             first_put,
         };
-        self.all.insert(point.revision, removal);
+        self.all.insert(point.revision, deletion);
     }
 
     /// Ends a revision, once all of its changes are added.
     pub fn end_revision(&mut self, point: Point) {
         let ended = self.ending.take().and_then(|begun| self.all.get(&begun));
-        let Some(removal) = ended.filter(|it| !it.is_derived) else { return };
-        let count = removal.count;
-        let first_put = removal.first_put;
-        let family = self.family_mut(hashed(removal.family()));
-        if family.removals == 0 {
+        let Some(deletion) = ended.filter(|it| !it.is_derived) else { return };
+        let count = deletion.count;
+        let first_put = deletion.first_put;
+        let family = self.family_mut(hashed(deletion.family()));
+        if family.deletions == 0 {
             family.turned = point.revision;
             family.fewest = count;
         }
-        family.removals += 1;
+        family.deletions += 1;
         family.fewest = family.fewest.min(count);
         if let Some(put) = first_put {
             family.of_new_keys += 1;
@@ -256,9 +256,9 @@ impl Removals {
         }
     }
 
-    /// Whether keys like this one come and go all the time, or it follows from the removal of such a key.
-    pub fn is_churn(&self, removal: &Removal) -> bool {
-        let top = removal.parent.and_then(|parent| self.all.get(&parent)).unwrap_or(removal);
+    /// Whether keys like this one come and go all the time, or it follows from the deletion of such a key.
+    pub fn is_churn(&self, deletion: &Deletion) -> bool {
+        let top = deletion.parent.and_then(|parent| self.all.get(&parent)).unwrap_or(deletion);
         let Some(family) = self.families.get(&hashed(top.family())) else { return false };
         // The keys that are deleted first were put before the log that is read.
         let begun = self.begun_at.unwrap_or_default();
@@ -268,36 +268,36 @@ impl Removals {
         let mean_life = family.lives / u32::try_from(family.of_new_keys.max(1)).unwrap_or(u32::MAX);
         family.turns >= TURNS
             && mean_life <= watched / TURNS
-            && 2 * family.of_new_keys >= family.removals
+            && 2 * family.of_new_keys >= family.deletions
             && top.count < LEAP * family.fewest
             && (top.first_put.is_some() || is_early)
     }
 
     /// Whether the keys probably had a lease. The log shows that only with a put, so for older keys their family tells.
-    pub fn may_have_expired(&self, removal: &Removal) -> bool {
-        let Some(family) = self.families.get(&hashed(removal.family())) else { return false };
-        removal.first_put.is_none()
+    pub fn may_have_expired(&self, deletion: &Deletion) -> bool {
+        let Some(family) = self.families.get(&hashed(deletion.family())) else { return false };
+        deletion.first_put.is_none()
             && family.puts_without_lease == 0
-            && removal.count <= family.puts_with_lease
+            && deletion.count <= family.puts_with_lease
     }
 
-    /// Makes room if too many removals are kept: routine ones go first, and then the older ones of single keys.
+    /// Makes room if too many deletions are kept: routine ones go first, and then the older ones of single keys.
     pub fn stay_bounded(&mut self) {
-        if self.all.len() < REMOVALS_MAX {
+        if self.all.len() < DELETIONS_MAX {
             return;
         }
         let churn =
             Vec::from_iter(self.all.values().filter(|it| self.is_churn(it)).map(|it| it.first.revision));
-        for removal in churn.iter().filter_map(|revision| self.all.remove(revision)) {
-            self.routine.add(shown(removal.family()), removal.count);
+        for deletion in churn.iter().filter_map(|revision| self.all.remove(revision)) {
+            self.routine.add(shown(deletion.family()), deletion.count);
         }
-        if self.all.len() > REMOVALS_MAX / 2 {
+        if self.all.len() > DELETIONS_MAX / 2 {
             // Whatever others follow from says where a large deletion began.
             let parents = HashSet::<i64>::from_iter(self.all.values().filter_map(|it| it.parent));
-            let rank = |it: &Removal| (parents.contains(&it.first.revision), it.count, it.first);
+            let rank = |it: &Deletion| (parents.contains(&it.first.revision), it.count, it.first);
             let mut ranks = Vec::from_iter(self.all.values().map(rank));
             ranks.sort_unstable();
-            for (_, _, first) in &ranks[..ranks.len() - REMOVALS_MAX / 2] {
+            for (_, _, first) in &ranks[..ranks.len() - DELETIONS_MAX / 2] {
                 self.all.remove(&first.revision);
                 self.overflow_at = self.overflow_at.max(Some(first.at));
             }

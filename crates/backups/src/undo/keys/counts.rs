@@ -48,7 +48,7 @@ impl fmt::Display for Tally {
 
 /// Keys by their directory. The first few of each directory are named, and the others counted.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Names {
+pub(crate) struct Names {
     pub total: u64,
     directories: BTreeMap<Vec<u8>, Directory>,
     text_bytes: usize,

@@ -10,7 +10,7 @@ use prost::encoding::decode_varint;
 use serde_json::Value;
 
 /// The API server's default for `--etcd-prefix`.
-pub(super) const REGISTRY: &[u8] = b"/registry/";
+pub(crate) const REGISTRY: &[u8] = b"/registry/";
 const PROTOBUF: &[u8] = b"k8s\0";
 const ENCRYPTED: &[u8] = b"k8s:enc:";
 /// The most API servers with different prefixes that are told apart in one etcd.
@@ -18,7 +18,7 @@ const ROOTS_MAX: usize = 64;
 
 /// The prefixes below which API servers keep their objects. Each ends with a slash.
 #[derive(Debug, Clone)]
-pub(super) struct Roots(BTreeSet<Vec<u8>>);
+pub(crate) struct Roots(BTreeSet<Vec<u8>>);
 
 impl Default for Roots {
     fn default() -> Roots {
@@ -74,7 +74,7 @@ fn split_last(key: &[u8], count: usize) -> Option<(&[u8], &[u8])> {
 
 /// An object of Kubernetes, as its key names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Object<'a> {
+pub(crate) struct Object<'a> {
     pub root: &'a [u8],
     pub group: Option<&'a [u8]>,
     pub resource: &'a [u8],
@@ -85,7 +85,7 @@ pub(super) struct Object<'a> {
 
 /// The families of controllers that create objects and name them after their owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Controller {
+pub(crate) enum Controller {
     Workload,
     Service,
 }
@@ -211,7 +211,7 @@ const CLAIM_OF_VOLUME: Field = Field { tags: &[2, 4, 4], pointer: "/spec/claimRe
 
 /// The value of an object that is not encrypted.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Content<'a> {
+pub(crate) enum Content<'a> {
     Protobuf(&'a [u8]),
     Json(&'a str),
 }
@@ -275,11 +275,11 @@ impl<'a> Content<'a> {
 }
 
 /// Whether the value can be read, and says that Kubernetes has begun to delete its object.
-pub(super) fn is_marked(value: &[u8]) -> bool {
+pub(crate) fn is_marked(value: &[u8]) -> bool {
     Content::of(value).is_some_and(Content::is_marked)
 }
 
-pub(super) fn is_encrypted(value: &[u8]) -> bool {
+pub(crate) fn is_encrypted(value: &[u8]) -> bool {
     value.starts_with(ENCRYPTED)
 }
 

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use super::cascade::{Act, Event};
-use super::changes::{Listing, STOP_NOW};
-use super::command::{Commands, Target, Through};
-use super::selection::Selection;
+use super::report::{Listing, STOP_NOW};
 use crate::format::names::Point;
+use crate::undo::command::{Commands, Target, Through};
+use crate::undo::detect::cascade::{ChangeKind, Event};
+use crate::undo::keys::selection::Selection;
 
 /// The most writes that are shown.
 const SHOWN_MAX: usize = 40;
@@ -45,12 +45,12 @@ impl KeyHistory {
     pub fn add(&mut self, point: Point, event: &Event<'_>, is_put_back: bool) {
         let bytes = event.change.value.as_ref().map_or(0, Vec::len);
         let was_deleted = self.writes.back().is_some_and(|last| last.kind == Kind::Deleted);
-        let kind = match event.act {
-            Act::Deleted => Kind::Deleted,
-            Act::Marked => Kind::Marked,
+        let kind = match event.kind {
+            ChangeKind::Deleted => Kind::Deleted,
+            ChangeKind::Marked => Kind::Marked,
             _ if is_put_back => Kind::PutBack,
             _ if was_deleted => Kind::Created(bytes),
-            Act::Put | Act::Suspected => Kind::Put(bytes),
+            ChangeKind::Put | ChangeKind::Suspected => Kind::Put(bytes),
         };
         let begun =
             if matches!(kind, Kind::Marked | Kind::Deleted) { event.cause.begun } else { point.revision };

@@ -9,14 +9,14 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_ports::etcd::{Receipt, Stored, Swap};
 use etcd_charm_ports::plural::counted;
 
-use super::Results;
-use super::command::{Commands, Target, Through};
-use super::fate::{Fate, Leave};
+use super::affected::{Affected, Inspection};
+use super::backend::Backend;
+use super::outcome::{KeyOutcome, OverwritePolicy};
 use super::preview::Preview;
 use super::receipts::{self, Receipts};
-use super::selection::{Selection, shown};
-use super::site::Site;
-use super::taken::{Inspection, Taken};
+use crate::undo::Results;
+use crate::undo::command::{Commands, Target, Through};
+use crate::undo::keys::selection::{Selection, shown};
 
 const UNCHANGED: &str = "nothing was changed";
 
@@ -35,10 +35,10 @@ pub struct Request {
 }
 
 /// One run of the action.
-pub(super) struct Run<'a, S: Site> {
-    pub site: &'a S,
+pub(super) struct Run<'a, B: Backend> {
+    pub backend: &'a B,
     /// The selected keys at the target's revision.
-    pub keys: &'a S::Keys,
+    pub keys: &'a B::Keys,
     pub request: &'a Request,
     /// The first key whose value etcd has refused as too large.
     too_large: OnceCell<String>,
@@ -52,12 +52,17 @@ pub(super) struct Pair {
 
 /// Does what is asked, given the selected keys as they were at the target's revision. What it adds to `results` is
 /// worth showing also if it fails.
-pub async fn run<S: Site>(site: &S, keys: &S::Keys, request: &Request, results: &mut Results) -> Result<()> {
-    let run = Run { site, keys, request, too_large: OnceCell::new() };
+pub async fn run<B: Backend>(
+    backend: &B,
+    keys: &B::Keys,
+    request: &Request,
+    results: &mut Results,
+) -> Result<()> {
+    let run = Run { backend, keys, request, too_large: OnceCell::new() };
     if request.undo { run.take_back(results).await } else { run.put_back(results).await }
 }
 
-impl<S: Site> Run<'_, S> {
+impl<B: Backend> Run<'_, B> {
     /// Gives `take` the keys of the target's revision that `is_meant` accepts, batch by batch.
     pub async fn each_pair(
         &self,
@@ -71,11 +76,11 @@ impl<S: Site> Run<'_, S> {
                 return Ok(());
             }
             let keys: Vec<&[u8]> = batch.iter().map(|then| &then.key[..]).collect();
-            let found = self.site.look_up(&keys).await?;
+            let found = self.backend.look_up(&keys).await?;
             let pairs = batch.into_iter().zip(found).map(|(then, now)| Pair { then, now });
             take(pairs.collect()).await
         };
-        self.site.each_batch(self.keys, phase, compare).await
+        self.backend.each_batch(self.keys, phase, compare).await
     }
 
     /// Sets a result to the command that repeats this one, with more parameters.
@@ -87,16 +92,16 @@ impl<S: Site> Run<'_, S> {
     /// The receipts that earlier runs for these keys and this revision have left in etcd.
     pub async fn receipts(&self) -> Result<Receipts> {
         let prefix = receipts::prefix(&self.request.target);
-        let found = self.site.receipts(&prefix).await?;
+        let found = self.backend.receipts(&prefix).await?;
         Ok(Receipts::new(prefix, &found))
     }
 
     /// Reads the log around the target's revisions. Only `through` needs it; otherwise it is a check, and what is in
     /// its way becomes a warning.
-    pub async fn inspect(&self, target: &Target, results: &mut Results) -> Result<Taken> {
+    pub async fn inspect(&self, target: &Target, results: &mut Results) -> Result<Affected> {
         let mut inspection = Inspection::new(target);
         let last = target.through.map_or(target.revision, |through| through.last());
-        let read = self.site.read_log(target.revision, last, |revision| inspection.add(revision)).await;
+        let read = self.backend.read_log(target.revision, last, |revision| inspection.add(revision)).await;
         match read {
             Err(error) if target.through.is_none() => {
                 let warning = format!("the keys could not be checked against the log: {error:#}");
@@ -105,33 +110,33 @@ impl<S: Site> Run<'_, S> {
             read => read?,
         }
         let present = self.request.is_own_log.then_some(self.request.begun);
-        let mut taken = inspection.finish(present).map_err(Error::msg)?;
+        let mut affected = inspection.finish(present).map_err(Error::msg)?;
         let learn = async |batch: Vec<Stored>| {
             for stored in &batch {
-                taken.roots.learn(&stored.key, &stored.value);
+                affected.roots.learn(&stored.key, &stored.value);
             }
             Ok(())
         };
-        self.site.each_batch(self.keys, "reading the keys", learn).await?;
-        Ok(taken)
+        self.backend.each_batch(self.keys, "reading the keys", learn).await?;
+        Ok(affected)
     }
 
     /// Gives `take` the keys that are meant, with the values that they are to get.
     async fn each_meant(
         &self,
         phase: &'static str,
-        taken: &Taken,
+        affected: &Affected,
         mut take: impl AsyncFnMut(Vec<Pair>) -> Result<()>,
     ) -> Result<()> {
         let target = &self.request.target;
         let is_meant = |key: &[u8]| {
-            target.has(key, taken.roots.object(key)) && (target.through.is_none() || taken.has(key))
+            target.has(key, affected.roots.object(key)) && (target.through.is_none() || affected.has(key))
         };
         let revise = async |pairs: Vec<Pair>| {
             let mut unrevised = Vec::new();
             for mut pair in pairs {
                 // A later value may be too large for the batch, so it goes alone.
-                if taken.revise(&mut pair.then) {
+                if affected.revise(&mut pair.then) {
                     take(vec![pair]).await?;
                 } else {
                     unrevised.push(pair);
@@ -142,29 +147,29 @@ impl<S: Site> Run<'_, S> {
         self.each_pair(phase, is_meant, revise).await
     }
 
-    fn fate(&self, Pair { then, now }: &Pair, taken: &Taken) -> Fate {
+    fn outcome(&self, Pair { then, now }: &Pair, affected: &Affected) -> KeyOutcome {
         let Request { target, overwrite, begun, .. } = self.request;
-        let leave = Leave {
+        let policy = OverwritePolicy {
             overwrite: *overwrite,
             is_by_mistake: target.through.is_some(),
             is_by_key: matches!(target.selection, Selection::Key(_)),
             begun: *begun,
         };
-        Fate::of(then, now.as_ref(), taken.roots.object(&then.key), leave)
+        KeyOutcome::of(then, now.as_ref(), affected.roots.object(&then.key), policy)
     }
 
     /// What would become of each key. Changes nothing.
-    async fn preview(&self, taken: &Taken) -> Result<Preview> {
-        let mut preview = Preview::new(taken);
+    async fn preview(&self, affected: &Affected) -> Result<Preview> {
+        let mut preview = Preview::new(affected);
         let note = async |pairs: Vec<Pair>| {
             for pair in &pairs {
-                preview.add(&pair.then, self.fate(pair, taken), taken);
+                preview.add(&pair.then, self.outcome(pair, affected), affected);
             }
             Ok(())
         };
-        self.each_meant("comparing the keys", taken, note).await?;
+        self.each_meant("comparing the keys", affected, note).await?;
         for claim in std::mem::take(&mut preview.claims) {
-            let volume = self.site.look_up(&[&claim.volume]).await?.pop().flatten();
+            let volume = self.backend.look_up(&[&claim.volume]).await?.pop().flatten();
             preview.check_claim(&claim, volume.as_ref());
         }
         Ok(preview)
@@ -173,10 +178,10 @@ impl<S: Site> Run<'_, S> {
     /// Puts the keys back. Without `confirm=true` it only reports what it would do.
     async fn put_back(&self, results: &mut Results) -> Result<()> {
         let Request { target, overwrite, confirm, commands, begun, .. } = self.request;
-        let taken = self.inspect(target, results).await.context(UNCHANGED)?;
-        let preview = self.preview(&taken).await.context(UNCHANGED)?;
-        results.insert("output".to_owned(), preview.describe(target, &taken, *confirm));
-        let whole = taken.whole.as_ref().and_then(|whole| commands.restore_keys(whole, ""));
+        let affected = self.inspect(target, results).await.context(UNCHANGED)?;
+        let preview = self.preview(&affected).await.context(UNCHANGED)?;
+        results.insert("output".to_owned(), preview.describe(target, &affected, *confirm));
+        let whole = affected.whole.as_ref().and_then(|whole| commands.restore_keys(whole, ""));
         results.extend(whole.map(|command| ("whole-deletion".to_owned(), command)));
         if preview.is_doomed {
             let open = Target { through: Some(Through::Latest), ..target.clone() };
@@ -185,7 +190,7 @@ impl<S: Site> Run<'_, S> {
         self.check(&preview).await?;
 
         let receipts = self.receipts().await?;
-        let wanted = preview.count(Fate::is_put);
+        let wanted = preview.count(KeyOutcome::is_put);
         if !confirm || wanted == 0 {
             if preview.is_sound() {
                 self.offer(
@@ -200,23 +205,23 @@ impl<S: Site> Run<'_, S> {
             results.insert("changed".to_owned(), "nothing".to_owned());
             return Ok(());
         }
-        if preview.count(Fate::replaces) > 0 {
+        if preview.count(KeyOutcome::replaces) > 0 {
             let why =
                 "nothing was changed: to replace values, the store must have the present ones, for undo=true";
-            self.site.rebuild_own(*begun).await.context(why)?;
+            self.backend.rebuild_own(*begun).await.context(why)?;
         }
 
         self.offer(results, "undo", " undo=true");
         if let Some(undo) = results.get("undo") {
-            self.site.tell(&format!("if this is interrupted, repeat it, or take it back: {undo}")).await;
+            self.backend.tell(&format!("if this is interrupted, repeat it, or take it back: {undo}")).await;
         }
         let mut put = 0;
-        let outcome = self.write(&taken, &receipts, &mut put).await;
+        let outcome = self.write(&affected, &receipts, &mut put).await;
         results.insert("put".to_owned(), put.to_string());
         outcome?;
         results.insert(
             "changed".to_owned(),
-            changed(put, wanted + preview.count(|it| it == Fate::Busy), "put back"),
+            changed(put, wanted + preview.count(|it| it == KeyOutcome::Busy), "put back"),
         );
         if preview.has_objects {
             results.insert("next".to_owned(), "start the controller managers".to_owned());
@@ -233,7 +238,7 @@ impl<S: Site> Run<'_, S> {
             (_, None) => format!("the {selection} had no keys at revision {revision}"),
         };
         ensure!(
-            !preview.fates.is_empty(),
+            !preview.outcomes.is_empty(),
             "{UNCHANGED}: {lack}; check its name, or find another revision with list-changes{}",
             selection.hint()
         );
@@ -241,18 +246,18 @@ impl<S: Site> Run<'_, S> {
             !preview.is_doomed,
             "{UNCHANGED}: Kubernetes is still deleting, and would delete the objects again. Stop every kube-controller-manager now, to save the volumes; then run the command in next"
         );
-        match self.site.sizes().await?.refusal(preview.bytes) {
+        match self.backend.sizes().await?.refusal(preview.bytes) {
             Some(why) => bail!("{UNCHANGED}: {why}"),
             None => Ok(()),
         }
     }
 
     /// Puts the keys, and counts them in `put`.
-    async fn write(&self, taken: &Taken, receipts: &Receipts, put: &mut u64) -> Result<()> {
-        let lease = self.site.grant(receipts::DAYS * 86_400).await?;
+    async fn write(&self, affected: &Affected, receipts: &Receipts, put: &mut u64) -> Result<()> {
+        let lease = self.backend.grant(receipts::DAYS * 86_400).await?;
         let mut batches = 0;
         let write = async |mut pairs: Vec<Pair>| {
-            pairs.retain(|pair| self.fate(pair, taken).is_put());
+            pairs.retain(|pair| self.outcome(pair, affected).is_put());
             let swaps = pairs.into_iter().map(|Pair { then, now }| Swap {
                 key: then.key,
                 seen: now.map_or(0, |now| now.revision),
@@ -263,7 +268,7 @@ impl<S: Site> Run<'_, S> {
             *put += self.swap(swaps.collect(), Some(receipt)).await?;
             Ok(())
         };
-        let written = self.each_meant("putting the keys back", taken, write).await;
+        let written = self.each_meant("putting the keys back", affected, write).await;
         written.context("not all keys are back; run the same command again")?;
         self.check_none_too_large()
     }
@@ -272,7 +277,7 @@ impl<S: Site> Run<'_, S> {
     /// up the keys after it, so its key is noted and left out.
     pub async fn swap(&self, swaps: Vec<Swap>, receipt: Option<Receipt>) -> Result<u64> {
         let only = (swaps.len() == 1).then(|| shown(&swaps[0].key));
-        match (self.site.swap(swaps, receipt).await, only) {
+        match (self.backend.swap(swaps, receipt).await, only) {
             (Err(error), Some(key)) if error.to_string().contains("too large") => {
                 self.too_large.get_or_init(|| key);
                 Ok(0)

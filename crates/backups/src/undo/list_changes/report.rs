@@ -8,16 +8,17 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::Revision;
 use etcd_charm_ports::times;
 
-use super::bursts::{self, Burst, Finder};
-use super::cascade::Act;
-use super::command::{Commands, Target, Through};
 use super::key_history::KeyHistory;
-use super::period::Found;
-use super::selection::{Selection, shown};
-use super::tally::Names;
-use super::{Results, receipts};
 use crate::format::names::Point;
 use crate::time::Timestamp;
+use crate::undo::Results;
+use crate::undo::command::{Commands, Target, Through};
+use crate::undo::detect::bursts::{self, Burst, Finder};
+use crate::undo::detect::cascade::ChangeKind;
+use crate::undo::detect::log_range::Found;
+use crate::undo::keys::counts::Names;
+use crate::undo::keys::selection::{Selection, shown};
+use crate::undo::restore_keys::receipts;
 
 /// The most bursts of deletions that are shown, and the most runs of other writes.
 const SHOWN_MAX: usize = 20;
@@ -28,7 +29,7 @@ const PAUSE: Duration = Duration::from_secs(15);
 /// The most runs of `restore-keys` that are remembered.
 const RUNS_MAX: usize = 10_000;
 
-pub(super) const STOP_NOW: &str = "Stop every kube-controller-manager now: it goes on deleting, volumes too.";
+pub(crate) const STOP_NOW: &str = "Stop every kube-controller-manager now: it goes on deleting, volumes too.";
 
 /// Takes in the revisions of a period, and describes them.
 #[derive(Debug)]
@@ -65,7 +66,7 @@ struct Entry<'a> {
 
 /// The lines of the result `output`, and what to do first.
 #[derive(Debug, Default)]
-pub(super) struct Listing {
+pub(crate) struct Listing {
     pub lines: Vec<String>,
     pub revision_before: Option<i64>,
     pub next: Option<String>,
@@ -100,7 +101,7 @@ impl Changes {
             if is_key {
                 self.history.add(point, event, is_put_back);
             } else if !is_all {
-                note_write(&mut self.writes, point, &event.change.key, event.act);
+                note_write(&mut self.writes, point, &event.change.key, event.kind);
             }
         });
     }
@@ -156,7 +157,7 @@ impl Changes {
             listing.lines.push("The log shows no deletion that looks like a mistake.".to_owned());
         }
         listing.lines.extend(self.routine());
-        if let Some(at) = self.finder.removals.overflow_at {
+        if let Some(at) = self.finder.deletions.overflow_at {
             listing.lines.push(format!(
                 "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with until=, prefix= or namespace=."
             ));
@@ -180,14 +181,14 @@ impl Changes {
     /// The last encrypted puts that may be marks, although nothing has been deleted yet.
     fn suspicions(&self, commands: &Commands) -> Vec<String> {
         let unconfirmed = self.finder.unconfirmed();
-        let newest_first = self.finder.removals.all.values().rev();
+        let newest_first = self.finder.deletions.all.values().rev();
         let suspected = newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
         let mut lines = Vec::new();
-        for removal in suspected.take(DIRECTORIES_SHOWN) {
-            let burst = Burst { head: removal, removals: vec![removal] };
+        for deletion in suspected.take(DIRECTORIES_SHOWN) {
+            let burst = Burst { head: deletion, deletions: vec![deletion] };
             let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
-            let at = removal.first.at;
-            let key = shown(&removal.key);
+            let at = deletion.first.at;
+            let key = shown(&deletion.key);
             lines.push(format!(
                 "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
             ));
@@ -198,10 +199,12 @@ impl Changes {
     }
 
     fn routine(&self) -> Option<String> {
-        let removals = &self.finder.removals;
-        let mut routine = removals.routine.clone();
-        for removal in removals.all.values().filter(|it| it.act == Act::Deleted && removals.is_churn(it)) {
-            routine.add(shown(removal.family()), removal.count);
+        let deletions = &self.finder.deletions;
+        let mut routine = deletions.routine.clone();
+        for deletion in
+            deletions.all.values().filter(|it| it.kind == ChangeKind::Deleted && deletions.is_churn(it))
+        {
+            routine.add(shown(deletion.family()), deletion.count);
         }
         (routine.total > 0).then(|| format!("Not listed, since they are routine: deletions of {routine}."))
     }
@@ -211,36 +214,36 @@ impl Entry<'_> {
     fn lines(&self, commands: &Commands) -> Vec<String> {
         let burst = self.burst;
         let first = self.burst.head.first;
-        let deletions = burst.removals.iter().filter(|removal| removal.act == Act::Deleted);
-        let deleted: u64 = deletions.map(|removal| removal.count).sum();
+        let deletions = burst.deletions.iter().filter(|deletion| deletion.kind == ChangeKind::Deleted);
+        let deleted: u64 = deletions.map(|deletion| deletion.count).sum();
         let mut line = format!("{}  {deleted} deleted", period(first, burst.last()));
         let marked = burst.count() - deleted;
         if marked > 0 {
             line += &format!(", {marked} marked for deletion");
         }
-        let back: u64 = burst.removals.iter().map(|it| it.back).sum();
+        let back: u64 = burst.deletions.iter().map(|it| it.back).sum();
         if back > 0 {
             line += &format!(", {back} written again since");
         }
         if self.was_put_back {
             line += ", restore-keys has run (its preview shows what is left)";
         }
-        let names: Names = bursts::names(burst.removals.iter().copied());
+        let names: Names = bursts::names(burst.deletions.iter().copied());
         let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
         lines.extend(commands.restore_keys(&self.target, "").map(|it| format!("  {it}")));
         lines
     }
 }
 
-fn note_write(writes: &mut VecDeque<Writes>, point: Point, key: &[u8], act: Act) {
+fn note_write(writes: &mut VecDeque<Writes>, point: Point, key: &[u8], kind: ChangeKind) {
     if writes.back().is_none_or(|run| point.at > run.last.at + PAUSE) {
         writes.drain(..writes.len().saturating_sub(SHOWN_MAX - 1));
         writes.push_back(Writes { first: point, last: point, puts: 0, deletions: 0, keys: Vec::new() });
     }
     let Some(run) = writes.back_mut() else { return };
     run.last = point;
-    match act {
-        Act::Deleted => run.deletions += 1,
+    match kind {
+        ChangeKind::Deleted => run.deletions += 1,
         _ => run.puts += 1,
     }
     if run.keys.len() <= DIRECTORIES_SHOWN && !run.keys.iter().any(|known| known == key) {

@@ -9,17 +9,17 @@ use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::Stored;
 use etcd_charm_rules::options::OWN_KEYS;
 
-use super::command::Target;
-use super::kubernetes::REGISTRY;
-use super::selection::Selection;
+use crate::undo::command::Target;
+use crate::undo::keys::kubernetes::REGISTRY;
+use crate::undo::keys::selection::Selection;
 
 /// For how many days a run can be taken back.
-pub(super) const DAYS: i64 = 7;
+pub(crate) const DAYS: i64 = 7;
 const DIRECTORY: &str = "put-back/";
 
 /// The prefix of the receipts for this selection and revision. The revision at which the run read the cluster, the
 /// run's lease and the batch's number follow it.
-pub(super) fn prefix(target: &Target) -> String {
+pub(crate) fn prefix(target: &Target) -> String {
     let keys = hex(sha256(match &target.selection {
         Selection::All => Vec::new(),
         Selection::Prefix(prefix) => [b"prefix=", &prefix[..]].concat(),
@@ -31,13 +31,13 @@ pub(super) fn prefix(target: &Target) -> String {
 }
 
 /// The [`prefix`] of a key that is a receipt.
-pub(super) fn prefix_of(key: &[u8]) -> Option<&[u8]> {
+pub(crate) fn prefix_of(key: &[u8]) -> Option<&[u8]> {
     let rest = key.strip_prefix(OWN_KEYS.as_bytes())?.strip_prefix(DIRECTORY.as_bytes())?;
     Some(&key[..=key.len() - rest.len() + rest.iter().position(|byte| *byte == b'/')?])
 }
 
 #[derive(Debug)]
-pub(super) struct Receipts {
+pub(crate) struct Receipts {
     pub prefix: String,
     /// For the revision of each batch, the revision at which its run read the cluster.
     batches: BTreeMap<i64, i64>,
@@ -45,7 +45,7 @@ pub(super) struct Receipts {
 
 /// What a run has done to a key that nobody has changed since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(crate) enum AppliedChange {
     Created,
     /// It has replaced the value that the key had at this revision.
     Replaced(i64),
@@ -75,9 +75,9 @@ impl Receipts {
     }
 
     /// `None` unless one of the runs has put the key, and nobody has changed it since.
-    pub fn deed(&self, now: &Stored) -> Option<Deed> {
+    pub fn applied_change(&self, now: &Stored) -> Option<AppliedChange> {
         let seen = *self.batches.get(&now.revision)?;
-        Some(if now.created == now.revision { Deed::Created } else { Deed::Replaced(seen) })
+        Some(if now.created == now.revision { AppliedChange::Created } else { AppliedChange::Replaced(seen) })
     }
 }
 
@@ -89,11 +89,20 @@ mod tests {
     fn only_what_a_batch_has_written_is_taken_back() {
         let receipts =
             Receipts::new("r/".to_owned(), &[("r/8/7-0".to_owned(), 10), ("r/20/7-0".to_owned(), 21)]);
-        let deed = |created, revision| {
-            receipts.deed(&Stored { key: b"a".into(), value: Vec::new(), lease: 0, created, revision })
+        let applied_change = |created, revision| {
+            receipts.applied_change(&Stored {
+                key: b"a".into(),
+                value: Vec::new(),
+                lease: 0,
+                created,
+                revision,
+            })
         };
-        assert_eq!([deed(10, 10), deed(2, 21)], [Some(Deed::Created), Some(Deed::Replaced(20))]);
-        assert_eq!([deed(10, 11), deed(15, 15)], [None, None]);
+        assert_eq!(
+            [applied_change(10, 10), applied_change(2, 21)],
+            [Some(AppliedChange::Created), Some(AppliedChange::Replaced(20))]
+        );
+        assert_eq!([applied_change(10, 11), applied_change(15, 15)], [None, None]);
         assert_ne!(receipts.key(8, 1, 0), receipts.key(8, 2, 0));
     }
 

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use etcd_charm_ports::etcd::Stored;
 use etcd_charm_ports::plural::counted;
 
-use super::changes::STOP_NOW;
-use super::command::Target;
-use super::fate::Fate;
-use super::kubernetes::{self, Content, Object};
-use super::selection::Selection;
-use super::site::growth;
-use super::taken::Taken;
-use super::tally::Names;
+use super::affected::Affected;
+use super::backend::growth;
+use super::outcome::KeyOutcome;
+use crate::undo::command::Target;
+use crate::undo::keys::counts::Names;
+use crate::undo::keys::kubernetes::{self, Content, Object};
+use crate::undo::keys::selection::Selection;
+use crate::undo::list_changes::report::STOP_NOW;
 
 /// The most claims whose volumes are looked up.
 const CLAIMS_MAX: usize = 10_000;
@@ -28,7 +28,7 @@ pub(super) struct Claim {
 
 #[derive(Debug, Default)]
 pub(super) struct Preview {
-    pub fates: BTreeMap<Fate, Names>,
+    pub outcomes: BTreeMap<KeyOutcome, Names>,
     /// About how many bytes the database grows by.
     pub bytes: u64,
     /// Objects of Kubernetes come back, which its controllers may delete again.
@@ -68,51 +68,53 @@ pub(super) struct Preview {
 }
 
 impl Preview {
-    pub fn new(taken: &Taken) -> Preview {
-        Preview { doubtful: taken.suspected.clone(), ..Preview::default() }
+    pub fn new(affected: &Affected) -> Preview {
+        Preview { doubtful: affected.suspected.clone(), ..Preview::default() }
     }
 
-    pub fn add(&mut self, then: &Stored, fate: Fate, taken: &Taken) {
-        self.fates.entry(fate).or_default().add(&then.key);
-        if taken.rewritten.contains(&then.key) {
+    pub fn add(&mut self, then: &Stored, outcome: KeyOutcome, affected: &Affected) {
+        self.outcomes.entry(outcome).or_default().add(&then.key);
+        if affected.rewritten.contains(&then.key) {
             self.outdated.insert(then.key.clone());
-            if fate.is_put() && !taken.is_revised(&then.key) {
+            if outcome.is_put() && !affected.is_revised(&then.key) {
                 self.set_back.add(&then.key);
             }
         }
-        if fate.is_put() {
+        if outcome.is_put() {
             self.bytes += growth(then);
         }
-        let Some(object) = taken.roots.object(&then.key) else { return };
+        let Some(object) = affected.roots.object(&then.key) else { return };
         let is_container = object.is_namespace() || object.is_definition();
-        self.was_too_late |= is_container && fate == Fate::Terminating;
-        self.is_doomed |= object.is_protected() && fate == Fate::Doomed;
-        if object.is_claim() && fate == Fate::Storage {
+        self.was_too_late |= is_container && outcome == KeyOutcome::Terminating;
+        self.is_doomed |= object.is_protected() && outcome == KeyOutcome::Doomed;
+        if object.is_claim() && outcome == KeyOutcome::Storage {
             self.keeps_owned_claims |= Content::of(&then.value).is_some_and(Content::has_owner);
         }
         self.has_owners |= object.may_own_claims();
-        self.has_new_owners |= object.may_own_claims() && fate == Fate::Anew;
+        self.has_new_owners |= object.may_own_claims() && outcome == KeyOutcome::Anew;
         // A finalizer may have held such an object for any time after its mark.
         let may_be_held = object.is_storage() || (object.group.is_some() && !is_container);
-        let is_recent = taken.recent.is_none_or(|recent| then.revision >= recent);
-        let may_have_mark = fate.is_put() && then.revision > then.created && (is_recent || may_be_held);
-        if kubernetes::is_encrypted(&then.value) && (may_have_mark || is_container && fate == Fate::Differs) {
+        let is_recent = affected.recent.is_none_or(|recent| then.revision >= recent);
+        let may_have_mark = outcome.is_put() && then.revision > then.created && (is_recent || may_be_held);
+        if kubernetes::is_encrypted(&then.value)
+            && (may_have_mark || is_container && outcome == KeyOutcome::Differs)
+        {
             self.doubtful.add(&then.key);
         }
-        if fate.is_put() {
-            self.add_object(then, fate, object);
+        if outcome.is_put() {
+            self.add_object(then, outcome, object);
         }
     }
 
-    fn add_object(&mut self, then: &Stored, fate: Fate, object: Object<'_>) {
-        self.has_objects |= fate != Fate::Overwritten || object.may_hide_mark(&then.value);
-        self.has_services |= object.is("services") && fate == Fate::Absent;
-        self.replaces_storage |= object.is_storage() && fate == Fate::Replaced;
-        self.replaces_owners |= object.may_own_claims() && fate == Fate::Replaced;
+    fn add_object(&mut self, then: &Stored, outcome: KeyOutcome, object: Object<'_>) {
+        self.has_objects |= outcome != KeyOutcome::Overwritten || object.may_hide_mark(&then.value);
+        self.has_services |= object.is("services") && outcome == KeyOutcome::Absent;
+        self.replaces_storage |= object.is_storage() && outcome == KeyOutcome::Replaced;
+        self.replaces_owners |= object.may_own_claims() && outcome == KeyOutcome::Replaced;
         if object.is_volume() && self.volumes.len() < CLAIMS_MAX {
             self.volumes.insert(then.key.clone());
         }
-        if object.is_volume() && fate == Fate::Absent {
+        if object.is_volume() && outcome == KeyOutcome::Absent {
             self.revived.add(&then.key);
         }
         if !object.is_claim() {
@@ -149,20 +151,20 @@ impl Preview {
         }
     }
 
-    pub fn count(&self, is_meant: impl Fn(Fate) -> bool) -> u64 {
-        self.fates.iter().filter(|(fate, _)| is_meant(**fate)).map(|(_, names)| names.total).sum()
+    pub fn count(&self, is_meant: impl Fn(KeyOutcome) -> bool) -> u64 {
+        self.outcomes.iter().filter(|(outcome, _)| is_meant(**outcome)).map(|(_, names)| names.total).sum()
     }
 
     /// Whether the command that does it may be offered for pasting.
     pub fn is_sound(&self) -> bool {
-        self.count(Fate::is_put) > 0 && !self.was_too_late && !self.endangers_storage()
+        self.count(KeyOutcome::is_put) > 0 && !self.was_too_late && !self.endangers_storage()
     }
 
     fn endangers_storage(&self) -> bool {
         self.replaces_storage || (self.replaces_owners && self.keeps_owned_claims)
     }
 
-    pub fn describe(&self, target: &Target, taken: &Taken, is_confirmed: bool) -> String {
+    pub fn describe(&self, target: &Target, affected: &Affected, is_confirmed: bool) -> String {
         let Target { selection, revision, .. } = target;
         let count = self.count(|_| true);
         let mut lines = vec![match (selection, target.through) {
@@ -175,16 +177,16 @@ impl Preview {
                 format!("After revision {revision}, {keys} deleted or marked for deletion:")
             }
         }];
-        for (fate, names) in &self.fates {
-            let heading = format!("  {}", fate.heading(names.total));
-            lines.extend(if *fate == Fate::Same {
+        for (outcome, names) in &self.outcomes {
+            let heading = format!("  {}", outcome.heading(names.total));
+            lines.extend(if *outcome == KeyOutcome::Same {
                 vec![heading]
             } else {
                 names.under(&format!("{heading}:"))
             });
         }
         let mut younger = Names::default();
-        for key in taken.rewritten.difference(&self.outdated) {
+        for key in affected.rewritten.difference(&self.outdated) {
             younger.add(key);
         }
         let none = Names::default();
@@ -193,7 +195,7 @@ impl Preview {
             (&self.set_back, "WARNING: these were written during the deletion, and lose that write:"),
             (&younger, "WARNING: these were created during the deletion, and do not come back:"),
             (
-                &taken.missed,
+                &affected.missed,
                 "WARNING: these were deleted at about the same time, and this command leaves them out:",
             ),
             (&self.lost, "WARNING: these claims will be Lost, since their volumes are gone, going or taken:"),
@@ -207,7 +209,7 @@ impl Preview {
                 &self.doubtful,
                 "WARNING: these are encrypted, so it is unknown whether they have a mark for deletion:",
             ),
-            (&taken.routine, "These deletions were routine or are in except=, and are left out:"),
+            (&affected.routine, "These deletions were routine or are in except=, and are left out:"),
         ];
         lines.extend(lists.into_iter().flat_map(|(names, heading)| names.under(heading)));
         lines.extend(self.notes(is_confirmed).map(str::to_owned));
@@ -215,7 +217,8 @@ impl Preview {
     }
 
     fn notes(&self, is_confirmed: bool) -> impl Iterator<Item = &'static str> {
-        let is_under_way = self.count(|fate| matches!(fate, Fate::Spared | Fate::Doomed)) > 0;
+        let is_under_way =
+            self.count(|outcome| matches!(outcome, KeyOutcome::Spared | KeyOutcome::Doomed)) > 0;
         let notes = [
             (
                 self.was_too_late,
@@ -250,15 +253,15 @@ mod tests {
     const CLAIM: &str = "/registry/persistentvolumeclaims/shop/data";
     const OWNER: &str = "/registry/statefulsets/shop/database";
 
-    fn preview_of(keys: &[(&str, Fate)]) -> Preview {
-        let taken = Taken::default();
-        let mut preview = Preview::new(&taken);
-        for (key, fate) in keys {
+    fn preview_of(keys: &[(&str, KeyOutcome)]) -> Preview {
+        let affected = Affected::default();
+        let mut preview = Preview::new(&affected);
+        for (key, outcome) in keys {
             let value = r#"{"metadata":{"ownerReferences":[{"uid":"1"}]}}"#.into();
             preview.add(
                 &Stored { key: (*key).into(), value, lease: 0, created: 5, revision: 5 },
-                *fate,
-                &taken,
+                *outcome,
+                &affected,
             );
         }
         preview
@@ -266,13 +269,13 @@ mod tests {
 
     #[test]
     fn no_command_is_offered_that_replaces_the_owner_of_new_claims() {
-        assert!(preview_of(&[(OWNER, Fate::Absent)]).is_sound());
-        assert!(!preview_of(&[(OWNER, Fate::Replaced), (CLAIM, Fate::Storage)]).is_sound());
+        assert!(preview_of(&[(OWNER, KeyOutcome::Absent)]).is_sound());
+        assert!(!preview_of(&[(OWNER, KeyOutcome::Replaced), (CLAIM, KeyOutcome::Storage)]).is_sound());
     }
 
     #[test]
     fn a_claim_that_would_keep_its_mark_stops_the_run() {
-        assert!(preview_of(&[(OWNER, Fate::Absent), (CLAIM, Fate::Doomed)]).is_doomed);
+        assert!(preview_of(&[(OWNER, KeyOutcome::Absent), (CLAIM, KeyOutcome::Doomed)]).is_doomed);
     }
 
     #[test]
@@ -283,11 +286,11 @@ mod tests {
             through: None,
             except: Vec::new(),
         };
-        let warns = |keys: &[(&str, Fate)]| {
-            preview_of(keys).describe(&target, &Taken::default(), false).contains("to Retain")
+        let warns = |keys: &[(&str, KeyOutcome)]| {
+            preview_of(keys).describe(&target, &Affected::default(), false).contains("to Retain")
         };
-        assert!(warns(&[(CLAIM, Fate::Absent)]));
-        assert!(warns(&[(CLAIM, Fate::Absent), (OWNER, Fate::Anew)]));
-        assert!(!warns(&[(CLAIM, Fate::Absent), (OWNER, Fate::Absent)]));
+        assert!(warns(&[(CLAIM, KeyOutcome::Absent)]));
+        assert!(warns(&[(CLAIM, KeyOutcome::Absent), (OWNER, KeyOutcome::Anew)]));
+        assert!(!warns(&[(CLAIM, KeyOutcome::Absent), (OWNER, KeyOutcome::Absent)]));
     }
 }

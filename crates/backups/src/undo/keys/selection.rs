@@ -22,13 +22,13 @@ pub enum Selection {
 }
 
 /// A key as text on one line, whatever its bytes are.
-pub(super) fn shown(key: &[u8]) -> String {
+pub(crate) fn shown(key: &[u8]) -> String {
     let text = String::from_utf8_lossy(&key[..key.len().min(SHOWN_MAX)]).escape_debug().to_string();
     printable(&text) + if key.len() > SHOWN_MAX { "…" } else { "" }
 }
 
 /// The text with YAML's escapes for the characters, such as emoji, that make Juju quote and fold a whole result.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let escaped = |sign: char| match sign {
         '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}'.. => format!("\\U{:08X}", u32::from(sign)),
         _ => sign.to_string(),
@@ -37,13 +37,13 @@ pub(super) fn printable(text: &str) -> String {
 }
 
 /// A key up to its last slash or colon, or else what stands before its first number.
-pub(super) fn directory(key: &[u8]) -> &[u8] {
+pub(crate) fn directory(key: &[u8]) -> &[u8] {
     let last = |sign| key.iter().rposition(|byte| *byte == sign);
     last(b'/').or(last(b':')).map_or_else(|| stem(key), |at| &key[..=at])
 }
 
 /// A key's first part, or what stands before its first number.
-pub(super) fn stem(key: &[u8]) -> &[u8] {
+pub(crate) fn stem(key: &[u8]) -> &[u8] {
     for (at, byte) in key.iter().enumerate().skip(1) {
         if matches!(byte, b'/' | b':') {
             return &key[..=at];
@@ -56,7 +56,7 @@ pub(super) fn stem(key: &[u8]) -> &[u8] {
 }
 
 /// The prefix that two keys have in common.
-pub(super) fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
+pub(crate) fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
     &one[..one.iter().zip(other).take_while(|(one, other)| one == other).count()]
 }
 
@@ -111,7 +111,7 @@ impl Selection {
     }
 
     /// Whether it has every key that begins with this prefix.
-    pub(super) fn has_all_below(&self, prefix: &[u8]) -> bool {
+    pub(crate) fn has_all_below(&self, prefix: &[u8]) -> bool {
         match self {
             Selection::All | Selection::Prefix(_) => self.has(prefix),
             Selection::Namespace { root, .. } => {
@@ -121,7 +121,7 @@ impl Selection {
         }
     }
 
-    pub(super) fn root(&self) -> Option<&[u8]> {
+    pub(crate) fn root(&self) -> Option<&[u8]> {
         match self {
             Selection::Namespace { root, .. } => Some(root),
             _ => None,
@@ -129,7 +129,7 @@ impl Selection {
     }
 
     /// What to try if it has selected nothing.
-    pub(super) fn hint(&self) -> &'static str {
+    pub(crate) fn hint(&self) -> &'static str {
         match self.root() {
             Some(REGISTRY) => "; if the API server has another --etcd-prefix, give that as prefix= too",
             _ => "",

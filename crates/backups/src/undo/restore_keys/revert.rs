@@ -9,13 +9,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::etcd::{Stored, Swap};
 use etcd_charm_ports::plural::counted;
 
-use super::Results;
-use super::command::Target;
-use super::kubernetes::{self, Content, Roots};
-use super::put_back::{Pair, Run, changed};
-use super::receipts::{self, Deed, Receipts};
-use super::site::{Site, growth};
-use super::tally::Names;
+use super::apply::{Pair, Run, changed};
+use super::backend::{Backend, growth};
+use super::receipts::{self, AppliedChange, Receipts};
+use crate::undo::Results;
+use crate::undo::command::Target;
+use crate::undo::keys::counts::Names;
+use crate::undo::keys::kubernetes::{self, Content, Roots};
 
 /// The revision of the last change of some keys.
 type Revisions = HashMap<Vec<u8>, i64>;
@@ -49,7 +49,7 @@ fn is_protected(key: &[u8], roots: &Roots) -> bool {
     roots.object(key).is_some_and(|it| it.is_protected())
 }
 
-impl<S: Site> Run<'_, S> {
+impl<B: Backend> Run<'_, B> {
     /// Deletes the keys that the runs have created, and gives those that they have overwritten their earlier values.
     /// Without `confirm=true` it only reports what it would do.
     pub(super) async fn take_back(&self, results: &mut Results) -> Result<()> {
@@ -63,7 +63,7 @@ impl<S: Site> Run<'_, S> {
         let mut overwritten = Names::default();
         let mut bytes = 0;
         for (seen, mut keys) in std::mem::take(&mut traces.overwritten) {
-            let values = self.site.rebuild_own(seen).await.context("nothing was changed")?;
+            let values = self.backend.rebuild_own(seen).await.context("nothing was changed")?;
             let note = async |batch: Vec<Stored>| {
                 for then in batch {
                     if !keys.contains_key(&then.key) {
@@ -79,7 +79,7 @@ impl<S: Site> Run<'_, S> {
                 }
                 Ok(())
             };
-            self.site.each_batch(&values, "measuring the earlier values", note).await?;
+            self.backend.each_batch(&values, "measuring the earlier values", note).await?;
             earlier.push(Earlier { values, keys });
         }
         results.insert("output".to_owned(), describe(revision, &traces, &overwritten));
@@ -90,7 +90,7 @@ impl<S: Site> Run<'_, S> {
             target.selection,
             receipts::DAYS
         );
-        if let Some(why) = self.site.sizes().await?.refusal(bytes) {
+        if let Some(why) = self.backend.sizes().await?.refusal(bytes) {
             bail!("nothing was changed: {why}");
         }
         if !self.request.confirm {
@@ -105,7 +105,7 @@ impl<S: Site> Run<'_, S> {
             undone += self.give_back(earlier).await.context(again)?;
         }
         self.check_none_too_large()?;
-        let dropped = self.site.drop_receipts(&receipts.prefix).await;
+        let dropped = self.backend.drop_receipts(&receipts.prefix).await;
         dropped.context("the keys are taken back, but their receipts stay")?;
         results.insert("changed".to_owned(), changed(undone, wanted, "taken back"));
         Ok(())
@@ -129,16 +129,18 @@ impl<S: Site> Run<'_, S> {
                 if is_claim && Content::of(&now.value).is_none_or(|claim| claim.has_owner()) {
                     traces.owned.add(&now.key);
                 }
-                match receipts.deed(&now) {
-                    Some(Deed::Created) if is_protected(&now.key, roots) => traces.kept.add(&now.key),
-                    Some(Deed::Created) => {
+                match receipts.applied_change(&now) {
+                    Some(AppliedChange::Created) if is_protected(&now.key, roots) => {
+                        traces.kept.add(&now.key)
+                    }
+                    Some(AppliedChange::Created) => {
                         traces.created.add(&now.key);
                         traces.has_owners |= object.is_some_and(|it| it.may_own_claims());
                     }
-                    Some(Deed::Replaced(_)) if self.may_have_spared(&then, &now, roots) => {
+                    Some(AppliedChange::Replaced(_)) if self.may_have_spared(&then, &now, roots) => {
                         traces.spared.add(&now.key)
                     }
-                    Some(Deed::Replaced(seen)) => {
+                    Some(AppliedChange::Replaced(seen)) => {
                         traces.overwritten.entry(seen).or_default().insert(now.key, now.revision);
                     }
                     None if receipts.has_created(&now) => traces.adopted.add(&now.key),
@@ -156,7 +158,7 @@ impl<S: Site> Run<'_, S> {
         let mut deleted = 0;
         let delete = async |pairs: Vec<Pair>| {
             let present = pairs.into_iter().filter_map(|pair| pair.now);
-            let created = present.filter(|now| receipts.deed(now) == Some(Deed::Created));
+            let created = present.filter(|now| receipts.applied_change(now) == Some(AppliedChange::Created));
             let swaps = created.map(|now| Swap { key: now.key, seen: now.revision, value: None });
             deleted += self.swap(swaps.collect(), None).await?;
             Ok(())
@@ -166,7 +168,7 @@ impl<S: Site> Run<'_, S> {
     }
 
     /// Returns how many keys got their earlier values. A key is written only if it is still as it was seen.
-    async fn give_back(&self, Earlier { values, keys }: &Earlier<S::Keys>) -> Result<u64> {
+    async fn give_back(&self, Earlier { values, keys }: &Earlier<B::Keys>) -> Result<u64> {
         let mut given = 0;
         let write = async |batch: Vec<Stored>| {
             let mut swaps = Vec::new();
@@ -178,7 +180,7 @@ impl<S: Site> Run<'_, S> {
             given += self.swap(swaps, None).await?;
             Ok(())
         };
-        self.site.each_batch(values, "giving the keys their earlier values", write).await?;
+        self.backend.each_batch(values, "giving the keys their earlier values", write).await?;
         Ok(given)
     }
 }

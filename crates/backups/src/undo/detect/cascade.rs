@@ -10,8 +10,8 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::{Change, Revision};
 use etcd_charm_rules::options::OWN_KEYS;
 
-use super::kubernetes::{self, Content, Controller, Object, Roots};
 use crate::time::Timestamp;
+use crate::undo::keys::kubernetes::{self, Content, Controller, Object, Roots};
 
 /// For how long an encrypted put can turn out to have been a mark.
 const SUSPICION: Duration = Duration::from_mins(2);
@@ -22,7 +22,7 @@ const FOLLOWED_MAX: usize = 50_000;
 
 /// What a change does to its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Act {
+pub(crate) enum ChangeKind {
     Put,
     /// An encrypted put, which may be a mark.
     Suspected,
@@ -32,7 +32,7 @@ pub(super) enum Act {
 
 /// How the removal of a key came about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Cause {
+pub(crate) struct Cause {
     /// The revision that first marked or deleted the key.
     pub begun: i64,
     /// The revision that began the removal of its namespace, its definition or its owner.
@@ -43,10 +43,10 @@ pub(super) struct Cause {
 
 /// A change, and what it means.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Event<'a> {
+pub(crate) struct Event<'a> {
     pub change: &'a Change,
     pub object: Option<Object<'a>>,
-    pub act: Act,
+    pub kind: ChangeKind,
     pub cause: Cause,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Event<'a> {
 #[derive(Debug, Clone, Copy)]
 struct Followed {
     cause: Cause,
-    act: Act,
+    kind: ChangeKind,
     until: Timestamp,
 }
 
@@ -67,7 +67,7 @@ impl Followed {
     /// Whether this change of the same object is a further step of its removal.
     fn goes_on(&self, event: &Event<'_>, now: Timestamp) -> bool {
         // However long a finalizer has held an object, its last put before the deletion had the mark.
-        if event.act == Act::Deleted || self.act == Act::Marked {
+        if event.kind == ChangeKind::Deleted || self.kind == ChangeKind::Marked {
             return true;
         }
         // A marked claim or volume is rarely written again, so of two encrypted puts the first was an edit.
@@ -78,7 +78,7 @@ impl Followed {
 
 /// The removals that are in progress at some point of the log.
 #[derive(Debug, Default)]
-pub(super) struct Cascades {
+pub(crate) struct Cascades {
     pub roots: Roots,
     marked: HashMap<Vec<u8>, Followed>,
     owners: HashMap<Owner, Followed>,
@@ -115,11 +115,11 @@ impl Cascades {
             self.roots.learn(&change.key, value);
         }
         let object = self.roots.object(&change.key);
-        let act = if change.value.is_some() { Act::Put } else { Act::Deleted };
+        let kind = if change.value.is_some() { ChangeKind::Put } else { ChangeKind::Deleted };
         let cause = Cause { begun: revision.number, parent: None, is_derived: false };
-        let mut event = Event { change, object, act, cause };
+        let mut event = Event { change, object, kind, cause };
         let Some(object) = object else { return Some(event) };
-        if act == Act::Put {
+        if kind == ChangeKind::Put {
             self.notice_new_namespace(&object);
         }
         let now = Timestamp::from_millis(revision.at_ms);
@@ -136,7 +136,7 @@ impl Cascades {
         if put.is("serviceaccounts")
             && put.name == b"default"
             && let Some(namespace) = put.namespace_key()
-            && self.marked.get(&namespace).is_some_and(|it| it.act == Act::Suspected)
+            && self.marked.get(&namespace).is_some_and(|it| it.kind == ChangeKind::Suspected)
         {
             self.marked.remove(&namespace);
         }
@@ -154,9 +154,9 @@ impl Cascades {
         match value {
             None => {}
             Some(value) if kubernetes::is_encrypted(value) && self.may_be_mark(event.change, object, now) => {
-                event.act = Act::Suspected;
+                event.kind = ChangeKind::Suspected;
             }
-            Some(value) if kubernetes::is_marked(value) => event.act = Act::Marked,
+            Some(value) if kubernetes::is_marked(value) => event.kind = ChangeKind::Marked,
             Some(_) => return,
         }
         if let Some(earlier) = self.marked.get(&event.change.key).filter(|it| it.goes_on(event, now)) {
@@ -196,30 +196,31 @@ impl Cascades {
     fn follow(&mut self, event: &Event<'_>, object: &Object<'_>, now: Timestamp) {
         let key = &event.change.key;
         let lasting =
-            |duration: Duration| Followed { cause: event.cause, act: event.act, until: now + duration };
-        match event.act {
-            Act::Put => {
+            |duration: Duration| Followed { cause: event.cause, kind: event.kind, until: now + duration };
+        match event.kind {
+            ChangeKind::Put => {
                 self.marked.remove(key);
                 self.deleted.remove(key);
             }
-            Act::Deleted => {
-                if let Some(suspected) = self.marked.remove(key).filter(|it| it.act == Act::Suspected) {
+            ChangeKind::Deleted => {
+                if let Some(suspected) = self.marked.remove(key).filter(|it| it.kind == ChangeKind::Suspected)
+                {
                     remember(&mut self.deleted, key.clone(), suspected);
                 }
             }
-            Act::Marked => remember(&mut self.marked, key.clone(), lasting(Duration::MAX)),
-            Act::Suspected => remember(&mut self.marked, key.clone(), lasting(SUSPICION)),
+            ChangeKind::Marked => remember(&mut self.marked, key.clone(), lasting(Duration::MAX)),
+            ChangeKind::Suspected => remember(&mut self.marked, key.clone(), lasting(SUSPICION)),
         }
-        match (Owner::of(object), event.act) {
-            (Some(owner), Act::Put) => {
+        match (Owner::of(object), event.kind) {
+            (Some(owner), ChangeKind::Put) => {
                 self.owners.remove(&owner);
             }
-            (Some(owner), Act::Marked | Act::Deleted) => {
+            (Some(owner), ChangeKind::Marked | ChangeKind::Deleted) => {
                 remember(&mut self.owners, owner, lasting(AFTERMATH))
             }
             _ => {}
         }
-        if event.act == Act::Deleted && object.is_claim() {
+        if event.kind == ChangeKind::Deleted && object.is_claim() {
             self.claim_deleted_at = Some(now);
         }
     }

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::{Revision, Stored};
 
-use super::bursts::{self, Finder};
-use super::cascade::{Act, Event};
-use super::command::{Target, Through};
-use super::hashed;
-use super::kubernetes::Roots;
-use super::removals::Removal;
-use super::selection::Selection;
-use super::tally::Names;
 use crate::format::names::Point;
+use crate::undo::command::{Target, Through};
+use crate::undo::detect::bursts::{self, Finder};
+use crate::undo::detect::cascade::{ChangeKind, Event};
+use crate::undo::detect::deletions::Deletion;
+use crate::undo::hashed;
+use crate::undo::keys::counts::Names;
+use crate::undo::keys::kubernetes::Roots;
+use crate::undo::keys::selection::Selection;
 
 /// Deletions within this time of the selected ones are named, since they may be part of the mistake.
 const NEAR: Duration = Duration::from_mins(1);
@@ -49,7 +49,7 @@ impl Put {
 pub(super) struct Inspection<'a> {
     target: &'a Target,
     finder: Finder,
-    taken: Taken,
+    affected: Affected,
     /// The last revision up to which the log is whole, from the target's revision on.
     reached: i64,
     /// The log goes on after a hole.
@@ -60,7 +60,7 @@ pub(super) struct Inspection<'a> {
 
 /// What the log says about a target.
 #[derive(Debug, Default)]
-pub(super) struct Taken {
+pub(super) struct Affected {
     pub roots: Roots,
     /// The keys that were deleted or marked. It is filled only for a target with `through`.
     keys: HashSet<u64>,
@@ -85,7 +85,7 @@ pub(super) struct Taken {
     pub recent: Option<i64>,
 }
 
-impl Taken {
+impl Affected {
     pub fn has(&self, key: &[u8]) -> bool {
         self.keys.contains(&hashed(key))
     }
@@ -126,13 +126,13 @@ impl Taken {
         let name = &event.change.key;
         let cause = event.cause;
         let key = hashed(name);
-        if event.act == Act::Put {
+        if event.kind == ChangeKind::Put {
             return self.note_put(key, event, revision);
         }
         let is_by_controller = cause.is_derived && !cause.parent.is_some_and(|parent| target.spans(parent));
         let is_named = matches!(target.selection, Selection::Key(_));
         if (is_by_controller && !is_named) || !target.has(name, event.object) {
-            let is_deleted = event.act == Act::Deleted;
+            let is_deleted = event.kind == ChangeKind::Deleted;
             // A claim may be marked in these revisions, and deleted only after them.
             let is_claim = event.object.is_some_and(|it| it.is_claim());
             if is_claim && self.claims_left_out.len() < KEYS_MAX {
@@ -148,7 +148,7 @@ impl Taken {
             return;
         }
         let is_new = self.keys.len() < KEYS_MAX && self.keys.insert(key);
-        let may_be_edit = event.act == Act::Suspected && revision > target.revision + 1;
+        let may_be_edit = event.kind == ChangeKind::Suspected && revision > target.revision + 1;
         if may_be_edit || (is_new && cause.parent.is_some()) {
             self.forget_put(key);
         }
@@ -168,7 +168,7 @@ impl<'a> Inspection<'a> {
         Inspection {
             target,
             finder,
-            taken: Taken::default(),
+            affected: Affected::default(),
             reached: target.revision,
             has_hole: false,
             recent: VecDeque::new(),
@@ -191,14 +191,14 @@ impl<'a> Inspection<'a> {
         let is_meant = target.through.is_some() && target.spans(revision.number);
         self.finder.add(revision, |event| {
             if is_meant && target.selection.has(&event.change.key) {
-                self.taken.note(target, event, revision.number);
+                self.affected.note(target, event, revision.number);
             }
         });
     }
 
     /// Fails if the log lacks one of the target's revisions. `present` is the cluster's revision, if these are its
     /// backups.
-    pub fn finish(mut self, present: Option<i64>) -> Result<Taken, String> {
+    pub fn finish(mut self, present: Option<i64>) -> Result<Affected, String> {
         let is_whole = match self.target.through {
             None => true,
             Some(Through::Revision(last)) => self.reached >= last,
@@ -208,40 +208,40 @@ impl<'a> Inspection<'a> {
         if !is_whole {
             return Err(format!("the log lacks revision {}; {remedy}", self.reached + 1));
         }
-        if self.taken.keys.len() >= KEYS_MAX {
+        if self.affected.keys.len() >= KEYS_MAX {
             return Err(format!("these revisions have deleted over {KEYS_MAX} keys; {remedy}"));
         }
         self.compare_with_bursts();
-        self.taken.roots = self.finder.cascades.roots;
-        self.taken.recent = self.recent.front().map(|point| point.revision);
-        Ok(self.taken)
+        self.affected.roots = self.finder.cascades.roots;
+        self.affected.recent = self.recent.front().map(|point| point.revision);
+        Ok(self.affected)
     }
 
-    fn covers(&self, removal: &Removal) -> bool {
-        let is_selected = match removal.count {
-            1 => self.target.has(&removal.key, self.finder.object(removal)),
-            _ => self.target.selection.has_all_below(&removal.key),
+    fn covers(&self, deletion: &Deletion) -> bool {
+        let is_selected = match deletion.count {
+            1 => self.target.has(&deletion.key, self.finder.object(deletion)),
+            _ => self.target.selection.has_all_below(&deletion.key),
         };
-        is_selected && self.target.spans(removal.first.revision)
+        is_selected && self.target.spans(deletion.first.revision)
     }
 
-    /// The removals at about the time of these, except the routine of other families.
-    fn near(&self, covered: &[&Removal]) -> Vec<&Removal> {
+    /// The deletions at about the time of these, except the routine of other families.
+    fn near(&self, covered: &[&Deletion]) -> Vec<&Deletion> {
         if self.target.through.is_none() {
             return Vec::new();
         }
         let Some(from) = covered.iter().map(|it| it.first.at).min() else { return Vec::new() };
         let to = covered.iter().map(|it| it.last.at).max().unwrap_or(from);
         let families: HashSet<&[u8]> = covered.iter().map(|it| it.family()).collect();
-        let removals = &self.finder.removals;
+        let deletions = &self.finder.deletions;
         let mut near = Vec::new();
-        for removal in removals.all.values() {
-            if removal.last.at + NEAR < from || removal.first.at > to + NEAR {
+        for deletion in deletions.all.values() {
+            if deletion.last.at + NEAR < from || deletion.first.at > to + NEAR {
                 continue;
             }
-            let is_routine = removals.is_churn(removal) || removals.may_have_expired(removal);
-            if !is_routine || families.contains(removal.family()) {
-                near.push(removal);
+            let is_routine = deletions.is_churn(deletion) || deletions.may_have_expired(deletion);
+            if !is_routine || families.contains(deletion.family()) {
+                near.push(deletion);
             }
         }
         near
@@ -249,30 +249,30 @@ impl<'a> Inspection<'a> {
 
     /// Finds what is still gone of the bursts that the target has a part of, and of the deletions beside them.
     fn compare_with_bursts(&mut self) {
-        let is_left = |it: &&Removal| it.back < it.count && !self.covers(it);
+        let is_left = |it: &&Deletion| it.back < it.count && !self.covers(it);
         let bursts = self.finder.bursts();
-        let covered = Vec::from_iter(self.finder.removals.all.values().filter(|it| self.covers(it)));
+        let covered = Vec::from_iter(self.finder.deletions.all.values().filter(|it| self.covers(it)));
         let mut missed = Vec::new();
         let mut whole = None;
         for burst in &bursts {
-            if burst.removals.iter().any(|it| self.covers(it)) && burst.removals.iter().any(is_left) {
-                missed.extend(burst.removals.iter().copied().filter(is_left));
+            if burst.deletions.iter().any(|it| self.covers(it)) && burst.deletions.iter().any(is_left) {
+                missed.extend(burst.deletions.iter().copied().filter(is_left));
                 whole = whole.or_else(|| Some(self.finder.target(burst)));
             }
         }
         let mut suspected = Vec::new();
-        for removal in self.near(&covered).into_iter().filter(is_left) {
-            match removal.act {
-                Act::Suspected => suspected.push(removal),
-                _ => missed.push(removal),
+        for deletion in self.near(&covered).into_iter().filter(is_left) {
+            match deletion.kind {
+                ChangeKind::Suspected => suspected.push(deletion),
+                _ => missed.push(deletion),
             }
         }
         missed.sort_by_key(|it| it.first);
         missed.dedup_by_key(|it| it.first);
         let missed = bursts::names(missed);
         let suspected = bursts::names(suspected);
-        self.taken.missed = missed;
-        self.taken.suspected = suspected;
-        self.taken.whole = whole.filter(|whole| whole != self.target);
+        self.affected.missed = missed;
+        self.affected.suspected = suspected;
+        self.affected.whole = whole.filter(|whole| whole != self.target);
     }
 }

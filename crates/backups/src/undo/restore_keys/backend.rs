@@ -8,7 +8,7 @@ const REQUEST_MAX: u64 = 4 << 20;
 
 /// The action implements it with the store and etcd, and the simulation in memory.
 #[allow(async_fn_in_trait, reason = "nothing here is sent to another thread")]
-pub trait Site {
+pub trait Backend {
     /// The selected keys as they were at one revision.
     type Keys;
 

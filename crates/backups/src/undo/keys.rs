@@ -1,0 +1,5 @@
+//! What keys and their values mean, which of them an operator has selected, and how they are shown.
+
+pub mod counts;
+pub(super) mod kubernetes;
+pub mod selection;
