@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::history::{self, History};
 use etcd_charm_backups::catalog::listing;
 use etcd_charm_backups::progress::Progress;
@@ -19,10 +19,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backups::{Opened, scratch_dir};
-use super::compact;
 use super::report::{Report, Results};
 use super::restore::stored::{Provenance, StoredState};
 use super::snapshot::target::telling;
+use super::{compact, list_changes};
 use crate::etcd::{self, BatchLimits, Client, Receipt, Revision, Stored, Swap, quota_bytes};
 use crate::host::directory::ScratchDir;
 use crate::juju::Tools;
@@ -89,7 +89,7 @@ struct Unit<'a> {
 }
 
 pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Result<Report> {
-    let selection = Selection::parse(&given.prefix, &given.namespace, &given.key).map_err(Error::msg)?;
+    let selection = list_changes::selection(&given.prefix, &given.namespace, &given.key)?;
     let through = given.through()?;
     let stored_state = &given.stored_state;
     ensure!(

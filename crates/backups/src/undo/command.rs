@@ -71,12 +71,38 @@ impl Target {
     }
 }
 
+/// How a program that lists changes names its parameters and commands.
+pub trait Wording {
+    /// One of `since`, `until`, `prefix`, `namespace` and `key`, as an operator types it before its value.
+    fn parameter(&self, name: &str) -> String;
+
+    /// The command that goes back to before a change, if there is one. With `overwrite` it also replaces later values.
+    fn way_back(&self, target: &Target, overwrite: bool) -> Option<String>;
+
+    /// What to do with the last revision before a hole in the log, as the end of a sentence.
+    fn before_hole(&self, revision: i64) -> String;
+}
+
 /// What all printed commands of one run have in common.
 #[derive(Debug, Clone)]
 pub struct Commands {
     pub unit: String,
     /// The parameters that name the backups, each after a blank.
     pub store: String,
+}
+
+impl Wording for Commands {
+    fn parameter(&self, name: &str) -> String {
+        format!("{name}=")
+    }
+
+    fn way_back(&self, target: &Target, overwrite: bool) -> Option<String> {
+        self.restore_keys(target, if overwrite { " overwrite=true" } else { "" })
+    }
+
+    fn before_hole(&self, revision: i64) -> String {
+        format!("give restore-keys revision={revision} and a prefix or namespace")
+    }
 }
 
 impl Commands {

@@ -8,6 +8,7 @@ use crate::catalog::history::History;
 use crate::catalog::listing::Depth;
 use crate::format::names::{Link, Point, Segment};
 use crate::time::Timestamp;
+use crate::undo::command::Wording;
 
 /// The most holes that are named.
 const HOLES_MAX: usize = 10;
@@ -26,6 +27,16 @@ pub struct Found {
     pub before_hole: Option<i64>,
 }
 
+/// The store knows nothing of a period.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoLog {
+    #[error("the store has no backups")]
+    NoBackups,
+    /// With sentences that say what the log lacks.
+    #[error("the store has no log of that time. {0}")]
+    OfPeriod(String),
+}
+
 /// Finds the segments of the period `window` in the newest history that has changes in it.
 /// `present` is the cluster's revision, if these are its backups. Fails if the change log knows nothing about that
 /// period.
@@ -33,14 +44,15 @@ pub fn find(
     histories: &[History<'_>],
     window: &RangeInclusive<Timestamp>,
     present: Option<i64>,
-) -> Result<Found, String> {
+    wording: &dyn Wording,
+) -> Result<Found, NoLog> {
     let place = histories.iter().position(|history| within(history, window).next().is_some()).unwrap_or(0);
-    let history = histories.get(place).ok_or("the store has no backups; the action health says why")?;
+    let history = histories.get(place).ok_or(NoLog::NoBackups)?;
     let segments = Vec::from_iter(within(history, window));
 
     // Only the newest history can be expected to reach the cluster's revision.
     let present = if place == 0 { present } else { None };
-    let mut gaps = gaps(histories, history, present);
+    let mut gaps = gaps(histories, history, present, wording);
     gaps.retain(|gap| gap.to > *window.start() && gap.from <= *window.end());
     let is_all_in_gap = gaps.iter().any(|gap| gap.from <= *window.start() && *window.end() <= gap.to);
     let is_unknown = is_all_in_gap || history.spans().is_empty();
@@ -48,10 +60,7 @@ pub fn find(
     gaps.drain(..gaps.len().saturating_sub(HOLES_MAX));
     let mut gaps: Vec<String> = gaps.into_iter().map(|gap| gap.words).collect();
     if segments.is_empty() && is_unknown {
-        return Err(format!(
-            "the store has no log of that time. {} See list-backups and health",
-            gaps.join(" ")
-        ));
+        return Err(NoLog::OfPeriod(gaps.join(" ")));
     }
     if place > 0 {
         gaps.push(format!("These changes are of the earlier timeline {}.", history.id()));
@@ -61,8 +70,9 @@ pub fn find(
         .find(|other| within(other, window).any(|segment| segments.binary_search(&segment).is_err()));
     if let Some(other) = not_shown {
         gaps.push(format!(
-            "The earlier timeline {} has changes too: an earlier until= shows them.",
-            other.id()
+            "The earlier timeline {} has changes too: an earlier {} shows them.",
+            other.id(),
+            wording.parameter("until")
         ));
     }
     Ok(Found { segments, gaps, before_hole })
@@ -84,7 +94,12 @@ struct Gap {
 }
 
 /// The time before a history's log, its holes, and the time after it if the cluster has got further.
-fn gaps(histories: &[History<'_>], history: &History<'_>, present: Option<i64>) -> Vec<Gap> {
+fn gaps(
+    histories: &[History<'_>],
+    history: &History<'_>,
+    present: Option<i64>,
+    wording: &dyn Wording,
+) -> Vec<Gap> {
     let spans = history.spans();
     let mut gaps = Vec::new();
     if let Some(first) = spans.first() {
@@ -95,7 +110,8 @@ fn gaps(histories: &[History<'_>], history: &History<'_>, present: Option<i64>) 
         let Point { revision, at: from } = hole.from;
         let to = hole.to.at;
         let words = format!(
-            "The log has a hole from {from} to {to}, as a very large deletion leaves one. The last revision before it is {revision}: give restore-keys revision={revision} and a prefix or namespace."
+            "The log has a hole from {from} to {to}, as a very large deletion leaves one. The last revision before it is {revision}: {}.",
+            wording.before_hole(revision)
         );
         gaps.push(Gap { from, to, words, before_hole: Some(revision) });
     }
@@ -158,6 +174,9 @@ mod tests {
     use super::*;
     use crate::catalog::history;
     use crate::catalog::tests::{continuing, id, source, timeline};
+    use crate::undo::command::Commands;
+
+    const WORDING: &Commands = &Commands { unit: String::new(), store: String::new() };
 
     #[test]
     fn a_time_without_a_log_is_never_one_without_changes() {
@@ -167,6 +186,7 @@ mod tests {
                 &history::all(&source),
                 &(Timestamp::from_secs(from_s)..=Timestamp::from_secs(to_s)),
                 Some(present),
+                WORDING,
             )
             .map(|found| (found.segments.len(), found.gaps.len()))
         };
@@ -175,7 +195,7 @@ mod tests {
         for (from_s, to_s, why) in
             [(1, 3, "begins"), (17, 20, "has a hole"), (40, 99, "ends with revision 30")]
         {
-            assert!(find(from_s, to_s, 31).unwrap_err().contains(why), "{why}");
+            assert!(find(from_s, to_s, 31).unwrap_err().to_string().contains(why), "{why}");
         }
     }
 
@@ -185,7 +205,8 @@ mod tests {
         later.origin.as_mut().unwrap().link = Link::Follows;
         let source = source([timeline(id(1), &[5], &[(6, 15)]), later]);
         let found =
-            find(&history::all(&source), &(Timestamp::ZERO..=Timestamp::from_secs(99)), Some(30)).unwrap();
+            find(&history::all(&source), &(Timestamp::ZERO..=Timestamp::from_secs(99)), Some(30), WORDING)
+                .unwrap();
         assert_eq!(found.before_hole, Some(15));
         assert!(found.gaps.concat().contains("give restore-keys revision=15"), "{found:?}");
     }

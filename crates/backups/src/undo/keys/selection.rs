@@ -21,6 +21,27 @@ pub enum Selection {
     Key(Vec<u8>),
 }
 
+/// Why a selection is not accepted. The text is meant to follow the name of its [`SelectionError::parameter`].
+#[derive(Debug, thiserror::Error)]
+pub enum SelectionError {
+    #[error("{0:?} is taken literally; leave out the asterisk")]
+    Wildcard(String),
+    #[error("{0:?}; accepted: lower-case letters, digits and hyphens")]
+    InvalidNamespace(String),
+    #[error("give key without prefix and namespace")]
+    KeyNotAlone,
+}
+
+impl SelectionError {
+    pub fn parameter(&self) -> &'static str {
+        match self {
+            SelectionError::Wildcard(_) => "prefix",
+            SelectionError::InvalidNamespace(_) => "namespace",
+            SelectionError::KeyNotAlone => "key",
+        }
+    }
+}
+
 /// A key as text on one line, whatever its bytes are.
 pub(crate) fn shown(key: &[u8]) -> String {
     let text = String::from_utf8_lossy(&key[..key.len().min(SHOWN_MAX)]).escape_debug().to_string();
@@ -62,15 +83,13 @@ pub(crate) fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
 
 impl Selection {
     /// Parses the actions' parameters `prefix`, `namespace` and `key`.
-    pub fn parse(prefix: &str, namespace: &str, key: &str) -> Result<Selection, String> {
+    pub fn parse(prefix: &str, namespace: &str, key: &str) -> Result<Selection, SelectionError> {
         let is_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if prefix.ends_with('*') {
-            return Err(format!("prefix: {prefix:?} is taken literally; leave out the asterisk"));
+            return Err(SelectionError::Wildcard(prefix.to_owned()));
         }
         if !namespace.bytes().all(is_name) {
-            return Err(format!(
-                "namespace: {namespace:?}; accepted: lower-case letters, digits and hyphens"
-            ));
+            return Err(SelectionError::InvalidNamespace(namespace.to_owned()));
         }
         match (prefix, namespace, key) {
             ("", "", "") => Ok(Selection::All),
@@ -84,7 +103,7 @@ impl Selection {
                 };
                 Ok(Selection::Namespace { root: root.into(), name: namespace.into() })
             }
-            _ => Err("give key without prefix and namespace".to_owned()),
+            _ => Err(SelectionError::KeyNotAlone),
         }
     }
 
@@ -128,11 +147,13 @@ impl Selection {
         }
     }
 
-    /// What to try if it has selected nothing.
-    pub(crate) fn hint(&self) -> &'static str {
+    /// What to try if it has selected nothing. `prefix` is the name of that parameter.
+    pub(crate) fn hint(&self, prefix: &str) -> String {
         match self.root() {
-            Some(REGISTRY) => "; if the API server has another --etcd-prefix, give that as prefix= too",
-            _ => "",
+            Some(REGISTRY) => {
+                format!("; if the API server has another --etcd-prefix, give that as {prefix} too")
+            }
+            _ => String::new(),
         }
     }
 }

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use super::report::{Listing, STOP_NOW};
+use super::Listing;
+use super::report::STOP_NOW;
 use crate::format::names::Point;
-use crate::undo::command::{Commands, Target, Through};
+use crate::undo::command::{Target, Through, Wording};
 use crate::undo::detect::cascade::{ChangeKind, Event};
 use crate::undo::keys::selection::Selection;
 
@@ -61,18 +62,22 @@ impl KeyHistory {
         self.writes.push_back(Write { point, kind, before: begun - 1 });
     }
 
-    pub fn listing(&self, selection: &Selection, commands: &Commands) -> Listing {
+    pub fn listing(&self, selection: &Selection, wording: &dyn Wording) -> Listing {
         let mut listing = Listing::default();
         if self.writes.back().is_some_and(|last| last.kind == Kind::Marked) {
             listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
         }
         if self.earlier > 0 {
-            listing.lines.push(format!("{} earlier writes are not shown: until= shows them.", self.earlier));
+            listing.lines.push(format!(
+                "{} earlier writes are not shown: {} shows them.",
+                self.earlier,
+                wording.parameter("until")
+            ));
         }
         for write in &self.writes {
             let Point { revision, at } = write.point;
             let mut line = format!("{at}  revision {revision}  {}", write.kind);
-            if let Some(command) = write.way_back(selection, commands) {
+            if let Some(command) = write.way_back(selection, wording) {
                 line += &format!("; before it: {command}");
                 let is_offered = write.kind != Kind::PutBack;
                 listing.revision_before = is_offered.then_some(write.before);
@@ -86,14 +91,14 @@ impl KeyHistory {
 
 impl Write {
     /// `None` if the key was absent before.
-    fn way_back(&self, selection: &Selection, commands: &Commands) -> Option<String> {
-        let (through, more) = match self.kind {
+    fn way_back(&self, selection: &Selection, wording: &dyn Wording) -> Option<String> {
+        let (through, overwrite) = match self.kind {
             Kind::Created(_) => return None,
-            Kind::Put(_) | Kind::PutBack => (None, " overwrite=true"),
-            Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.point.revision)), ""),
+            Kind::Put(_) | Kind::PutBack => (None, true),
+            Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.point.revision)), false),
         };
         let target =
             Target { selection: selection.clone(), revision: self.before, through, except: Vec::new() };
-        commands.restore_keys(&target, more)
+        wording.way_back(&target, overwrite)
     }
 }

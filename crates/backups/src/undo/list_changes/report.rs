@@ -8,11 +8,11 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::Revision;
 use etcd_charm_ports::times;
 
+use super::Listing;
 use super::key_history::KeyHistory;
 use crate::format::names::Point;
 use crate::time::Timestamp;
-use crate::undo::Results;
-use crate::undo::command::{Commands, Target, Through};
+use crate::undo::command::{Target, Through, Wording};
 use crate::undo::detect::bursts::{self, Burst, Finder};
 use crate::undo::detect::cascade::ChangeKind;
 use crate::undo::detect::log_range::Found;
@@ -64,14 +64,6 @@ struct Entry<'a> {
     is_settled: bool,
 }
 
-/// The lines of the result `output`, and what to do first.
-#[derive(Debug, Default)]
-pub(crate) struct Listing {
-    pub lines: Vec<String>,
-    pub revision_before: Option<i64>,
-    pub next: Option<String>,
-}
-
 impl Changes {
     pub fn new(selection: Selection) -> Changes {
         Changes {
@@ -106,28 +98,27 @@ impl Changes {
         });
     }
 
-    /// The action's results. The period began at `since`, and `found` says what the log lacks of it.
-    pub fn results(&self, since: Timestamp, found: &Found, commands: &Commands) -> Results {
+    /// The period began at `since`, and `found` says what the log lacks of it.
+    pub fn describe(&self, since: Timestamp, found: &Found, wording: &dyn Wording) -> Listing {
         let selection = &self.finder.selection;
         let mut listing = match selection {
-            Selection::Key(_) => self.history.listing(selection, commands),
-            _ => self.listing(since, commands),
+            Selection::Key(_) => self.history.listing(selection, wording),
+            _ => self.listing(since, wording),
         };
         if listing.lines.is_empty() {
-            listing.lines.push(format!("The log has no changes of the {selection}{}.", selection.hint()));
+            listing.lines.push(format!(
+                "The log has no changes of the {selection}{}.",
+                selection.hint(&wording.parameter("prefix"))
+            ));
         }
         // A hole may hide the largest deletion of all, so it is named first.
         let place = if found.before_hole.is_some() { 0 } else { listing.lines.len() };
         listing.lines.splice(place..place, found.gaps.iter().cloned());
-        let mut results = Results::from([("output".to_owned(), listing.lines.join("\n"))]);
-        if let Some(revision) = listing.revision_before.or(found.before_hole) {
-            results.insert("revision-before".to_owned(), revision.to_string());
-        }
-        results.extend(listing.next.map(|command| ("next".to_owned(), command)));
-        results
+        listing.revision_before = listing.revision_before.or(found.before_hole);
+        listing
     }
 
-    fn listing(&self, since: Timestamp, commands: &Commands) -> Listing {
+    fn listing(&self, since: Timestamp, wording: &dyn Wording) -> Listing {
         let mut bursts = self.finder.bursts();
         bursts.sort_by_cached_key(|it| {
             Reverse((it.is_under_way(), self.finder.has_losses(it), self.finder.weight(it), it.head.first))
@@ -141,15 +132,16 @@ impl Changes {
                 listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
             }
             if first.burst.head.first.at < since + Duration::from_secs(1) {
-                listing
-                    .lines
-                    .push("The first deletion may have begun earlier: look further back with since=.".into());
+                listing.lines.push(format!(
+                    "The first deletion may have begun earlier: look further back with {}.",
+                    wording.parameter("since")
+                ));
             }
             listing.revision_before = Some(first.target.revision);
-            listing.next = commands.restore_keys(&first.target, "");
+            listing.next = wording.way_back(&first.target, false);
         }
-        listing.lines.extend(entries.iter().flat_map(|entry| entry.lines(commands)));
-        listing.lines.extend(self.suspicions(commands));
+        listing.lines.extend(entries.iter().flat_map(|entry| entry.lines(wording)));
+        listing.lines.extend(self.suspicions(wording));
         if bursts.len() > SHOWN_MAX {
             listing.lines.push(format!("{} smaller bursts are not shown.", bursts.len() - SHOWN_MAX));
         }
@@ -159,13 +151,14 @@ impl Changes {
         listing.lines.extend(self.routine());
         if let Some(at) = self.finder.deletions.overflow_at {
             listing.lines.push(format!(
-                "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with until=, prefix= or namespace=."
+                "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with {}, {} or {}.", wording.parameter("until"), wording.parameter("prefix"), wording.parameter("namespace")
             ));
         }
         if !self.writes.is_empty() {
-            listing
-                .lines
-                .push("The last writes (key= lists those of one key, with the way back):".to_owned());
+            listing.lines.push(format!(
+                "The last writes ({} lists those of one key, with the way back):",
+                wording.parameter("key")
+            ));
             listing.lines.extend(self.writes.iter().map(Writes::line));
         }
         listing
@@ -179,7 +172,7 @@ impl Changes {
     }
 
     /// The last encrypted puts that may be marks, although nothing has been deleted yet.
-    fn suspicions(&self, commands: &Commands) -> Vec<String> {
+    fn suspicions(&self, wording: &dyn Wording) -> Vec<String> {
         let unconfirmed = self.finder.unconfirmed();
         let newest_first = self.finder.deletions.all.values().rev();
         let suspected = newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
@@ -193,7 +186,7 @@ impl Changes {
                 "{at}  an encrypted put; if kubectl shows Terminating, stop every kube-controller-manager"
             ));
             lines.push(format!("    {key}"));
-            lines.extend(commands.restore_keys(&target, "").map(|it| format!("  {it}")));
+            lines.extend(wording.way_back(&target, false).map(|it| format!("  {it}")));
         }
         lines
     }
@@ -211,7 +204,7 @@ impl Changes {
 }
 
 impl Entry<'_> {
-    fn lines(&self, commands: &Commands) -> Vec<String> {
+    fn lines(&self, wording: &dyn Wording) -> Vec<String> {
         let burst = self.burst;
         let first = self.burst.head.first;
         let deletions = burst.deletions.iter().filter(|deletion| deletion.kind == ChangeKind::Deleted);
@@ -230,7 +223,7 @@ impl Entry<'_> {
         }
         let names: Names = bursts::names(burst.deletions.iter().copied());
         let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
-        lines.extend(commands.restore_keys(&self.target, "").map(|it| format!("  {it}")));
+        lines.extend(wording.way_back(&self.target, false).map(|it| format!("  {it}")));
         lines
     }
 }

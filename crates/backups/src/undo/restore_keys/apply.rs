@@ -240,7 +240,7 @@ impl<B: Backend> Run<'_, B> {
         ensure!(
             !preview.outcomes.is_empty(),
             "{UNCHANGED}: {lack}; check its name, or find another revision with list-changes{}",
-            selection.hint()
+            selection.hint("prefix=")
         );
         ensure!(
             !preview.is_doomed,

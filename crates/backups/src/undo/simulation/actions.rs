@@ -41,7 +41,7 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     if words[3] == "list-changes" {
         let mut changes = Changes::new(selection);
         etcd.log().iter().for_each(|revision| changes.add(revision));
-        return changes.results(Timestamp::ZERO, &Found::default(), &commands);
+        return changes.describe(Timestamp::ZERO, &Found::default(), &commands).into_results();
     }
     let through = match given("through") {
         "" => None,
