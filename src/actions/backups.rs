@@ -69,7 +69,7 @@ impl Opened<'_> {
     pub fn of(host: &Host) -> Result<Opened<'_>> {
         let settings = settings(host)
             .with_context(|| format!("this unit has no store for backups; {NO_STORE}, and see its status"))?;
-        Ok(Opened { settings, store: Store::open(settings)? })
+        Ok(Opened { settings, store: Store::open(&settings.location, &settings.proxies)? })
     }
 
     /// Connects to this unit's member.
@@ -97,14 +97,17 @@ impl Opened<'_> {
         let first = state_file::read(Path::new(backups::WORK)).first_landmark();
         for after in flaws::accepted(&histories).into_iter().filter(|after| !source.accepted.contains(after))
         {
-            self.store.put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new()).await?;
+            self.store
+                .writer(self.settings)
+                .put(&source.path(&format!("{ACCEPTED}{after}")), Vec::new())
+                .await?;
         }
         let new = flaws::since(&histories, first, Timestamp::ZERO)
             .into_iter()
             .filter(|flaw| !source.accepted.contains(&flaw.after));
         let accepted = new.map(|flaw| flaw.to_string()).collect();
         if source.is_lost {
-            self.store.delete(&source.path(LOST)).await?;
+            self.store.writer(self.settings).delete(&source.path(LOST)).await?;
         }
         Ok(accepted)
     }

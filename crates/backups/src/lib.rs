@@ -14,6 +14,7 @@ pub mod backup;
 pub mod catalog;
 pub mod coordinator;
 pub mod format;
+pub mod front;
 pub mod member;
 pub mod progress;
 pub mod restore;

@@ -5,28 +5,32 @@ mod against_a_relay;
 mod azure;
 mod directory;
 mod lists;
-mod route;
+pub(crate) mod route;
 mod s3;
 mod tail;
+pub(crate) mod writer;
 
-use std::fs::File;
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
-use etcd_charm_ports::host::files;
+use anyhow::{Context as _, Error, Result, anyhow, ensure};
+use etcd_charm_ports::juju::Proxies;
 use etcd_charm_rules::world::backups::{Location, Settings};
 use futures_util::TryStreamExt as _;
+use object_store::client::HttpError;
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _};
+use object_store::{ListResult, ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
 
 use self::route::Route;
-use self::tail::{KnownTail, Stamp};
-use crate::room;
+use self::tail::KnownTail;
+pub use self::writer::Writer;
+use crate::front::Front;
+use crate::progress::Progress;
 
 /// The time limit for one call, one part of an object, or one page of a listing.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -36,6 +40,8 @@ const PART: u64 = 5 << 20;
 pub(crate) const PAGE: usize = 1000;
 /// The most objects in a folder; a week of change log has at most 152,000.
 const OBJECTS_MAX: usize = 2_000_000;
+/// The most pages of one listing, empty ones included.
+const PAGES_MAX: usize = 10_000;
 /// The most entries that are read from one directory.
 const CHILDREN_MAX: usize = 1_000_000;
 
@@ -47,135 +53,105 @@ const NO_STORE: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
 #[error("there is no such object")]
 pub(super) struct Missing;
 
-/// A client for the bucket or the directory that has the backups.
+/// A call that has failed for another reason than a [`Missing`] object. Its text fits into a status.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.in_words(Front::Charm))]
+pub(crate) struct CallFailed {
+    pub cause: String,
+    /// The store has answered, so other calls may well succeed.
+    pub is_refusal: bool,
+    pub route: Option<Route>,
+}
+
+impl CallFailed {
+    pub fn in_words(&self, front: Front) -> String {
+        let words = match &self.route {
+            Some(route) => route.explain(&self.cause, front),
+            None => self.cause.clone(),
+        };
+        words.chars().filter(|c| !c.is_control()).take(300).collect()
+    }
+}
+
+/// Whether the store has answered a call with an error, as it does for a locked object.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    error.downcast_ref::<CallFailed>().is_some_and(|failed| failed.is_refusal)
+}
+
+/// A client that reads the bucket, the container or the directory with the backups.
 pub struct Store {
     objects: Box<dyn ObjectStore>,
     root: Path,
-    /// The directory and the name of this application's folder in it, if the store is a directory.
-    directory: Option<(PathBuf, String)>,
-    /// etcd's quota, for which a directory on etcd's own disk must leave room.
-    quota_bytes: u64,
-    /// How the store is reached, unless it is a directory.
-    route: Option<Route>,
+    place: Place,
     tail: KnownTail,
+    progress: Progress,
+}
+
+enum Place {
+    Directory(PathBuf),
+    Remote { route: Route, pages: Box<dyn PaginatedListStore> },
 }
 
 impl Store {
-    /// Creates the client for the store that the settings name, without connecting yet.
-    pub fn open(settings: &Settings) -> Result<Store> {
-        Ok(match &settings.location {
-            Location::Directory(path) => Store {
-                objects: Box::new(LocalFileSystem::new().with_fsync(true)),
-                root: Path::from_absolute_path(path)?,
-                directory: Some((path.into(), settings.source.clone())),
-                quota_bytes: settings.quota_bytes,
-                route: None,
-                tail: KnownTail::default(),
-            },
-            Location::Bucket(bucket) => s3::open(bucket, &settings.proxies)?,
-            Location::Container(container) => azure::open(container, &settings.proxies)?,
-        })
+    /// Creates the client, without connecting yet.
+    pub fn open(location: &Location, proxies: &Proxies) -> Result<Store> {
+        match location {
+            Location::Directory(path) => {
+                let files = LocalFileSystem::new().with_fsync(true);
+                Ok(Store::new(files, Path::from_absolute_path(path)?, Place::Directory(path.into())))
+            }
+            Location::Bucket(bucket) => s3::open(bucket, proxies),
+            Location::Container(container) => azure::open(container, proxies),
+        }
+    }
+
+    fn new(client: impl ObjectStore, root: Path, place: Place) -> Store {
+        Store {
+            objects: Box::new(client),
+            root,
+            place,
+            tail: KnownTail::default(),
+            progress: Progress::default(),
+        }
     }
 
     /// A folder of an object store.
-    fn remote(client: impl ObjectStore, folder: &str, route: Route) -> Result<Store> {
-        let root = Path::parse(folder)?;
-        Ok(Store {
-            objects: Box::new(client),
-            root,
-            directory: None,
-            quota_bytes: 0,
-            route: Some(route),
-            tail: KnownTail::default(),
-        })
+    fn remote(
+        client: impl ObjectStore + PaginatedListStore + Clone,
+        folder: &str,
+        route: Route,
+    ) -> Result<Store> {
+        let pages = Box::new(client.clone());
+        Ok(Store::new(client, Path::parse(folder)?, Place::Remote { route, pages }))
+    }
+
+    /// Where listings say how far they have come. Other work on this store may report there too.
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// The means to change the folder of the application with these settings.
+    pub fn writer<'a>(&'a self, settings: &'a Settings) -> Writer<'a> {
+        Writer { store: self, settings }
     }
 
     fn path(&self, name: &str) -> Path {
         name.split('/').filter(|part| !part.is_empty()).fold(self.root.clone(), Path::join)
     }
 
-    /// Runs `work` on another thread with the store's directory and this application's folder in it. For a bucket it
-    /// returns `None` instead.
+    /// Runs `work` on another thread with the store's directory. For a bucket it returns `None` instead.
     async fn in_directory<T: Send + 'static>(
         &self,
-        work: impl FnOnce(PathBuf, PathBuf) -> Result<T> + Send + 'static,
+        work: impl FnOnce(PathBuf) -> Result<T> + Send + 'static,
     ) -> Result<Option<T>> {
-        let Some((directory, own)) = self.directory.clone() else { return Ok(None) };
+        let Place::Directory(directory) = &self.place else { return Ok(None) };
+        let directory = directory.clone();
         // A share that has gone away blocks the thread.
         let done = tokio::task::spawn_blocking(move || {
             ensure!(directory.is_dir(), "there is no directory {}: create or mount it", directory.display());
-            work(directory.clone(), directory.join(own))
+            work(directory)
         });
         tokio::time::timeout(PATIENCE, done).await.context("the directory does not answer")??.map(Some)
-    }
-
-    /// Creates this application's folder, which only root may open, if the store is a directory. Nothing else creates
-    /// the folder, so nothing is written where a share has been unmounted.
-    pub async fn create_folder(&self) -> Result<()> {
-        let create = |directory: PathBuf, own| {
-            files::make_missing_dir(own, 0o700)
-                .with_context(|| format!("cannot write to {}", directory.display()))
-        };
-        self.in_directory(create).await.map(drop)
-    }
-
-    /// Whether the store is a directory on which nothing is mounted, so that a share may be missing there.
-    pub async fn may_be_unmounted(&self) -> Result<bool> {
-        Ok(self.in_directory(|directory, _| Ok(room::is_mounted(&directory))).await? == Some(false))
-    }
-
-    /// Fails if the store is a directory that lacks this application's folder, or room for this many bytes.
-    async fn prepare(&self, bytes: u64) -> Result<()> {
-        let quota_bytes = self.quota_bytes;
-        let check = move |directory: PathBuf, own: PathBuf| {
-            ensure!(own.is_dir(), "{} has gone: mount its directory", own.display());
-            room::check_for_good(&directory, bytes, quota_bytes)
-        };
-        self.in_directory(check).await.map(drop)
-    }
-
-    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
-        self.prepare(bytes.len() as u64).await?;
-        let put = self.ask(self.objects.put(&self.path(name), bytes.into())).await;
-        put.map(drop).with_context(|| format!("cannot write {name}"))
-    }
-
-    /// Uploads a segment to a change log, of which this client is the only writer.
-    pub(crate) async fn append(&self, name: &str, file: File) -> Result<()> {
-        let (folder, file_name) = name.rsplit_once('/').unwrap_or(("", name));
-        let path = PathBuf::from(folder);
-        let before = self.in_directory(move |root, _| Ok(Stamp::of(&root.join(path)))).await?.flatten();
-        self.upload(name, file, drop).await?;
-
-        let tail = self.tail.clone();
-        let path = PathBuf::from(folder);
-        let file_name = file_name.to_owned();
-        let note = move |root: PathBuf, _| {
-            tail.note_put(&root.join(path), &file_name, before);
-            Ok(())
-        };
-        self.in_directory(note).await.map(drop)
-    }
-
-    /// Uploads a file with constant memory, and returns its CRC-32C. `progress` gets the bytes so far.
-    pub async fn upload(&self, name: &str, mut file: File, progress: impl Fn(u64)) -> Result<u32> {
-        let bytes = file.metadata()?.len();
-        if bytes <= PART {
-            let whole = part(&mut file)?;
-            let sum = crc32c::crc32c(&whole);
-            return self.put(name, whole).await.map(|()| sum);
-        }
-        self.prepare(bytes).await?;
-        let sent = async {
-            let mut upload = self.ask(self.objects.put_multipart(&self.path(name))).await?;
-            let sent = self.send(upload.as_mut(), file, progress).await;
-            if sent.is_err() {
-                // The first error says more than one about the leftover.
-                let _ = self.ask(upload.abort()).await;
-            }
-            sent
-        };
-        sent.await.with_context(|| format!("cannot write {name}"))
     }
 
     /// Passes an object's parts to `take` until that returns false.
@@ -237,38 +213,60 @@ impl Store {
         after: &str,
         found: impl FnMut(&str, u64) -> ControlFlow<()>,
     ) -> Result<()> {
-        let listed = match &self.directory {
-            Some((root, _)) => self.list_files(&root.join(folder), after, found).await,
-            None => self.list_objects(&self.path(folder), after, found).await,
+        let listed = match &self.place {
+            Place::Directory(root) => self.list_files(&root.join(folder), after, found).await,
+            Place::Remote { pages, .. } => {
+                self.list_objects(&**pages, &self.path(folder), after, found).await
+            }
         };
         listed.with_context(|| format!("cannot list {folder}"))
     }
 
     async fn list_objects(
         &self,
+        pages: &dyn PaginatedListStore,
         folder: &Path,
         after: &str,
         mut found: impl FnMut(&str, u64) -> ControlFlow<()>,
     ) -> Result<()> {
         // SeaweedFS lists nothing after the name of the folder itself.
-        let mut objects = match after {
-            "" => self.objects.list(Some(folder)),
-            _ => self.objects.list_with_offset(Some(folder), &folder.clone().join(after)),
-        };
-        let mut begun = Instant::now();
-        for count in 1..=OBJECTS_MAX {
-            let Some(object) = self.ask_since(begun, objects.try_next()).await? else { return Ok(()) };
-            if count % PAGE == 0 {
-                begun = Instant::now();
+        let offset = (!after.is_empty()).then(|| folder.clone().join(after).to_string());
+        let options = PaginatedListOptions { offset, ..PaginatedListOptions::default() };
+        let listed = self.each_page(pages, folder, options, |page| {
+            for object in page.objects {
+                let name = object.location.filename().unwrap_or_default();
+                // Azurite ignores the offset.
+                if name > after && object.location.parent().as_ref() == Some(folder) {
+                    found(name, object.size)?;
+                }
             }
-            let name = object.location.filename().unwrap_or_default();
-            // Azurite ignores the offset.
-            let is_wanted = name > after && object.location.parent().as_ref() == Some(folder);
-            if is_wanted && found(name, object.size).is_break() {
+            ControlFlow::Continue(())
+        });
+        listed.await
+    }
+
+    /// Each page has its own time limit, since a store answers with empty ones while it skips deleted objects.
+    async fn each_page(
+        &self,
+        pages: &dyn PaginatedListStore,
+        folder: &Path,
+        mut options: PaginatedListOptions,
+        mut take: impl FnMut(ListResult) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let prefix = (!folder.as_ref().is_empty()).then(|| format!("{folder}/"));
+        let mut count = 0;
+        for number in 1..=PAGES_MAX {
+            let page = self.ask(pages.list_paginated(prefix.as_deref(), options.clone())).await?;
+            count += page.result.objects.len() + page.result.common_prefixes.len();
+            ensure!(count <= OBJECTS_MAX, "it has more than {OBJECTS_MAX} objects");
+            if take(page.result).is_break() || page.page_token.as_ref().is_none_or(String::is_empty) {
                 return Ok(());
             }
+            ensure!(page.page_token != options.page_token, "the store repeats a page");
+            options.page_token = page.page_token;
+            self.progress.say(format!("listing the store: {count} objects up to page {number}"));
         }
-        Err(anyhow!("it has more than {OBJECTS_MAX} objects"))
+        Err(anyhow!("it has more than {PAGES_MAX} pages"))
     }
 
     async fn list_files(
@@ -281,12 +279,12 @@ impl Store {
         for _ in 0..OBJECTS_MAX / directory::BATCH {
             let path = folder.to_owned();
             let tail = self.tail.clone();
-            let read = move |_, _| Ok(tail.names_after(&path, &after)?);
+            let read = move |_| Ok(tail.names_after(&path, &after)?);
             let names = self.in_directory(read).await?.unwrap_or_default();
             // On a share each size is a request, so each page has its own time limit.
             for page in names.chunks(PAGE).map(<[String]>::to_vec) {
                 let path = folder.to_owned();
-                let files = self.in_directory(move |_, _| Ok(directory::files(&path, page)?)).await?;
+                let files = self.in_directory(move |_| Ok(directory::files(&path, page)?)).await?;
                 for file in files.unwrap_or_default() {
                     if found(&file.name, file.bytes).is_break() {
                         return Ok(());
@@ -302,77 +300,24 @@ impl Store {
     /// The names of the folders and of the objects directly in a folder, sorted.
     pub async fn children(&self, folder: &str) -> Result<(Vec<String>, Vec<String>)> {
         let path = folder.to_owned();
-        let (mut folders, mut objects) =
-            match self.in_directory(move |root, _| entries(&root.join(path))).await? {
-                Some(entries) => entries,
-                None => {
-                    let listed = self.ask(self.objects.list_with_delimiter(Some(&self.path(folder)))).await;
-                    let listed = listed.context("cannot list the store")?;
-                    let name = |path: &Path| path.filename().map(str::to_owned);
-                    let objects = listed.objects.iter().filter_map(|object| name(&object.location));
-                    (listed.common_prefixes.iter().filter_map(name).collect(), objects.collect())
-                }
-            };
+        let in_directory = self.in_directory(move |root| entries(&root.join(path))).await?;
+        let (mut folders, mut objects) = in_directory.unwrap_or_default();
+        if let Place::Remote { pages, .. } = &self.place {
+            let options =
+                PaginatedListOptions { delimiter: Some("/".into()), ..PaginatedListOptions::default() };
+            let folder = self.path(folder);
+            let listed = self.each_page(&**pages, &folder, options, |page| {
+                folders.extend(page.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned));
+                let names = page.objects.iter().filter_map(|object| object.location.filename());
+                objects.extend(names.map(str::to_owned));
+                ControlFlow::Continue(())
+            });
+            listed.await.context("cannot list the store")?;
+        }
         folders.sort();
+        folders.dedup();
         objects.sort();
         Ok((folders, objects))
-    }
-
-    /// Deletes an object. One that is gone already is no error.
-    pub async fn delete(&self, name: &str) -> Result<()> {
-        let deleted = async {
-            match self.objects.delete(&self.path(name)).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(()),
-                outcome => outcome,
-            }
-        };
-        self.ask(deleted).await.with_context(|| format!("cannot delete {name}"))
-    }
-
-    /// Tidies this application's folder in a directory. Empty folders go, and so does what writers that were killed
-    /// over a day ago have left: the library writes to `NAME#1` first.
-    pub async fn sweep(&self) -> Result<()> {
-        let sweep = |_, own: PathBuf| {
-            for timeline in entries(&own)?.0.iter().map(|name| own.join(name)) {
-                for folder in ["full", "log"].map(|name| timeline.join(name)) {
-                    let names = directory::first_names(&folder, PAGE, |name| name.contains('#'))?;
-                    for file in names.iter().map(|name| folder.join(name)) {
-                        if is_left_over(&file) {
-                            files::remove_if_exists(file)?;
-                        }
-                    }
-                    // A writer that has just made it is about to use it. Only an empty one can be removed.
-                    if is_left_over(&folder) {
-                        let _ = std::fs::remove_dir(folder);
-                    }
-                }
-                if files::list(&timeline)?.is_empty() {
-                    let _ = std::fs::remove_dir(timeline);
-                }
-            }
-            Ok(())
-        };
-        self.in_directory(sweep).await.map(drop)
-    }
-
-    async fn send(
-        &self,
-        upload: &mut dyn MultipartUpload,
-        mut file: File,
-        progress: impl Fn(u64),
-    ) -> Result<u32> {
-        let mut bytes = 0;
-        let mut sum = 0;
-        loop {
-            let part = part(&mut file)?;
-            if part.is_empty() {
-                return self.ask(upload.complete()).await.map(|_| sum);
-            }
-            bytes += part.len() as u64;
-            sum = crc32c::crc32c_append(sum, &part);
-            self.ask(upload.put_part(part.into())).await?;
-            progress(bytes);
-        }
     }
 
     /// Awaits one call to the store, with a time limit and an error that fits into a status.
@@ -387,19 +332,35 @@ impl Store {
         begun: Instant,
         call: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T> {
-        let cause = match tokio::time::timeout_at(begun + PATIENCE, call).await {
+        let error = match tokio::time::timeout_at(begun + PATIENCE, call).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(object_store::Error::NotFound { source, .. }))
                 if !NO_STORE.iter().any(|code| source.to_string().contains(code)) =>
             {
                 return Err(Missing.into());
             }
-            Ok(Err(error)) => anyhow::Error::new(error).root_cause().to_string(),
-            Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
+            Ok(Err(error)) => Error::new(error),
+            Err(_) => anyhow!("no answer within {} s", PATIENCE.as_secs()),
         };
-        let words = self.route.as_ref().map(|route| route.explain(&cause)).unwrap_or(cause);
-        Err(anyhow::Error::msg(words.chars().filter(|c| !c.is_control()).take(300).collect::<String>()))
+        let cause = error.root_cause().to_string();
+        Err(Error::new(match &self.place {
+            Place::Directory(_) => CallFailed { cause, is_refusal: is_forbidden(&error), route: None },
+            Place::Remote { route, .. } => {
+                CallFailed { cause, is_refusal: is_answer(&error), route: Some(route.clone()) }
+            }
+        }))
     }
+}
+
+/// Whether the error is a server's answer, and not a failure to get one.
+fn is_answer(error: &Error) -> bool {
+    error.is::<object_store::Error>() && !error.chain().any(|cause| cause.is::<HttpError>())
+}
+
+/// Whether a file system has refused a change. After any other error a file that reads well may not be on the disk.
+fn is_forbidden(error: &Error) -> bool {
+    let kind = error.root_cause().downcast_ref().map(std::io::Error::kind);
+    matches!(kind, Some(ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem))
 }
 
 /// The folders and the files in a directory. Other programs' entries may be anything, such as a loop of links.
@@ -407,7 +368,7 @@ fn entries(directory: &std::path::Path) -> Result<(Vec<String>, Vec<String>)> {
     let mut folders = Vec::new();
     let mut objects = Vec::new();
     let listed = match std::fs::read_dir(directory) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok((folders, objects)),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok((folders, objects)),
         listed => listed.with_context(|| format!("cannot list {}", directory.display()))?,
     };
     for entry in listed.take(CHILDREN_MAX) {
@@ -417,15 +378,4 @@ fn entries(directory: &std::path::Path) -> Result<(Vec<String>, Vec<String>)> {
         if is_folder { &mut folders } else { &mut objects }.extend(entry.file_name().into_string().ok());
     }
     Ok((folders, objects))
-}
-
-fn is_left_over(path: &std::path::Path) -> bool {
-    let changed = path.metadata().and_then(|found| found.modified());
-    changed.is_ok_and(|changed| changed.elapsed().is_ok_and(|age| age > Duration::from_secs(86_400)))
-}
-
-fn part(file: &mut File) -> Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(file.metadata()?.len().min(PART) as usize);
-    file.take(PART).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }

@@ -61,7 +61,7 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
         Some(error) => format!("{error:#}\n"),
         None => format!("revision {}: {wanted}\n", wanted.revision),
     };
-    store.put(&source.path(&drilled.drill.to_string()), note.into()).await?;
+    store.writer(settings).put(&source.path(&drilled.drill.to_string()), note.into()).await?;
     Ok(drilled)
 }
 
@@ -92,7 +92,10 @@ pub async fn of_backup(rebuild: &Rebuild<'_>, taker: Taker<'_>, id: Point) -> Re
     let outcome = serve(rebuild, &plan).await;
     let mut drilled = conclude(taker, &plan, outcome).await?;
     if let Some(error) = &drilled.failure {
-        store.put(&source.path(&drilled.drill.to_string()), format!("{error:#}\n").into()).await?;
+        store
+            .writer(settings)
+            .put(&source.path(&drilled.drill.to_string()), format!("{error:#}\n").into())
+            .await?;
     } else if let Some(earlier) = source.failed_drill(&plan.full) {
         let note = source.path(&earlier.to_string());
         drilled.drill = *earlier;

@@ -71,7 +71,10 @@ impl Taker<'_> {
         let is_encrypted = !settings.recipients.is_empty();
         let full = Full { timeline, id, is_encrypted, bytes: Some(bytes), is_damaged: false };
         let name = format!("{}/{}", settings.source, full.object());
-        let sent = store.upload(&name, packed, |done| progress.bytes("uploading", done, bytes)).await?;
+        let sent = store
+            .writer(settings)
+            .upload(&name, packed, |done| progress.bytes("uploading", done, bytes))
+            .await?;
         let reading = |done| progress.bytes("reading the backup back", done, bytes);
         let read = store.download(&name, &mut io::sink(), bytes, reading).await?;
         ensure!(read == sent, "the store returns {name} different from how it was written");
@@ -85,6 +88,7 @@ impl Taker<'_> {
             users: Some(users),
         };
         store
+            .writer(settings)
             .put(&format!("{}/{}", settings.source, full.manifest()), serde_json::to_vec_pretty(&manifest)?)
             .await?;
         let listed = listing::source(store, &settings.source, Depth::LATEST).await?;
@@ -130,8 +134,8 @@ impl Taker<'_> {
                 let lineage = member::lineage(client, &source, settings, saved.era(settings)).await?;
                 ensure!(self.accepts_loss || lineage != Lineage::Superseded, "{}", lineage::SUPERSEDED);
                 let origin = lineage::home_without_log(&source, &saved, settings, id);
-                store.create_folder().await?;
-                store.put(&source.path(&origin.to_string()), Vec::new()).await?;
+                store.writer(settings).create_folder().await?;
+                store.writer(settings).put(&source.path(&origin.to_string()), Vec::new()).await?;
                 return Ok(origin.timeline);
             }
             tokio::time::sleep(Duration::from_millis(500)).await;

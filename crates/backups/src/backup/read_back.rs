@@ -3,6 +3,7 @@
 use std::io;
 
 use anyhow::Result;
+use etcd_charm_rules::world::backups::Settings;
 
 use crate::catalog::folders::Folders;
 use crate::catalog::{Source, batches, listing};
@@ -71,7 +72,8 @@ pub(crate) async fn unread(
 
 /// Marks the object in the store if it is damaged, and returns whether that is news. An object that has gone counts as not
 /// damaged, since listings show that loss anyway.
-pub(crate) async fn check(store: &Store, source: &str, object: Object) -> Result<bool> {
+pub(crate) async fn check(store: &Store, settings: &Settings, object: Object) -> Result<bool> {
+    let source = &settings.source;
     let (name, bytes) = match object {
         Object::Segment(segment) if segment.is_damaged => return Ok(false),
         Object::Segment(segment) => (format!("{source}/{}", segment.object()), segment::BYTES_MAX),
@@ -91,7 +93,7 @@ pub(crate) async fn check(store: &Store, source: &str, object: Object) -> Result
             }
         }
         tracing::error!("{name} is damaged");
-        store.put(&format!("{name}{DAMAGED}"), Vec::new()).await.map(|()| true)
+        store.writer(settings).put(&format!("{name}{DAMAGED}"), Vec::new()).await.map(|()| true)
     };
     checked.await.or_else(|error| if error.is::<Missing>() { Ok(false) } else { Err(error) })
 }

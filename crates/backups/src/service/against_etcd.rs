@@ -94,7 +94,7 @@ impl Stage {
             recipients: vec![key.to_public().to_string()],
             keys: Some(PrivateKeys::Given(Secret(key.to_string().expose_secret().to_owned()))),
         };
-        let store = Store::open(&settings).unwrap();
+        let store = Store::open(&settings.location, &settings.proxies).unwrap();
         let kills = Default::default();
         let hashes = RefCell::default();
         Stage {
@@ -315,10 +315,10 @@ impl Stage {
         for name in [plan.segments[0].object(), plan.full.object()].map(|object| plan.path(&object)) {
             let mut object = self.store.beginning(&name, u64::MAX).await.unwrap();
             *object.last_mut().unwrap() ^= 1;
-            self.store.put(&name, object).await.unwrap();
+            self.store.writer(&self.settings).put(&name, object).await.unwrap();
             let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
             assert!(error.is::<Unsound>() && error.to_string().contains(&name), "{error:#}");
-            self.store.delete(&name).await.unwrap();
+            self.store.writer(&self.settings).delete(&name).await.unwrap();
             let error = Box::pin(self.rebuilt(history, revision, snapshot)).await.unwrap_err();
             assert_eq!(format!("{error:#}"), format!("cannot read {name}: there is no such object"));
         }

@@ -118,7 +118,6 @@ async fn work(shared: &Shared, lister: &Lister<'_>, task: Task) -> Result<()> {
 /// Reads objects back for a few seconds. If `unread` is empty, the store is listed to fill it.
 async fn read(shared: &Shared, lister: &Lister<'_>, unread: &mut Unread) -> Result<()> {
     let store = shared.store()?;
-    let name = &shared.settings.source;
     let since = Instant::now();
     if unread.objects.is_empty() {
         let after = shared.coordinator().saved.store.read_until;
@@ -129,7 +128,7 @@ async fn read(shared: &Shared, lister: &Lister<'_>, unread: &mut Unread) -> Resu
     {
         // An object that cannot be read is reported, but must not hold up the round.
         shared.coordinator().read_back(Some(object.place()));
-        if read_back::check(&store, name, object).await? {
+        if read_back::check(&store, &shared.settings, object).await? {
             shared.coordinator().audit_again();
         }
     }

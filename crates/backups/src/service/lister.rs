@@ -95,16 +95,17 @@ impl<'a> Lister<'a> {
     async fn mark(&self, source: &Source) -> Result<()> {
         let shared = self.shared;
         let store = shared.store()?;
+        let writer = store.writer(&shared.settings);
         let is_missing = shared.coordinator().misses_backups();
         let own = shared.coordinator().member_id();
         let name = match own.filter(|own| !source.members.contains(own)) {
-            _ if is_missing && store.may_be_unmounted().await? => return Ok(()),
+            _ if is_missing && writer.may_be_unmounted().await? => return Ok(()),
             _ if is_missing => LOST.to_owned(),
             Some(own) => format!("{MEMBER}{own}"),
             None => return Ok(()),
         };
-        store.create_folder().await?;
-        store.put(&source.path(&name), Vec::new()).await?;
+        writer.create_folder().await?;
+        writer.put(&source.path(&name), Vec::new()).await?;
         shared.coordinator().list_again();
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::catalog::listing::Depth;
 use crate::catalog::retention::{self, Expired};
 use crate::catalog::{Source, batches};
 use crate::format::names::MEMBER;
-use crate::store::Store;
+use crate::store::Writer;
 
 /// How many segments are deleted at a time.
 const AT_ONCE: usize = 8;
@@ -26,27 +26,28 @@ async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
     let source = lister.audit(Depth::All).await?;
     let store = &*shared.store()?;
     let Some(policy) = shared.coordinator().policy(&source) else { return Ok(()) };
+    let writer = store.writer(&shared.settings);
     let mut has_deleted = false;
     for expired in retention::expired(&source, policy) {
-        batches::unfold(store, &source.name, expired, async |batch| delete(store, &source, batch).await)
+        batches::unfold(store, &source.name, expired, async |batch| delete(writer, &source, batch).await)
             .await?;
         has_deleted = true;
     }
     let members = shared.client().await?.members().await?;
     for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
-        store.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
+        writer.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
     }
-    store.sweep().await?;
+    writer.sweep().await?;
     if has_deleted {
         lister.audit(Depth::LATEST).await?;
     }
     Ok(())
 }
 
-async fn delete(store: &Store, source: &Source, batch: Vec<Expired>) -> Result<()> {
+async fn delete(writer: Writer<'_>, source: &Source, batch: Vec<Expired>) -> Result<()> {
     let delete_one = async |expired: Expired| {
         for object in expired.objects() {
-            store.delete(&source.path(&object)).await?;
+            writer.delete(&source.path(&object)).await?;
         }
         anyhow::Ok(())
     };

@@ -102,7 +102,7 @@ impl Shared {
         if let Some(store) = self.store.borrow().clone() {
             return Ok(store);
         }
-        let store = Rc::new(Store::open(&self.settings)?);
+        let store = Rc::new(Store::open(&self.settings.location, &self.settings.proxies)?);
         self.store.replace(Some(store.clone()));
         Ok(store)
     }
@@ -190,12 +190,12 @@ impl Shared {
         while let Some(origin) = { self.coordinator().unsent_origin() } {
             // The timeline must outlast a kill once the store knows it.
             self.save()?;
-            self.store()?.put(&format!("{source}/{origin}"), Vec::new()).await?;
+            self.store()?.writer(&self.settings).put(&format!("{source}/{origin}"), Vec::new()).await?;
             self.coordinator().note_sent(origin);
         }
         for segment in self.spool.waiting() {
             if self.coordinator().disposition(&segment) == Disposition::Upload {
-                self.spool.upload(&segment, &*self.store()?, source).await?;
+                self.spool.upload(&segment, self.store()?.writer(&self.settings), source).await?;
             }
         }
         Ok(())

@@ -10,7 +10,7 @@ use etcd_charm_ports::host::{files, record};
 
 use crate::format::names::{Segment, TimelineId};
 use crate::room;
-use crate::store::Store;
+use crate::store::Writer;
 
 /// The most bytes that may wait. Beyond this nothing is recorded until there is room again; what etcd has compacted by
 /// then is a hole.
@@ -70,9 +70,9 @@ impl Spool {
     }
 
     /// Moves a segment to this application's folder in the store.
-    pub async fn upload(&self, segment: &Segment, store: &Store, source: &str) -> Result<()> {
+    pub async fn upload(&self, segment: &Segment, writer: Writer<'_>, source: &str) -> Result<()> {
         match File::open(self.path(segment)) {
-            Ok(file) => store.append(&format!("{source}/{}", segment.object()), file).await?,
+            Ok(file) => writer.append(&format!("{source}/{}", segment.object()), file).await?,
             // Somebody has deleted the file, which the store will show as a hole.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),

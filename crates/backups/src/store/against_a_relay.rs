@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex};
 
 use etcd_charm_ports::etcd::ClusterId;
-use etcd_charm_ports::juju::Proxies;
 use etcd_charm_rules::relations::azure::Container;
 use etcd_charm_rules::relations::s3::Bucket;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -16,7 +15,9 @@ use crate::coordinator::tests::settings;
 type Asked = Arc<Mutex<Vec<String>>>;
 
 /// Answers each request with what `answer` makes of its head: the rest of the status line, and the body.
-async fn serve(answer: impl Fn(&str) -> (String, &'static str) + Send + 'static) -> (String, Asked) {
+async fn serve<Body: Into<String> + Send>(
+    answer: impl Fn(&str) -> (String, Body) + Send + 'static,
+) -> (String, Asked) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let asked = Asked::default();
     let address = listener.local_addr().unwrap().to_string();
@@ -30,10 +31,11 @@ async fn serve(answer: impl Fn(&str) -> (String, &'static str) + Send + 'static)
             }
             let head = String::from_utf8_lossy(&bytes).to_lowercase();
             let (status, body) = answer(&head);
+            let body: String = body.into();
             seen.lock().unwrap().push(head);
             let length = body.len();
             let text = format!(
-                "HTTP/1.1 {status}\r\netag: 1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+                "HTTP/1.1 {status}\r\netag: 1\r\nlast-modified: Thu, 01 Jan 2026 00:00:00 GMT\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
             );
             stream.write_all(text.as_bytes()).await.unwrap();
             let _ = stream.read_to_end(&mut bytes).await;
@@ -46,11 +48,14 @@ fn store(endpoint: &str, bucket: &str, proxies: Proxies) -> Store {
     let bag = [("endpoint", endpoint), ("access-key", "a"), ("secret-key", "s")];
     let bag = bag.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let location = Location::Bucket(Box::new(Bucket::read(&bag, &bag, bucket).unwrap()));
-    Store::open(&Settings { location, proxies, ..settings(ClusterId(1), 0) }).unwrap()
+    Store::open(&location, &proxies).unwrap()
 }
 
 async fn why_no_put(endpoint: &str, proxies: Proxies) -> String {
-    format!("{:#}", store(endpoint, "b", proxies).put("a", vec![]).await.unwrap_err())
+    format!(
+        "{:#}",
+        store(endpoint, "b", proxies).writer(&settings(ClusterId(1), 0)).put("a", vec![]).await.unwrap_err()
+    )
 }
 
 #[tokio::test]
@@ -58,7 +63,11 @@ async fn a_bucket_with_object_lock_gets_a_checksum_and_one_of_a_tenant_its_name_
     let status =
         |head: &str| if head.contains("\nx-amz-checksum-sha256:") { "200 OK" } else { "400 Bad Request" };
     let (address, asked) = serve(move |head| (status(head).to_owned(), "")).await;
-    store(&format!("http://{address}"), "tenant:b", Proxies::default()).put("a", vec![]).await.unwrap();
+    store(&format!("http://{address}"), "tenant:b", Proxies::default())
+        .writer(&settings(ClusterId(1), 0))
+        .put("a", vec![])
+        .await
+        .unwrap();
     assert!(asked.lock().unwrap()[0].starts_with("put /tenant%3ab/a "));
 }
 
@@ -101,7 +110,7 @@ fn container(address: &str) -> Store {
     let bag = [("endpoint", endpoint.as_str()), ("storage-account", "shop"), ("secret-key", "a2V5")];
     let bag = bag.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let location = Location::Container(Box::new(Container::read(&bag, &bag, "c").unwrap()));
-    Store::open(&Settings { location, ..settings(ClusterId(1), 0) }).unwrap()
+    Store::open(&location, &Proxies::default()).unwrap()
 }
 
 #[tokio::test]
@@ -120,4 +129,58 @@ async fn odd_names_in_a_container_do_not_fail_a_list() {
         <BlobPrefix><Name>etcd-1/</Name></BlobPrefix></Blobs></EnumerationResults>";
     let (address, _) = serve(move |_| ("200 OK".to_owned(), list)).await;
     assert_eq!(container(&address).children("").await.unwrap().0, ["etcd-1"]);
+}
+
+/// A bucket that refuses every write, and whose objects all have this content.
+async fn write_once(content: String) -> Store {
+    let refusal = "<Error><Code>RetentionPolicyNotMet</Code><Message>No.</Message></Error>";
+    let served = serve(move |head| match head.starts_with("get ") {
+        true => ("200 OK".to_owned(), content.clone()),
+        false => ("403 Forbidden".to_owned(), refusal.to_owned()),
+    });
+    store(&format!("http://{}", served.await.0), "b", Proxies::default())
+}
+
+#[tokio::test]
+async fn a_refused_write_succeeds_only_if_the_object_has_exactly_its_bytes() {
+    let settings = settings(ClusterId(1), 0);
+    for length in [0, PART as usize] {
+        let front = "x".repeat(length);
+        let store = write_once(format!("{front}ab")).await;
+        for end in ["ab", "a", "abc", "ac"] {
+            let content = format!("{front}{end}");
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, &content).unwrap();
+            let sum = store.writer(&settings).upload("a", file.reopen().unwrap(), drop).await;
+            assert_eq!(sum.ok(), (end == "ab").then(|| crc32c::crc32c(content.as_bytes())), "{length} {end}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_locked_blob_is_a_refusal_that_names_the_policy_and_a_broken_connection_is_none() {
+    let status = "202 Accepted\r\ncontent-type: multipart/mixed; boundary=b";
+    let batch = "--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 409 The blob is immutable due to a policy.\r\n\r\n\r\n--b--\r\n";
+    let (address, _) = serve(move |_| (status.to_owned(), batch)).await;
+    let settings = settings(ClusterId(1), 0);
+    let error = container(&address).writer(&settings).delete("a").await.unwrap_err();
+    assert!(is_refusal(&error) && format!("{error:#}").contains("an immutability policy"), "{error:#}");
+    let with_tls = store(&address, "b", Proxies::default());
+    assert!(!is_refusal(&with_tls.writer(&settings).delete("a").await.unwrap_err()));
+}
+
+#[tokio::test]
+async fn empty_pages_are_followed_unless_one_repeats() {
+    let last =
+        "<ListBucketResult><CommonPrefixes><Prefix>etcd-1/</Prefix></CommonPrefixes></ListBucketResult>";
+    let empty = "<ListBucketResult><NextContinuationToken>t</NextContinuationToken></ListBucketResult>";
+    let served = serve(move |head| {
+        let ends = head.contains("continuation-token=t") && !head.contains("endless");
+        ("200 OK".to_owned(), if ends { last } else { empty })
+    });
+    let store = store(&format!("http://{}", served.await.0), "b", Proxies::default());
+    assert_eq!(store.children("").await.unwrap().0, ["etcd-1"]);
+    assert_eq!(store.progress().to_string(), "listing the store: 0 objects up to page 1");
+    let error = store.list("endless", "", |_, _| ControlFlow::Continue(())).await.unwrap_err();
+    assert_eq!(format!("{error:#}"), "cannot list endless: the store repeats a page");
 }

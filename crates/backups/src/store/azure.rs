@@ -10,19 +10,54 @@ use object_store::StaticCredentialProvider;
 use object_store::azure::{AzureAccessKey, AzureCredential, MicrosoftAzureBuilder};
 
 use super::Store;
-use super::route::{Advice, Route, few_retries};
+use super::route::{Advice, LOCKED, Route, few_retries};
+use crate::front::Phrase;
 
+const REFUSED: Phrase = Phrase::same("check the container and its storage account");
 const ADVICE: Advice = Advice {
     known: &[
-        ("certificate", "check the integrator's endpoint, and the CAs that this machine trusts"),
-        ("ContainerNotFound", "create the container, or correct the integrator's container"),
-        ("AccountRequiresHttps", "set the integrator's connection-protocol to https"),
-        ("KeyBasedAuthenticationNotPermitted", "allow access with keys in the storage account"),
-        ("AuthenticationFailed", "check the integrator's key, and this unit's clock"),
-        ("AuthorizationFailure", "check the integrator's key, and the storage account's firewall"),
+        (
+            "certificate",
+            Phrase::new(
+                "check the integrator's endpoint, and the CAs that this machine trusts",
+                "check the endpoint, and the CAs that this machine trusts",
+            ),
+        ),
+        (
+            "ContainerNotFound",
+            Phrase::new(
+                "create the container, or correct the integrator's container",
+                "correct the container's name",
+            ),
+        ),
+        (
+            "AccountRequiresHttps",
+            Phrase::new("set the integrator's connection-protocol to https", "use an endpoint with https"),
+        ),
+        ("KeyBasedAuthenticationNotPermitted", Phrase::same("allow access with keys in the storage account")),
+        (
+            "AuthenticationFailed",
+            Phrase::new(
+                "check the integrator's key, and this unit's clock",
+                "check the key or the SAS token, and this machine's clock",
+            ),
+        ),
+        (
+            "AuthorizationFailure",
+            Phrase::new(
+                "check the integrator's key, and the storage account's firewall",
+                "check the key or the SAS token, and the storage account's firewall",
+            ),
+        ),
+        // Of a refused deletion the library passes on only the status line.
+        ("is immutable", LOCKED),
+        ("(code: ", REFUSED),
     ],
-    refused: "check the container and its storage account",
-    unreachable: "check the integrator's storage-account and endpoint",
+    refused: REFUSED,
+    unreachable: Phrase::new(
+        "check the integrator's storage-account and endpoint",
+        "check the storage account's name and the endpoint",
+    ),
 };
 
 pub(super) fn open(container: &Container, proxies: &Proxies) -> Result<Store> {

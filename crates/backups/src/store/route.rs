@@ -19,42 +19,61 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use rustls_platform_verifier::Verifier;
 
 use super::lists::Sifting;
+use crate::front::{Front, Phrase};
+
+/// The remedy for an object that a store does not let go yet.
+pub(super) const LOCKED: Phrase =
+    Phrase::same("an immutability policy or a hold locks it: make backup_log_window longer than the policy");
 
 const CONNECTING: Duration = Duration::from_secs(5);
 
 /// What an operator should do about the errors of one kind of store.
+#[derive(Debug)]
 pub(super) struct Advice {
     /// Parts of errors, each with its remedy. The first that matches counts.
-    pub known: &'static [(&'static str, &'static str)],
+    pub known: &'static [(&'static str, Phrase)],
     /// For any other error with which the store has answered.
-    pub refused: &'static str,
+    pub refused: Phrase,
     /// For a store that does not answer.
-    pub unreachable: &'static str,
+    pub unreachable: Phrase,
+}
+
+/// A setting with which no store can be reached.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BadRoute {
+    #[error("{_0} is not a URL: correct the integrator's endpoint")]
+    Endpoint(String),
+    #[error("cannot use the model's proxy: correct juju-http-proxy or juju-https-proxy")]
+    Proxy,
+    #[error("cannot read tls-ca-chain")]
+    Authorities,
 }
 
 /// How a store is reached.
-pub(super) struct Route {
+#[derive(Clone, derive_more::Debug)]
+pub(crate) struct Route {
     endpoint: String,
+    #[debug(skip)]
     proxy: Option<Url>,
     advice: &'static Advice,
 }
 
 impl Route {
-    pub fn new(endpoint: &str, proxies: &Proxies, advice: &'static Advice) -> Result<Route> {
+    pub(super) fn new(endpoint: &str, proxies: &Proxies, advice: &'static Advice) -> Result<Route> {
         // The library panics on what is not a URL.
         let (Ok(url), Ok(_)) = (Url::parse(endpoint), endpoint.parse::<http::Uri>()) else {
-            bail!("{endpoint} is not a URL: correct the integrator's endpoint");
+            bail!(BadRoute::Endpoint(endpoint.to_owned()));
         };
         Ok(Route { endpoint: endpoint.to_owned(), proxy: proxy(&url, proxies)?, advice })
     }
 
     /// The HTTP client for the library. It trusts these CAs, in PEM, beside the machine's.
-    pub fn connector(&self, authorities: &str) -> Result<Sifting> {
+    pub(super) fn connector(&self, authorities: &str) -> Result<Sifting> {
         http(authorities, self.proxy.clone()).map(Sifting)
     }
 
     /// Puts the library's deepest cause of an error into words that name the address and the option to correct.
-    pub fn explain(&self, cause: &str) -> String {
+    pub fn explain(&self, cause: &str, front: Front) -> String {
         let mut address = self.endpoint.clone();
         if let Some(proxy) = &self.proxy {
             // The whole URL may have a password.
@@ -66,20 +85,26 @@ impl Route {
             (Some(code), Some(message)) => format!("{message:.100} ({code})"),
             _ => cause.to_owned(),
         };
-        format!("{address} ({}): {what}", self.remedy(cause))
+        format!("{address} ({}): {what}", self.remedy(cause).of(front))
     }
 
-    fn remedy(&self, cause: &str) -> &'static str {
+    fn remedy(&self, cause: &str) -> Phrase {
         let lowered = cause.to_lowercase();
         let known = self.advice.known.iter().find(|(part, _)| lowered.contains(&part.to_lowercase()));
         if cause.contains("InvalidContentType") {
-            "it speaks no TLS, so put http:// before the integrator's endpoint"
+            Phrase::new(
+                "it speaks no TLS, so put http:// before the integrator's endpoint",
+                "it speaks no TLS, so put http:// before the endpoint",
+            )
         } else if let Some((_, remedy)) = known {
-            remedy
+            *remedy
         } else if cause.contains("<Code>") {
             self.advice.refused
         } else if self.proxy.is_some() {
-            "check the integrator's endpoint, or add its host to juju-no-proxy"
+            Phrase::new(
+                "check the integrator's endpoint, or add its host to juju-no-proxy",
+                "check the endpoint, or add its host to no_proxy",
+            )
         } else {
             self.advice.unreachable
         }
@@ -108,16 +133,13 @@ fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
         Url::parse(&if text.contains("://") { text.clone() } else { format!("http://{text}") })
     };
     let used = if is_loopback || proxies.exempts(host, port) { None } else { given.as_ref() };
-    used.map(parse)
-        .transpose()
-        .ok()
-        .context("cannot use the model's proxy: correct juju-http-proxy or juju-https-proxy")
+    used.map(parse).transpose().ok().context(BadRoute::Proxy)
 }
 
 fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
     let provider = Arc::new(etcd_charm_ports::tls::provider());
     let given = CertificateDer::pem_slice_iter(authorities.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let given = given.context("cannot read tls-ca-chain")?;
+    let given = given.context(BadRoute::Authorities)?;
     let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone());
     let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()?
@@ -130,7 +152,7 @@ fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
     // A signature holds for one address only.
     builder = builder.redirect(redirect::Policy::none()).no_proxy();
     if let Some(proxy) = proxy {
-        builder = builder.proxy(Proxy::all(proxy).ok().context("cannot use the model's proxy")?);
+        builder = builder.proxy(Proxy::all(proxy).ok().context(BadRoute::Proxy)?);
     }
     Ok(builder.build()?)
 }

@@ -6,23 +6,41 @@ use etcd_charm_rules::relations::s3::Bucket;
 use object_store::aws::{AmazonS3Builder, Checksum};
 
 use super::Store;
-use super::route::{Advice, Route, few_retries};
+use super::route::{Advice, LOCKED, Route, few_retries};
+use crate::front::Phrase;
 
-const WRONG_REGION: &str = "correct the integrator's region or endpoint";
-const WRONG_KEYS: &str = "check the integrator's keys";
+const WRONG_REGION: Phrase =
+    Phrase::new("correct the integrator's region or endpoint", "correct AWS_REGION or AWS_ENDPOINT_URL");
+const WRONG_KEYS: Phrase = Phrase::new(
+    "check the integrator's keys",
+    "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
+);
 const ADVICE: Advice = Advice {
     known: &[
-        ("certificate", "check the integrator's tls-ca-chain and endpoint"),
+        (
+            "certificate",
+            Phrase::new(
+                "check the integrator's tls-ca-chain and endpoint",
+                "check AWS_CA_BUNDLE and AWS_ENDPOINT_URL",
+            ),
+        ),
         ("redirect", WRONG_REGION),
         ("AuthorizationHeaderMalformed", WRONG_REGION),
         ("status code: 30", WRONG_REGION),
-        ("NoSuchBucket", "create the bucket, or correct the integrator's bucket"),
+        (
+            "NoSuchBucket",
+            Phrase::new("create the bucket, or correct the integrator's bucket", "correct the bucket's name"),
+        ),
         ("InvalidAccessKeyId", WRONG_KEYS),
         ("SignatureDoesNotMatch", WRONG_KEYS),
-        ("RequestTimeTooSkewed", "check this unit's clock"),
+        ("InvalidToken", WRONG_KEYS),
+        ("ExpiredToken", WRONG_KEYS),
+        ("RequestTimeTooSkewed", Phrase::new("check this unit's clock", "check this machine's clock")),
+        ("ObjectLocked", LOCKED),
+        ("RetentionPolicyNotMet", LOCKED),
     ],
-    refused: "check the bucket and its policy",
-    unreachable: "check the integrator's endpoint and s3-uri-style",
+    refused: Phrase::same("check the bucket and its policy"),
+    unreachable: Phrase::new("check the integrator's endpoint and s3-uri-style", "check AWS_ENDPOINT_URL"),
 };
 
 pub(super) fn open(bucket: &Bucket, proxies: &Proxies) -> Result<Store> {
