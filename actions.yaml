@@ -224,7 +224,11 @@ list-backups:
   description: |
     Show the full backups of every application in the backup store, the revisions and times that can be restored, holes
     in the change log, and the last drill. Needs no private key.
-  params: {}
+  params:
+    source:
+      type: string
+      default: ""
+      description: Show only this application's folder, which is faster in a store that many share.
   additionalProperties: false
 verify-backup:
   description: |

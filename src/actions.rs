@@ -62,7 +62,7 @@ pub(crate) enum Action {
     Downgrade(downgrade::Parameters),
     Health,
     Install,
-    ListBackups,
+    ListBackups(backups::list::Parameters),
     ListChanges(list_changes::Parameters),
     ListClients,
     Maintain,
@@ -102,7 +102,7 @@ impl Action {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
             | RevokeClient(_) | Pause(_) | Resume => Follows::Hook,
             PackageClientCredentials(_) | Restore(_) | RetryChange | Restart => Follows::OwnHook,
-            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups | VerifyBackup(_) | Defrag
+            AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
         }
@@ -137,7 +137,7 @@ impl Action {
             }
             Action::Health => health::run(call, world.ok().map(|seen| seen.world)).await,
             Action::Install => install::run(&world?, tools).await,
-            Action::ListBackups => backups::list::run(&machine().await?.host).await,
+            Action::ListBackups(given) => backups::list::run(&machine().await?.host, &given, tools).await,
             Action::ListChanges(given) => list_changes::run(&world?.world, &given, tools).await,
             Action::ListClients => Ok(clients::list(&world?.world).await),
             Action::Maintain => maintain::run(unit, &machine().await?, tools).await,

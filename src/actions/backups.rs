@@ -13,10 +13,11 @@ use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::catalog::{flaws, history};
 use etcd_charm_backups::coordinator::lineage;
 use etcd_charm_backups::format::codec::Keys;
-use etcd_charm_backups::format::names::{ACCEPTED, LOST, Point};
+use etcd_charm_backups::format::names::{ACCEPTED, LOST};
 use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::restore::rebuild::Rebuild;
+use etcd_charm_backups::restore::target::backup_id;
 use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::Store;
 use etcd_charm_backups::time::Timestamp;
@@ -36,27 +37,11 @@ use crate::world::backups::{PrivateKeys, Settings};
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";
 
-/// The word for the last backup or revision.
-pub(super) const LATEST: &str = "latest";
-
 /// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
 const RECORDING: Duration = Duration::from_secs(40);
 
 pub(super) fn settings(host: &Host) -> Option<&Settings> {
     host.daemons.backups.as_ref()?.settings.as_ref()
-}
-
-/// The full backup that the parameter `backup-id` names; `None` if that is empty or `latest`.
-pub(super) fn backup_id(id: &str) -> Result<Option<Point>> {
-    if id.is_empty() || id.eq_ignore_ascii_case(LATEST) {
-        return Ok(None);
-    }
-    // The name of the backup's object in the store is accepted too.
-    let name = id.rsplit('/').next().unwrap_or(id);
-    let point = Point::parse(name.split(".db").next().unwrap_or(name).trim_end_matches(".json"));
-    point
-        .map(Some)
-        .with_context(|| format!("backup-id: {id:?}; accepted: latest, or an id from list-backups"))
 }
 
 /// The store that this unit's backups go to.

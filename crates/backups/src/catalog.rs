@@ -7,6 +7,7 @@ pub mod flaws;
 pub mod folders;
 pub(crate) mod folding;
 pub mod history;
+pub mod inventory;
 pub mod listing;
 pub mod overview;
 pub(crate) mod retention;

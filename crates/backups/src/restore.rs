@@ -1,9 +1,11 @@
 //! Restores from a store. The operator's [`target`] becomes a revision, if need be [`by_time`], and then a [`plan`] of
-//! objects. [`rebuild`] makes a database of those, with the [`log_reader`].
+//! objects. [`rebuild`] makes a database of those, with the [`log_reader`]. Callers begin with [`request`].
 
 pub mod by_time;
 pub mod log_reader;
 pub mod plan;
 pub mod rebuild;
+pub mod refusal;
+pub mod request;
 pub mod target;
 pub mod users;

@@ -3,20 +3,19 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Error, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::Source;
 use etcd_charm_backups::catalog::history::{self, History};
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::coordinator::lineage::Lineage;
 use etcd_charm_backups::format::codec::Keys;
-use etcd_charm_backups::format::names::{self, Point};
+use etcd_charm_backups::front::Front;
 use etcd_charm_backups::member;
 use etcd_charm_backups::progress::Progress;
-use etcd_charm_backups::restore::by_time::{self, Read};
 use etcd_charm_backups::restore::plan::Plan;
 use etcd_charm_backups::restore::rebuild::Rebuild;
-use etcd_charm_backups::restore::target::{self, Living, Until};
-use etcd_charm_backups::snapshot::restoring::archive::DATABASE;
+use etcd_charm_backups::restore::request::{self, Whose};
+use etcd_charm_backups::restore::target::{LATEST, Living, Target, Until, backup_id};
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::keys::counts::Tally;
 use etcd_charm_backups::undo::keys::selection::Selection;
@@ -24,11 +23,10 @@ use etcd_charm_ports::plural::counted;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::actions::backups::{LATEST, Opened, backup_id};
+use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
 use crate::juju::Tools;
-use crate::options::moment;
 use crate::world::World;
 use crate::{clock, etcd, host};
 
@@ -54,6 +52,8 @@ impl Default for StoredState {
 pub(crate) struct Rebuilt {
     /// Result keys and their values.
     pub facts: Vec<(&'static str, String)>,
+    /// The parameters that restore exactly this state, also later; each after a blank.
+    pub parameters: String,
     pub warning: Option<String>,
     /// What the cluster has changed since the rebuilt revision, in words, if it is the cluster of these backups.
     pub given_up: Option<String>,
@@ -117,7 +117,7 @@ impl StoredState {
 
     /// The given `source`, `identity` and `backup-id` as text to append to a suggested command.
     pub fn as_arguments(&self) -> String {
-        let backup = self.backup().ok().flatten().map(|id| format!(" backup-id={id}"));
+        let backup = backup_id(&self.backup_id).ok().flatten().map(|id| format!(" backup-id={id}"));
         StoredState::words(&self.source, &self.identity) + &backup.unwrap_or_default()
     }
 
@@ -125,16 +125,7 @@ impl StoredState {
     fn until(&self) -> Result<Until> {
         if !self.time.is_empty() {
             ensure!(self.revision == "", "give either revision or time");
-            let time = &self.time;
-            let now = Timestamp::from_millis(clock::now_ms());
-            let at = moment::parse(time, now.as_millis()).map(Timestamp::from_millis).with_context(|| {
-                format!("time: {time:?}; accepted: a time with its zone (2026-12-26T05:00:00Z, 2026-12-26 06:00 +0100), or one such as 30m ago")
-            })?;
-            ensure!(
-                at <= now,
-                "time: {time} has not come; it is {now}, and revision=latest restores the last state"
-            );
-            return Ok(Until::Time(at));
+            return Ok(Until::time(&self.time, Timestamp::from_millis(clock::now_ms()))?);
         }
         if self.revision.as_str().is_some_and(|text| text.eq_ignore_ascii_case(LATEST)) {
             return Ok(Until::End);
@@ -142,13 +133,16 @@ impl StoredState {
         Ok(compact::revision(&self.revision)?.map_or(Until::Backup, Until::Revision))
     }
 
-    /// The full backup that `backup-id` names; `None` if that is empty or `latest`.
-    fn backup(&self) -> Result<Option<Point>> {
-        backup_id(&self.backup_id)
+    fn target(&self) -> Result<Target> {
+        Ok(Target { until: self.until()?, backup: backup_id(&self.backup_id)? })
     }
 
-    fn depth(&self) -> Result<Depth> {
-        Ok(self.until()?.depth(self.backup()?))
+    fn whose<'a>(&'a self, opened: &Opened<'a>) -> Whose<'a> {
+        if self.source.trim_matches('/').is_empty() {
+            Whose::Own(&opened.settings.source)
+        } else {
+            Whose::Named(&self.source)
+        }
     }
 
     /// What the store has of the application that is meant, and the state of the running cluster, if these are its
@@ -159,25 +153,10 @@ impl StoredState {
         world: &World,
         depth: Depth,
     ) -> Result<(Source, Option<Living>)> {
-        let mut source = self.find(opened, self.backup()?, depth).await?;
+        let mut source =
+            request::find(&opened.store, self.whose(opened), backup_id(&self.backup_id)?, depth).await?;
         let living = living(opened, &mut source, self.until()?, depth, world).await?;
         Ok((source, living))
-    }
-
-    /// The full backup and the segments that lead to the state asked for, and a warning if that state may not be what
-    /// the operator meant.
-    async fn plan(
-        &self,
-        source: &Source,
-        living: Option<Living>,
-        rebuild: &Rebuild<'_>,
-    ) -> Result<(Plan, Option<String>)> {
-        let until = self.until()?;
-        let backup = self.backup()?;
-        let mut histories = history::all(source);
-        histories.retain(|history| backup.is_none_or(|id| history.fulls.iter().any(|full| full.id == id)));
-        let read = read_times(rebuild, &histories, until).await?;
-        target::choose(&histories, until, backup, living, &read).map_err(Error::msg)
     }
 
     /// Rebuilds a database with only the selected keys in the scratch directory.
@@ -194,10 +173,11 @@ impl StoredState {
         let keys = &opened.keys(&self.identity, tools).await?;
         let programs = &host::etcd_programs();
         let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
-        let (source, living) = self.source(&opened, world, self.depth()?).await?;
-        let (plan, warning) = self.plan(&source, living, &rebuild).await?;
-        rebuild.write(&plan, plan.revision, selection).await?;
-        Ok(Provenance { source, plan, living, warning })
+        let target = self.target()?;
+        let (source, living) = self.source(&opened, world, target.depth()).await?;
+        let choice = request::plan(rebuild.reader(), &source, target, living).await?;
+        rebuild.write(&choice.plan, choice.plan.revision, selection).await?;
+        Ok(Provenance { source, living, warning: choice.warning(Front::Charm), plan: choice.plan })
     }
 
     /// Rebuilds the state asked for as a snapshot in the scratch directory. With `counts`, it also reads the later log,
@@ -211,31 +191,23 @@ impl StoredState {
     ) -> Result<Rebuilt> {
         let opened = Opened::of(&world.host)?;
         let version = &installed(world)?;
-        let progress = Progress::default();
+        let progress = opened.store.progress();
         let keys = &opened.keys(&self.identity, tools).await?;
         let programs = &host::etcd_programs();
-        let rebuild =
-            Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress: &progress };
-        let backup = self.backup()?;
-        let (source, living) = self.source(&opened, world, self.depth()?).await?;
-        let (plan, warning) = self.plan(&source, living, &rebuild).await?;
-        let reached = telling(rebuild.snapshot(&plan), &progress, tools).await?;
+        let rebuild = Rebuild { store: &opened.store, keys, programs, version, scratch_dir, progress };
+        let target = self.target()?;
+        let (source, living) = telling(self.source(&opened, world, target.depth()), progress, tools).await?;
+        let choice = request::plan(rebuild.reader(), &source, target, living).await?;
+        let warning = choice.warning(Front::Charm);
+        let plan = choice.plan;
+        let reached = telling(rebuild.snapshot(&plan), progress, tools).await?;
         let given_up = match living {
             Some(living) => {
-                telling(given_up(&rebuild, &source, &plan, living, counts), &progress, tools).await
+                telling(given_up(&rebuild, &source, &plan, living, counts), progress, tools).await
             }
             None => None,
         };
-        // After a disaster the new application soon has backups of its own. They are the latest, but have no keys.
-        if self.source.is_empty() && backup.is_none() && etcd::count_keys(&scratch_dir.join(DATABASE))? == 0 {
-            let others = others(&opened).await.unwrap_or_else(|_| vec!["see list-backups".to_owned()]);
-            ensure!(
-                others.is_empty(),
-                "that backup of this application has no keys: name another in source= ({}), or confirm with source={}",
-                others.join(", "),
-                opened.settings.source
-            );
-        }
+        request::refuse_empty(rebuild.reader(), self.whose(&opened), target).await?;
         let facts = vec![
             ("source", plan.source.clone()),
             ("backup-id", plan.full.id.to_string()),
@@ -244,35 +216,10 @@ impl StoredState {
             ("source-time", reached.at.to_string()),
         ];
         let recipients = inherited(&rebuild, &plan, world).await?;
-        let next_users = match self.until()? {
-            Until::Backup => None,
-            _ => next_users(&rebuild, &source, &plan).await,
-        };
-        Ok(Rebuilt { facts, warning, given_up, recipients, next_users })
-    }
-
-    /// Lists the source to restore from: the one that is named, or else this application's. If none is named and this
-    /// application lacks `backup`, the other sources are searched for it.
-    async fn find(&self, opened: &Opened<'_>, backup: Option<Point>, depth: Depth) -> Result<Source> {
-        let store = &opened.store;
-        let named = self.source.trim_matches('/');
-        let unknown = || format!("source: the store has no {named:?}; list-backups shows what it has");
-        ensure!(named.is_empty() || names::is_source(named), unknown());
-        let first = if named.is_empty() { &opened.settings.source } else { named };
-        let source = listing::source(store, first, depth).await?;
-        ensure!(named.is_empty() || !source.timelines.is_empty(), unknown());
-        let has_it =
-            |source: &Source, id| source.timelines.iter().flat_map(|it| &it.fulls).any(|full| full.id == id);
-        let Some(id) = backup.filter(|id| !has_it(&source, *id)) else { return Ok(source) };
-        for name in if named.is_empty() { others(opened).await? } else { Vec::new() } {
-            if let Some(source) = listing::source(store, &name, depth).await.ok().filter(|it| has_it(it, id))
-            {
-                return Ok(source);
-            }
-        }
-        bail!(
-            "backup-id: the store has no backup {id}, or not its manifest {id}.json; list-backups shows what it has"
-        )
+        let next_users = request::next_users(&opened.store, &source, target, &plan).await;
+        let pinned = target.pinned(&source, &plan).in_words(Front::Charm);
+        let parameters = pinned + &StoredState::words(&self.source, &self.identity);
+        Ok(Rebuilt { facts, parameters, warning, given_up, recipients, next_users })
     }
 }
 
@@ -331,20 +278,6 @@ async fn given_up(
     })
 }
 
-/// The users and roles in the full backup after the plan's. A manifest that the restore does not need cannot fail it.
-async fn next_users(rebuild: &Rebuild<'_>, source: &Source, plan: &Plan) -> Option<etcd::UsersVersion> {
-    let history = History::of(source, source.timeline(plan.timeline)?);
-    let next = history.full_after(plan.full.id)?;
-    listing::manifest(rebuild.store, &source.name, next).await.ok()?.ok()?.users
-}
-
-/// The other applications that have something in the store.
-async fn others(opened: &Opened<'_>) -> Result<Vec<String>> {
-    let mut names = listing::sources(&opened.store).await?;
-    names.retain(|name| *name != opened.settings.source);
-    Ok(names)
-}
-
 /// The state of the running cluster, if `source` has its backups and this unit's member answers. The cluster's last
 /// seconds may still be on their way to the store, so this waits for them if they are needed, and updates `source`.
 async fn living(
@@ -385,17 +318,6 @@ async fn living(
         None => false,
     };
     Ok(Some(Living { cluster: own.cluster, revision, is_proved }))
-}
-
-/// For a restore to a time, reads the times of the revisions in the segments around it. Otherwise reads nothing.
-async fn read_times(rebuild: &Rebuild<'_>, histories: &[History<'_>], until: Until) -> Result<Read> {
-    let mut read = Read::new();
-    if let (Until::Time(at), Some(history)) = (until, histories.first()) {
-        for segment in by_time::to_read(histories, at) {
-            read.insert(segment, rebuild.reader().times(&history.source.name, &segment).await?);
-        }
-    }
-    Ok(read)
 }
 
 /// The public keys to which this application has to encrypt its backups after this restore. Data that came encrypted

@@ -13,7 +13,7 @@ use crate::coordinator::lineage::Lineage;
 use crate::format::codec::OtherKey;
 use crate::format::names::{Drill, Point};
 use crate::restore::log_reader::Unsound;
-use crate::restore::plan::{self, Plan, SEE_LIST};
+use crate::restore::plan::{self, Plan};
 use crate::restore::rebuild::Rebuild;
 use crate::service::state_file;
 use crate::undo::keys::selection::Selection;
@@ -72,12 +72,13 @@ pub async fn of_backup(rebuild: &Rebuild<'_>, taker: Taker<'_>, id: Point) -> Re
     let source = listing::source(store, &settings.source, Depth::since_revision(id.revision)).await?;
     let histories = history::all(&source);
     let history = histories.iter().find(|history| history.fulls.iter().any(|full| full.id == id));
-    let history =
-        history.with_context(|| format!("backup-id: this application has no backup {id}; {SEE_LIST}"))?;
+    let history = history.with_context(|| {
+        format!("backup-id: this application has no backup {id}; list-backups shows what can be restored")
+    })?;
     let next = history.full_after(id);
     let logged = history.chain(id.revision).last().map_or(id.revision, |segment| segment.last.revision);
     let revision = next.map_or(logged, |next| logged.min(next.id.revision));
-    let plan = plan::to_revision(history, revision, Some(id)).map_err(Error::msg)?;
+    let plan = plan::to_revision(history, revision, Some(id))?;
 
     let is_last = next.is_none() && history.id() == histories[0].id();
     if is_last

@@ -4,6 +4,7 @@ use std::fmt;
 
 use etcd_charm_ports::host::disk::human;
 
+use super::Source;
 use super::history::{History, Span};
 use crate::format::names::{Full, Point};
 
@@ -45,8 +46,8 @@ impl fmt::Display for Range {
     }
 }
 
-/// The line for one full backup of this history.
-pub fn backup(history: &History<'_>, full: &Full) -> String {
+/// The line for one full backup.
+pub fn backup(source: &Source, full: &Full) -> String {
     let state = match full.bytes {
         None => return format!("    backup {}  its object is missing", full.id),
         Some(_) if full.is_damaged => "its object is damaged".to_owned(),
@@ -55,10 +56,10 @@ pub fn backup(history: &History<'_>, full: &Full) -> String {
     let mut line = format!("    backup {}  {state}", full.id);
     if full.is_encrypted {
         line += "  encrypted";
-    } else if history.source.fulls().any(|other| other.is_encrypted) {
+    } else if source.fulls().any(|other| other.is_encrypted) {
         line += "  PLAIN TEXT";
     }
-    if history.source.failed_drill(full).is_some() {
+    if source.failed_drill(full).is_some() {
         line += "  DRILL FAILED";
     }
     line
@@ -125,8 +126,8 @@ fn before(point: Point) -> Point {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::history;
     use crate::catalog::tests::{continuing, id, point, source, timeline};
-    use crate::catalog::{Source, history};
     use crate::format::names::{Drill, TimelineId};
     use crate::time::Timestamp;
 
@@ -139,7 +140,7 @@ mod tests {
 
     fn backups(source: &Source) -> Vec<String> {
         let newest = history::newest(source).unwrap();
-        newest.fulls.iter().map(|full| backup(&newest, full)).collect()
+        newest.fulls.iter().map(|full| backup(source, full)).collect()
     }
 
     #[test]

@@ -9,7 +9,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::plan::{self, Plan, SEE_LIST};
+use super::plan::{self, Plan};
+use super::refusal::Unavailable;
 use crate::catalog::history::History;
 use crate::format::names::{Link, Point, Segment, TimelineId};
 use crate::time::Timestamp;
@@ -44,14 +45,6 @@ struct Held {
     until: Timestamp,
 }
 
-/// Why a history names no revision for a time.
-enum Refusal {
-    /// This history does not show the revision. Another one of the same cluster may know better.
-    Unknown(String),
-    /// The times contradict the order of the revisions, so a clock was wrong.
-    Contradiction(String),
-}
-
 /// The segments whose names do not tell which of their revisions had happened by this time.
 pub fn to_read(histories: &[History<'_>], at: Timestamp) -> Vec<Segment> {
     let mut all = Vec::new();
@@ -72,14 +65,13 @@ pub fn plan(
     read: &Read,
     present: Option<Present>,
     base: Option<Point>,
-) -> Result<Plan, String> {
+) -> Result<Plan, Unavailable> {
     let mut all = histories.iter().map(|history| Evidence::of(history, at, read));
-    let last =
-        all.find(Evidence::may_have_begun).ok_or(format!("no backup is as early as {at}; {SEE_LIST}"))?;
+    let last = all.find(Evidence::may_have_begun).ok_or(Unavailable::TimeTooEarly(at))?;
     let why_not = match last.held(present) {
-        Err(Refusal::Contradiction(why)) => return Err(why),
-        Err(Refusal::Unknown(why)) => why,
-        Ok(_) => format!("two timelines differ about {at}: give revision= instead; {SEE_LIST}"),
+        Err(why @ Unavailable::WrongClock(_)) => return Err(why),
+        Err(why) => why,
+        Ok(_) => Unavailable::TimelinesDiffer(at),
     };
     // Two units may have recorded at once, of which one has seen more.
     let kin = histories.iter().filter(|other| is_kin(other.id(), last.history.id()));
@@ -164,17 +156,14 @@ impl<'a> Evidence<'a> {
     }
 
     /// The last revision by the wanted time, or why it cannot be told.
-    fn held(&self, present: Option<Present>) -> Result<Held, Refusal> {
+    fn held(&self, present: Option<Present>) -> Result<Held, Unavailable> {
         let at = self.at;
         let id = self.history.id();
         let Some(since) = self.last_known() else {
-            let why = format!("the timeline {id} may have begun by {at}: give revision= instead; {SEE_LIST}");
-            return Err(Refusal::Unknown(why));
+            return Err(Unavailable::TimelineMayHaveBegun { timeline: id, at });
         };
         if self.is_misdated(since) {
-            return Err(Refusal::Contradiction(format!(
-                "the times around {at} contradict the order of the revisions, so a clock was wrong: give revision= instead; {SEE_LIST}"
-            )));
+            return Err(Unavailable::WrongClock(at));
         }
         let lasted = self.logged_until(since.revision).max(self.unproved_until(since.revision));
         if let Some(until) = lasted.filter(|until| *until + DOUBT >= at) {
@@ -183,7 +172,7 @@ impl<'a> Evidence<'a> {
         if present.is_some_and(|present| present.timeline == id && since.revision >= present.revision) {
             return Ok(Held { since, until: Timestamp::MAX });
         }
-        Err(Refusal::Unknown(format!("{}; {SEE_LIST}", self.why_unknown(since))))
+        Err(self.why_unknown(since))
     }
 
     /// A time at which the next revision had not happened yet, if the log has that revision.
@@ -234,27 +223,19 @@ impl<'a> Evidence<'a> {
     }
 
     /// Why `known` may not have lasted until the wanted time.
-    fn why_unknown(&self, known: Point) -> String {
+    fn why_unknown(&self, known: Point) -> Unavailable {
         let at = self.at;
         let revision = known.revision;
         if self.logged_until(revision).is_some() {
             let begun = self.log.iter().filter(|stretch| stretch.first.at < at);
             let possible = begun.map(|stretch| stretch.last.revision).max().unwrap_or(revision);
-            return format!(
-                "the log was recorded late around {at}: revision={revision} had happened by then, and revision={possible} may have; choose one"
-            );
+            return Unavailable::RecordedLate { at, certain: revision, possible };
         }
         if self.points.iter().all(|point| point.revision <= revision) {
-            return format!(
-                "nothing shows that the data had not changed by {at}: revision={revision} of {} is the last that the store has before then",
-                known.at
-            );
+            return Unavailable::TimeAfterLog { at, last: known };
         }
-        let mut why = format!("{at} is in a hole of the log: revision={revision} is the last before it");
-        if let Some(full) = self.history.whole_fulls().find(|full| full.id.revision > revision) {
-            why += &format!(", and revision={} the first after it", full.id.revision);
-        }
-        why
+        let after = self.history.whole_fulls().map(|full| full.id.revision).find(|full| *full > revision);
+        Unavailable::TimeInHole { at, before: revision, after }
     }
 }
 
@@ -273,7 +254,7 @@ mod tests {
         };
         let read = to_read(&all, wanted).into_iter().map(|it| (it, each(it).collect())).collect();
         let present = present.map(|(timeline, revision)| Present { timeline, revision });
-        plan(&all, wanted, &read, present, None).map(|plan| plan.revision)
+        plan(&all, wanted, &read, present, None).map(|plan| plan.revision).map_err(|why| why.to_string())
     }
 
     #[test]

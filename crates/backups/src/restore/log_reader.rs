@@ -12,6 +12,7 @@ use tokio::task::spawn_blocking;
 
 use super::by_time::Stretch;
 use super::plan::Plan;
+use super::refusal::BadRequest;
 use crate::format::codec::Keys;
 use crate::format::names::{Point, Segment};
 use crate::format::segment;
@@ -99,7 +100,7 @@ impl Reader<'_> {
     pub(crate) async fn download(&self, source: &str, segments: &[Segment]) -> Result<()> {
         ensure!(
             !self.keys.public(&[]).is_empty() || !segments.iter().any(|segment| segment.is_encrypted),
-            "the log is encrypted: name the Juju secret or the file with its private key in identity="
+            BadRequest::NoKeyForLog
         );
         let download = async |segment: &Segment| {
             room::check(self.scratch_dir, STEP)?;

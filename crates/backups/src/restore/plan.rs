@@ -1,13 +1,12 @@
 //! Which objects a restore or a drill reads. Pure. Invariant: a plan leads from a full backup to its revision without
 //! a gap, within one history.
 
+use super::refusal::{Unavailable, Warning};
 use crate::catalog::history::History;
 use crate::format::names::{Full, Point, Segment, TimelineId};
 
-pub(crate) const SEE_LIST: &str = "list-backups shows what can be restored";
-
 /// How to rebuild one revision.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Plan {
     pub source: String,
     pub timeline: TimelineId,
@@ -26,13 +25,21 @@ impl Plan {
 
 /// The plan for this revision of one history. It starts from the full backup `base`, or else from the last whole one
 /// that is not after the revision.
-pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Plan, String> {
+pub(crate) fn to_revision(
+    history: &History<'_>,
+    revision: i64,
+    base: Option<Point>,
+) -> Result<Plan, Unavailable> {
     let full = starting_backup(history, revision, base)?;
     let source = history.source.name.clone();
     let timeline = history.id();
     if !full.is_whole() {
-        let what = if full.is_damaged { "damaged" } else { "missing" };
-        return Err(format!("{source}/{} is {what}; {SEE_LIST}", full.object()));
+        let object = history.source.path(&full.object());
+        return Err(if full.is_damaged {
+            Unavailable::DamagedBackup(object)
+        } else {
+            Unavailable::MissingBackup(object)
+        });
     }
     let mut segments = Vec::new();
     let mut reached = full.id.revision;
@@ -49,35 +56,25 @@ pub(crate) fn to_revision(history: &History<'_>, revision: i64, base: Option<Poi
     let folder = format!("{source}/{timeline}/log");
     let highest = history.timeline.highest();
     if highest <= reached {
-        return Err(format!(
-            "the log in {folder} ends at revision {reached}, before revision {revision}; {SEE_LIST}"
-        ));
+        return Err(Unavailable::LogEnds { folder, reached, wanted: revision });
     }
     let resumed = history.segments().map(|segment| segment.first.revision - 1);
     let fulls = history.fulls.iter().map(|full| full.id.revision);
     let end = resumed.chain(fulls).filter(|end| *end > reached).min();
-    Err(format!(
-        "the log has a hole: the history that ends in {folder} has no whole object that has revisions {} to {}; revision={reached} is the last before it; {SEE_LIST}",
-        reached + 1,
-        end.unwrap_or(highest)
-    ))
+    Err(Unavailable::Hole { folder, reached, end: end.unwrap_or(highest) })
 }
 
-fn starting_backup(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Full, String> {
+fn starting_backup(history: &History<'_>, revision: i64, base: Option<Point>) -> Result<Full, Unavailable> {
     let mut earlier = history.fulls.iter().copied().filter(|full| full.id.revision <= revision);
     let full = match base {
         Some(base) if base.revision > revision => {
-            return Err(format!("the backup {base} is later than revision {revision}; {SEE_LIST}"));
+            return Err(Unavailable::BackupTooLate { backup: base, wanted: revision });
         }
         Some(base) => earlier.rfind(|full| full.id == base),
         // If no full backup is whole, the caller's error names the last one.
         None => earlier.clone().rfind(Full::is_whole).or(earlier.next_back()),
     };
-    full.ok_or_else(|| too_early(revision))
-}
-
-fn too_early(revision: i64) -> String {
-    format!("no full backup is as early as revision {revision}; {SEE_LIST}")
+    full.ok_or(Unavailable::RevisionTooEarly(revision))
 }
 
 /// The plan for this revision in the newest history that has it. The error is that of the history that comes closest.
@@ -85,7 +82,7 @@ pub(crate) fn of_revision(
     histories: &[History<'_>],
     revision: i64,
     base: Option<Point>,
-) -> Result<Plan, String> {
+) -> Result<Plan, Unavailable> {
     if let Some(plan) = histories.iter().find_map(|history| to_revision(history, revision, base).ok()) {
         return Ok(plan);
     }
@@ -93,20 +90,17 @@ pub(crate) fn of_revision(
         let mut fulls = history.fulls.iter().map(|full| full.id.revision);
         fulls.rfind(|full| *full <= revision)
     });
-    let closest = closest.ok_or_else(|| too_early(revision))?;
+    let closest = closest.ok_or(Unavailable::RevisionTooEarly(revision))?;
     to_revision(closest, revision, base)
 }
 
 /// The newest history with a full backup.
-pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h History<'a>, String> {
-    histories
-        .iter()
-        .find(|history| !history.fulls.is_empty())
-        .ok_or(format!("there is no backup; {SEE_LIST}"))
+pub(crate) fn last_history<'h, 'a>(histories: &'h [History<'a>]) -> Result<&'h History<'a>, Unavailable> {
+    histories.iter().find(|history| !history.fulls.is_empty()).ok_or(Unavailable::NoBackup)
 }
 
 /// The plan for the full backup `base`, or else the last one, without the change log.
-pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
+pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, Unavailable> {
     let history = last_history(histories)?;
     let base = base.or(history.fulls.last().map(|full| full.id));
     to_revision(history, base.map_or(0, |id| id.revision), base)
@@ -114,18 +108,16 @@ pub(crate) fn of_backup(histories: &[History<'_>], base: Option<Point>) -> Resul
 
 /// The plan for the highest revision that any object of the last history names. A hole before that revision is thus an
 /// error, and is not passed over.
-pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, String> {
+pub(crate) fn of_latest(histories: &[History<'_>], base: Option<Point>) -> Result<Plan, Unavailable> {
     let history = last_history(histories)?;
     to_revision(history, history.timeline.highest(), base)
 }
 
 /// Why a plan for the latest revision may not lead to the cluster's last state. This is asked unless the cluster
 /// confirms that state.
-pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<String> {
+pub(crate) fn why_not_last(histories: &[History<'_>], plan: &Plan) -> Option<Warning> {
     let other = histories.iter().find(|other| goes_further(other, plan))?;
-    let id = other.id();
-    let highest = other.timeline.highest();
-    Some(format!("the timeline {id} had reached revision {highest}, which is not restored; {SEE_LIST}"))
+    Some(Warning::TimelineGoesFurther { timeline: other.id(), revision: other.timeline.highest() })
 }
 
 fn goes_further(other: &History<'_>, plan: &Plan) -> bool {
@@ -148,7 +140,7 @@ mod tests {
         let source = source([timeline(old, &[5, 11, 25], &[(3, 10), (8, 12), (13, 15), (20, 30)])]);
         let plan = |revision, base| {
             let plan = of_revision(&history::all(&source), revision, base)?;
-            Ok::<_, String>((
+            Ok::<_, Unavailable>((
                 plan.full.id.revision,
                 plan.segments.iter().map(|it| it.last.revision).collect(),
             ))
@@ -156,11 +148,11 @@ mod tests {
         assert_eq!(plan(11, None), Ok((11, vec![])));
         assert_eq!(plan(14, None), Ok((11, vec![12, 15])));
         assert_eq!(plan(11, Some(point(5))), Ok((5, vec![10, 12])));
-        let hole = plan(22, None).unwrap_err();
+        let hole = plan(22, None).unwrap_err().to_string();
         assert!(hole.contains("etcd-1/c-1/log") && hole.contains("has revisions 16 to 19; revision=15"));
-        assert!(plan(31, None).unwrap_err().contains("ends at revision 30"));
-        assert!(plan(4, None).unwrap_err().contains("as early as revision 4"));
-        assert!(plan(9, Some(point(11))).unwrap_err().contains("is later than revision 9"));
+        assert!(plan(31, None).unwrap_err().to_string().contains("ends at revision 30"));
+        assert!(plan(4, None).unwrap_err().to_string().contains("as early as revision 4"));
+        assert!(plan(9, Some(point(11))).unwrap_err().to_string().contains("is later than revision 9"));
     }
 
     #[test]
@@ -181,7 +173,8 @@ mod tests {
         for other in [continuing(5, timeline(id(2), &[], &[(6, 7)])), timeline(id(2), &[], &[(21, 22)])] {
             let source = source([first.clone(), other]);
             let all = history::all(&source);
-            assert!(why_not_last(&all, &of_latest(&all, None).unwrap()).unwrap().contains("is not restored"));
+            let warning = why_not_last(&all, &of_latest(&all, None).unwrap());
+            assert!(matches!(warning, Some(Warning::TimelineGoesFurther { .. })));
         }
     }
 }

@@ -16,9 +16,10 @@ use tokio::task::spawn_blocking;
 
 use super::log_reader::{Reader, STEP, Unsound, parts};
 use super::plan::Plan;
-use crate::catalog::listing;
+use super::refusal::BadRequest;
+use crate::catalog::{Manifest, listing};
 use crate::format::codec::Keys;
-use crate::format::names::Point;
+use crate::format::names::{Full, Point};
 use crate::progress::Progress;
 use crate::room;
 use crate::snapshot::restoring::archive::DATABASE;
@@ -65,55 +66,7 @@ impl Rebuild<'_> {
     /// the revision `compacted` on. Returns the planned revision with the time at which it was seen.
     pub async fn write(&self, plan: &Plan, compacted: i64, selection: &Selection) -> Result<Point> {
         self.unpack(plan).await?;
-        self.reader().download(&plan.source, &plan.segments).await?;
-        let base = self.scratch_dir.join("base");
-        let path = self.database();
-        std::fs::rename(&path, &base)?;
-        let bytes = base.metadata()?.len();
-        let from = base.clone();
-        let only = selection.clone();
-        let damaged = |error: io::Error| match error.kind() {
-            io::ErrorKind::InvalidData => {
-                Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
-            }
-            _ => Error::new(error).context("cannot write the rebuilt database"),
-        };
-
-        self.progress.say("reading the full backup");
-        let mut survey = spawn_blocking(move || Survey::of(&from, compacted, move |key| only.has(key)))
-            .await?
-            .map_err(damaged)?;
-        let mut reached = plan.full.id;
-        let first = parts(plan, |first, _| survey.needs(first));
-        let take = |revisions: Vec<Revision>| {
-            for revision in &revisions {
-                reached = reached.max(Point::of(revision));
-                survey.add(revision);
-            }
-            Ok(())
-        };
-        self.reader().read(&plan.source, &first, "reading the log", take).await?;
-
-        self.progress.say("writing the keys of the full backup");
-        room::check(self.scratch_dir, bytes)?;
-        let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
-        let second = parts(plan, |first, last| rebuilt.needs(first, last));
-        let take = |revisions: Vec<Revision>| {
-            room::check(self.scratch_dir, STEP)?;
-            for revision in revisions {
-                reached = reached.max(Point::of(&revision));
-                rebuilt.add(revision).map_err(damaged)?;
-            }
-            Ok(())
-        };
-        self.reader().read(&plan.source, &second, "writing the keys of the log", take).await?;
-        spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
-
-        self.reader().remove(&plan.segments)?;
-        files::remove_if_exists(base)?;
-        let revision = etcd::describe(&self.database())?.revision;
-        ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
-        Ok(reached)
+        replay(self.reader(), plan, compacted, selection).await
     }
 
     /// Does the `work` on a scratch etcd with a copy of what [`Rebuild::write`] has left.
@@ -130,52 +83,119 @@ impl Rebuild<'_> {
         v3::on_scratch(self.programs, patience, &self.database(), &data, purpose, work).await
     }
 
-    /// Downloads and unpacks the plan's full backup into the scratch directory, and checks it.
+    /// Unpacks the plan's full backup, and checks that this etcd can read it.
     async fn unpack(&self, plan: &Plan) -> Result<()> {
-        let full = plan.full;
-        let name = plan.path(&plan.full.object());
-        let manifest = listing::manifest(self.store, &plan.source, &full).await?;
-        let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
-        let bytes = full.bytes.with_context(|| format!("{name} is missing"))?;
-        ensure!(
-            self.keys.fit(&manifest.recipients),
-            "{name} is encrypted, and none of the given private keys opens it: name the Juju secret or the file with the key for {} in identity=",
-            manifest.recipients.join(" or ").escape_debug()
-        );
-        room::check(self.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
-        let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(self.scratch_dir)?);
-        let downloading = |done| self.progress.bytes("downloading the full backup", done, bytes);
-        self.store.download(&name, &mut object, bytes, downloading).await?;
-
-        self.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
-        let mut object = object.into_inner()?;
-        let keys = self.keys.clone();
-        let path = self.database();
-        let unpacked = spawn_blocking(move || {
-            io::Seek::rewind(&mut object)?;
-            let from = BufReader::with_capacity(1 << 18, object);
-            let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
-            let found = etcd::check_snapshot(Copying { from, to: File::create(&path)? })?;
-            ensure!(
-                found == (manifest.bytes, manifest.sha256),
-                "it is not the snapshot that its manifest names"
-            );
-            ensure!(
-                etcd::describe(&path)?.revision == full.id.revision,
-                "it has another revision than its name"
-            );
-            Ok(())
-        });
-        unpacked.await?.map_err(|error| match is_disk_full(&error) {
-            true => error.context(format!("cannot unpack {name}")),
-            false => error.context(Unsound(format!("{name} is damaged"))),
-        })?;
+        unpack(self.reader(), &plan.source, plan.full).await?;
         versions::check(&self.database(), Some(self.version))
     }
 }
 
+/// Reads a full backup's manifest, and fails unless one of the reader's keys opens that backup.
+pub(crate) async fn open_manifest(reader: Reader<'_>, source: &str, full: Full) -> Result<Manifest> {
+    let manifest = listing::manifest(reader.store, source, &full).await?;
+    let manifest = manifest.map_err(|error| Error::msg(Unsound(format!("{error:#}"))))?;
+    let object = format!("{source}/{}", full.object());
+    ensure!(
+        reader.keys.fit(&manifest.recipients),
+        BadRequest::NoKeyForBackup { object, recipients: manifest.recipients }
+    );
+    Ok(manifest)
+}
+
+/// Downloads and unpacks a full backup into the scratch directory, and checks it.
+pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Result<()> {
+    let name = format!("{source}/{}", full.object());
+    let manifest = open_manifest(reader, source, full).await?;
+    let bytes = full.bytes.with_context(|| Unsound(format!("{name} is missing")))?;
+    room::check(reader.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
+    let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(reader.scratch_dir)?);
+    let downloading = |done| reader.progress.bytes("downloading the full backup", done, bytes);
+    reader.store.download(&name, &mut object, bytes, downloading).await?;
+
+    reader.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
+    let mut object = object.into_inner()?;
+    let keys = reader.keys.clone();
+    let path = reader.scratch_dir.join(DATABASE);
+    let unpacked = spawn_blocking(move || {
+        io::Seek::rewind(&mut object)?;
+        let from = BufReader::with_capacity(1 << 18, object);
+        let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
+        let found = etcd::check_snapshot(Copying { from, to: File::create(&path)? })?;
+        ensure!(found == (manifest.bytes, manifest.sha256), "it is not the snapshot that its manifest names");
+        ensure!(etcd::describe(&path)?.revision == full.id.revision, "it has another revision than its name");
+        Ok(())
+    });
+    unpacked.await?.map_err(|error| match is_disk_full(&error) {
+        true => error.context(format!("cannot unpack {name}")),
+        false => error.context(Unsound(format!("{name} is damaged"))),
+    })
+}
+
+/// The part of [`Rebuild::write`] that follows [`unpack`].
+pub(crate) async fn replay(
+    reader: Reader<'_>,
+    plan: &Plan,
+    compacted: i64,
+    selection: &Selection,
+) -> Result<Point> {
+    reader.download(&plan.source, &plan.segments).await?;
+    let base = reader.scratch_dir.join("base");
+    let path = reader.scratch_dir.join(DATABASE);
+    std::fs::rename(&path, &base)?;
+    let bytes = base.metadata()?.len();
+    let from = base.clone();
+    let only = selection.clone();
+    let damaged = |error: io::Error| match error.kind() {
+        io::ErrorKind::InvalidData => {
+            Error::new(error).context(Unsound(format!("{} is damaged", plan.path(&plan.full.object()))))
+        }
+        _ => Error::new(error).context("cannot write the rebuilt database"),
+    };
+
+    reader.progress.say("reading the full backup");
+    let mut survey = spawn_blocking(move || Survey::of(&from, compacted, move |key| only.has(key)))
+        .await?
+        .map_err(damaged)?;
+    let mut reached = plan.full.id;
+    let first = parts(plan, |first, _| survey.needs(first));
+    let take = |revisions: Vec<Revision>| {
+        for revision in &revisions {
+            reached = reached.max(Point::of(revision));
+            survey.add(revision);
+        }
+        Ok(())
+    };
+    reader.read(&plan.source, &first, "reading the log", take).await?;
+
+    reader.progress.say("writing the keys of the full backup");
+    room::check(reader.scratch_dir, bytes)?;
+    let mut rebuilt = spawn_blocking(move || survey.write(&path)).await?.map_err(damaged)?;
+    let second = parts(plan, |first, last| rebuilt.needs(first, last));
+    let take = |revisions: Vec<Revision>| {
+        room::check(reader.scratch_dir, STEP)?;
+        for revision in revisions {
+            reached = reached.max(Point::of(&revision));
+            rebuilt.add(revision).map_err(damaged)?;
+        }
+        Ok(())
+    };
+    reader.read(&plan.source, &second, "writing the keys of the log", take).await?;
+    spawn_blocking(move || rebuilt.finish()).await?.map_err(damaged)?;
+
+    reader.remove(&plan.segments)?;
+    files::remove_if_exists(base)?;
+    let revision = etcd::describe(&reader.scratch_dir.join(DATABASE))?.revision;
+    ensure!(revision == plan.revision, "the rebuilt data is at revision {revision}; try again");
+    Ok(reached)
+}
+
 fn is_disk_full(error: &Error) -> bool {
-    let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
+    let is_full = |error: &io::Error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
+        )
+    };
     error.chain().any(|cause| cause.downcast_ref().is_some_and(is_full))
 }
 

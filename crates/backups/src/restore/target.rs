@@ -1,14 +1,20 @@
 //! Chooses what `restore` rebuilds for the target that the operator has given. Pure.
 
 use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_rules::options::moment;
 
 use super::by_time::{self, Present, Read};
 use super::plan::{self, Plan};
-use crate::catalog::Timeline;
-use crate::catalog::history::History;
+use super::refusal::{BACKUP, BadRequest, REVISION, TIME, Unavailable, Warning};
+use crate::catalog::history::{self, History};
 use crate::catalog::listing::Depth;
+use crate::catalog::{Source, Timeline};
 use crate::format::names::{Link, Point};
+use crate::front::Front;
 use crate::time::Timestamp;
+
+/// The word for the last backup or revision.
+pub const LATEST: &str = "latest";
 
 /// How far the change log is replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,16 +29,96 @@ pub enum Until {
     End,
 }
 
+/// The state that the operator asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Target {
+    pub until: Until,
+    /// The full backup to start from, if one is named. It also chooses among timelines.
+    pub backup: Option<Point>,
+}
+
+/// How a target is reached.
+#[derive(Debug)]
+pub struct Choice {
+    pub plan: Plan,
+    pub warnings: Vec<Warning>,
+}
+
 impl Until {
-    /// How much of the change log has to be listed. `base` is the full backup that the operator has named, if any.
-    pub fn depth(self, base: Option<Point>) -> Depth {
-        let base = base.map_or(i64::MAX, |base| base.revision);
-        match self {
+    /// Reads a time as people type it.
+    pub fn time(text: &str, now: Timestamp) -> Result<Until, BadRequest> {
+        match moment::parse(text, now.as_millis()).map(Timestamp::from_millis) {
+            None => Err(BadRequest::InvalidTime(text.to_owned())),
+            Some(at) if at > now => Err(BadRequest::FutureTime { given: text.to_owned(), now }),
+            Some(at) => Ok(Until::Time(at)),
+        }
+    }
+}
+
+/// The full backup that an id names; `None` if that is empty or `latest`.
+pub fn backup_id(id: &str) -> Result<Option<Point>, BadRequest> {
+    if id.is_empty() || id.eq_ignore_ascii_case(LATEST) {
+        return Ok(None);
+    }
+    // The name of the backup's object in the store is accepted too.
+    let name = id.rsplit('/').next().unwrap_or(id);
+    let point = Point::parse(name.split(".db").next().unwrap_or(name).trim_end_matches(".json"));
+    point.map(Some).ok_or_else(|| BadRequest::InvalidBackupId(id.to_owned()))
+}
+
+impl Target {
+    /// How much of the change log has to be listed.
+    pub fn depth(self) -> Depth {
+        let base = self.backup.map_or(i64::MAX, |backup| backup.revision);
+        match self.until {
             Until::Backup | Until::End => Depth::since_revision(base),
             Until::Revision(revision) => Depth::since_revision(revision.min(base)),
             // A segment of any age may show that a clock was wrong about this time.
             Until::Time(_) => Depth::All,
         }
+    }
+
+    /// The histories that come into question, newest first.
+    pub fn histories(self, source: &Source) -> Vec<History<'_>> {
+        let mut histories = history::all(source);
+        if let Some(id) = self.backup {
+            histories.retain(|history| history.fulls.iter().any(|full| full.id == id));
+        }
+        histories
+    }
+
+    /// A target that still leads to this one's `plan` after time has passed and the store has grown.
+    pub fn pinned(self, source: &Source, plan: &Plan) -> Target {
+        let backup = Some(plan.full.id);
+        if self.until == Until::Backup {
+            return Target { backup, ..self };
+        }
+        let by_revision = Target { until: Until::Revision(plan.revision), backup };
+        match plan::of_revision(&by_revision.histories(source), plan.revision, backup) {
+            Ok(again) if again.segments == plan.segments => by_revision,
+            // A later timeline has that revision too, so only the time tells them apart.
+            _ => self,
+        }
+    }
+
+    /// The parameters that ask for this target, each after a blank.
+    pub fn in_words(self, front: Front) -> String {
+        let mut words = match self.until {
+            Until::Backup => String::new(),
+            Until::Revision(revision) => format!(" {}{revision}", REVISION.of(front)),
+            Until::Time(at) => format!(" {}{at}", TIME.of(front)),
+            Until::End => format!(" {}{LATEST}", REVISION.of(front)),
+        };
+        words.extend(self.backup.map(|id| format!(" {}{id}", BACKUP.of(front))));
+        words
+    }
+}
+
+impl Choice {
+    /// All warnings in one text.
+    pub fn warning(&self, front: Front) -> Option<String> {
+        let all: Vec<String> = self.warnings.iter().map(|warning| warning.in_words(front)).collect();
+        (!all.is_empty()).then(|| all.join("; "))
     }
 }
 
@@ -46,15 +132,14 @@ pub struct Living {
     pub is_proved: bool,
 }
 
-/// The plan for this target, and a warning if its result may not be the state that the operator meant. `base` is the
-/// full backup that the operator has named, if any.
-pub fn choose(
+/// Chooses how to reach a target in its [histories](Target::histories).
+pub(crate) fn choose(
     histories: &[History<'_>],
-    until: Until,
-    base: Option<Point>,
+    target: Target,
     living: Option<Living>,
     read: &Read,
-) -> Result<(Plan, Option<String>), String> {
+) -> Result<Choice, Unavailable> {
+    let Target { until, backup: base } = target;
     let present = match living {
         Some(living) => proved_present(histories, living),
         None => assumed_present(histories),
@@ -69,34 +154,29 @@ pub fn choose(
     let mut warnings = Vec::new();
     match (until, living) {
         (Until::End, Some(living)) if plan.revision < living.revision => {
-            let revision = living.revision;
-            warnings.push(format!("the cluster had reached revision {revision}, which the store does not have"));
+            warnings.push(Warning::ClusterIsAhead(living.revision));
             warnings.extend(plan::why_not_last(histories, &plan));
         }
         (Until::End, Some(_)) if present.is_none() => {
-            warnings.push("the cluster could not confirm that this is its last state".to_owned());
+            warnings.push(Warning::Unconfirmed);
             warnings.extend(plan::why_not_last(histories, &plan));
         }
         (Until::End, None) => warnings.extend(plan::why_not_last(histories, &plan)),
         (Until::Time(_), None) if present.is_some_and(|assumed| assumed.revision == plan.revision) => {
-            let warning = "this is the last state in the store, which may lack later writes from before that time";
-            warnings.push(warning.to_owned());
+            warnings.push(Warning::MayLackWrites);
         }
-        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => warnings.push(format!(
-            "this revision is of the timeline {}, after which the cluster was set back, so it may have been undone",
-            plan.timeline
-        )),
-        (Until::Backup, Some(living)) if base.is_none() => warnings.extend(why_not_current(histories, &plan, living)),
+        (Until::Revision(_), _) if base.is_none() && was_set_back(histories, &plan) => {
+            warnings.push(Warning::MayBeUndone(plan.timeline));
+        }
+        (Until::Backup, Some(living)) if base.is_none() => {
+            warnings.extend(why_not_current(histories, &plan, living))
+        }
         _ => {}
     }
     if histories.first().is_some_and(|history| history.source.failed_drill(&plan.full).is_some()) {
-        warnings.push(format!(
-            "the drill of the backup {} has failed, so this may not be the data that the cluster had: check it, or start from an earlier backup with backup-id=",
-            plan.full.id
-        ));
+        warnings.push(Warning::FailedDrill(plan.full.id));
     }
-    let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
-    Ok((plan, warning))
+    Ok(Choice { plan, warnings })
 }
 
 fn newest_timeline<'a>(histories: &[History<'a>]) -> Option<&'a Timeline> {
@@ -118,19 +198,11 @@ fn assumed_present(histories: &[History<'_>]) -> Option<Present> {
 }
 
 /// Why the last full backup may not be one of the cluster's present history.
-fn why_not_current(histories: &[History<'_>], plan: &Plan, living: Living) -> Option<String> {
+fn why_not_current(histories: &[History<'_>], plan: &Plan, living: Living) -> Option<Warning> {
     if plan.timeline.cluster != living.cluster || plan.timeline != newest_timeline(histories)?.id {
-        return Some(
-            "the cluster's present history has no backup yet: this one is of an earlier history".to_owned(),
-        );
+        return Some(Warning::EarlierHistory);
     }
-    if plan.revision > living.revision {
-        return Some(format!(
-            "this unit's member is only at revision {}: either it is behind, or the cluster was set back after this backup",
-            living.revision
-        ));
-    }
-    None
+    (plan.revision > living.revision).then_some(Warning::MemberIsBehind(living.revision))
 }
 
 /// Whether a later timeline of the same cluster has replaced the plan's.
@@ -141,4 +213,35 @@ fn was_set_back(histories: &[History<'_>], plan: &Plan) -> bool {
             && it.timeline > plan.timeline
             && it.timeline.cluster == plan.timeline.cluster
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::tests::{continuing, id, point, source, timeline};
+
+    fn plan(source: &Source, target: Target) -> Plan {
+        choose(&target.histories(source), target, None, &Read::new()).unwrap().plan
+    }
+
+    #[test]
+    fn a_pinned_target_gives_the_same_plan_after_the_store_has_grown() {
+        let before = source([timeline(id(1), &[5], &[(6, 6), (7, 7)])]);
+        let after =
+            source([timeline(id(1), &[5, 6, 9], &[(6, 6), (7, 7), (8, 9)]), timeline(id(2), &[7], &[])]);
+        for until in [Until::Backup, Until::End, Until::Revision(7), Until::Time(point(6).at)] {
+            let target = Target { until, backup: None };
+            let checked = plan(&before, target);
+            assert_eq!(plan(&after, target.pinned(&before, &checked)), checked, "{until:?}");
+        }
+    }
+
+    #[test]
+    fn a_time_stays_a_time_if_a_later_timeline_has_its_revision_too() {
+        let first = timeline(id(1), &[5], &[(6, 6), (7, 7), (8, 8)]);
+        let target = Target { until: Until::Time(point(7).at), backup: None };
+        let checked = plan(&source([first.clone()]), target);
+        let forked = source([first, continuing(6, timeline(id(2), &[], &[(7, 9)]))]);
+        assert_eq!(target.pinned(&forked, &checked).in_words(Front::Charm), " time=1970-01-01T00:00:07.000Z");
+    }
 }

@@ -11,6 +11,7 @@ use super::stage::{MINUTE, Stage};
 use crate::catalog::history::{self, History};
 use crate::catalog::overview::{self, Kind, Range};
 use crate::restore::plan;
+use crate::restore::refusal::Unavailable;
 
 /// What `list-backups` shows.
 #[derive(Default)]
@@ -60,7 +61,7 @@ pub fn restore(
     shelf: &Shelf,
     wish: Wish,
     member: Option<&Cluster>,
-) -> Result<Restored, String> {
+) -> Result<Restored, Unavailable> {
     let wish = match wish {
         Wish::Time(at) if stage.has(Defect::TimeIsHalfAMinuteEarly) => Wish::Time(at - MINUTE / 2),
         _ => wish,

@@ -14,9 +14,11 @@ use crate::catalog::{Source, Timeline, history};
 use crate::coordinator;
 use crate::coordinator::lineage::{self, Answer, Lineage};
 use crate::format::names::{Full, Point, Segment, TimelineId, Tip};
+use crate::front::Front;
 use crate::restore::by_time::{self, Stretch};
 use crate::restore::plan::Plan;
-use crate::restore::target::{self, Living, Until};
+use crate::restore::refusal::Unavailable;
+use crate::restore::target::{self, Living, Target, Until};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
@@ -238,13 +240,14 @@ impl Shelf {
         path
     }
 
-    pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, String> {
+    pub fn restore(&self, wish: Wish, member: Option<&Cluster>) -> Result<Restored, Unavailable> {
         let until = match wish {
             Wish::Revision(revision) => Until::Revision(revision),
             Wish::Time(at) => Until::Time(at),
             Wish::Latest => Until::End,
         };
-        let source = self.list_to(until.depth(None));
+        let target = Target { until, backup: None };
+        let source = self.list_to(target.depth());
         let histories = history::all(&source);
         let living = member.map(|member| {
             let settings = coordinator::tests::settings(member.id, member.era);
@@ -265,7 +268,7 @@ impl Shelf {
                 );
             }
         }
-        let (plan, warning) = target::choose(&histories, until, None, living, &read)?;
-        Ok(Restored { path: self.rebuild(&plan), warning })
+        let choice = target::choose(&histories, target, living, &read)?;
+        Ok(Restored { path: self.rebuild(&choice.plan), warning: choice.warning(Front::Charm) })
     }
 }

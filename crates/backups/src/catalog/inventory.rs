@@ -1,0 +1,124 @@
+//! All that a store holds, as lines or as JSON. It is made of names and manifests, so it needs no key.
+
+use etcd_charm_ports::etcd::Version;
+use serde_json::{Value, json};
+
+use super::history::{self, History};
+use super::overview::{self, Range};
+use super::{Source, listing};
+use crate::format::names::{Drill, Full, TimelineId};
+use crate::store::Store;
+
+/// For how many of a source's newest histories a manifest is read, to show etcd's version.
+const VERSIONS_MAX: usize = 20;
+
+/// What one application has in a store.
+pub struct Inventory {
+    /// The source, without its change log.
+    source: Source,
+    /// The histories that have a full backup, oldest first.
+    histories: Vec<Summary>,
+    last_drill: Option<Drill>,
+}
+
+struct Summary {
+    id: TimelineId,
+    parent: Option<TimelineId>,
+    version: Option<Version>,
+    /// The full backups that no later history has too.
+    fulls: Vec<Full>,
+    ranges: Vec<Range>,
+}
+
+impl Inventory {
+    /// Sums up a source that is listed completely.
+    pub async fn of(store: &Store, mut source: Source) -> Inventory {
+        let mut all = history::all(&source);
+        all.retain(|history| !history.fulls.is_empty());
+        let mut histories = Vec::new();
+        for (place, history) in all.iter().enumerate().rev() {
+            let mut fulls = history.fulls.clone();
+            fulls.retain(|full| !all[..place].iter().any(|later| later.fulls.contains(full)));
+            histories.push(Summary {
+                id: history.id(),
+                parent: history.root().origin.and_then(|origin| origin.parent),
+                version: if place < VERSIONS_MAX { version(store, history).await } else { None },
+                fulls,
+                ranges: overview::ranges(history, &all),
+            });
+        }
+        let last_drill = all.first().and_then(|newest| newest.drills().pop());
+        for timeline in &mut source.timelines {
+            timeline.segments = Vec::new();
+        }
+        Inventory { source, histories, last_drill }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.histories.is_empty()
+    }
+
+    /// Each history with its full backups and ranges, and then the last drill. `own` is the source that asks.
+    pub fn lines(&self, own: Option<&str>) -> Vec<String> {
+        let Some(newest) = self.histories.last() else { return Vec::new() };
+        let name = self.source.name.as_str();
+        let mut lines =
+            vec![format!("source {name}{}", if own == Some(name) { " (this application)" } else { "" })];
+        for history in &self.histories {
+            let mut head = format!("  timeline {}", history.id);
+            head.extend(history.parent.map(|parent| format!("  after {parent}")));
+            head.extend(history.version.as_ref().map(|version| format!("  etcd {version}")));
+            lines.push(if history.id == newest.id { head + "  (the newest)" } else { head });
+            lines.extend(history.fulls.iter().map(|full| overview::backup(&self.source, full)));
+            lines.extend(history.ranges.iter().map(ToString::to_string));
+        }
+        lines.push(self.last_drill.map_or("  no drill".to_owned(), |drill| {
+            format!("  last drill {} at {}, from {}", drill.outcome(), drill.at, drill.backup)
+        }));
+        lines
+    }
+
+    pub fn to_json(&self) -> Value {
+        let timelines: Value = self.histories.iter().map(|history| self.history_json(history)).collect();
+        let last_drill = self.last_drill.map(|drill| {
+            json!({"outcome": drill.outcome(), "time": drill.at.to_string(), "backup": drill.backup.to_string()})
+        });
+        json!({"name": self.source.name, "timelines": timelines, "last-drill": last_drill})
+    }
+
+    fn history_json(&self, history: &Summary) -> Value {
+        json!({
+            "id": history.id.to_string(),
+            "after": history.parent.map(|parent| parent.to_string()),
+            "etcd-version": history.version.as_ref().map(ToString::to_string),
+            "backups": history.fulls.iter().map(|full| self.backup_json(full)).collect::<Value>(),
+            "ranges": history.ranges.iter().map(range_json).collect::<Value>(),
+        })
+    }
+
+    fn backup_json(&self, full: &Full) -> Value {
+        json!({
+            "id": full.id.to_string(),
+            "revision": full.id.revision,
+            "time": full.id.at.to_string(),
+            "size-bytes": full.bytes,
+            "encrypted": full.is_encrypted,
+            "whole": full.is_whole(),
+            "drill-failed": self.source.failed_drill(full).is_some(),
+        })
+    }
+}
+
+fn range_json(range: &Range) -> Value {
+    json!({
+        "kind": range.kind.to_string(),
+        "from": {"revision": range.from.revision, "time": range.from.at.to_string()},
+        "to": {"revision": range.to.revision, "time": range.to.at.max(range.from.at).to_string()},
+    })
+}
+
+async fn version(store: &Store, history: &History<'_>) -> Option<Version> {
+    let last = history.whole_fulls().next_back()?;
+    let manifest = listing::manifest(store, &history.source.name, last).await.ok()?.ok()?;
+    manifest.etcd_version.parse().ok()
+}

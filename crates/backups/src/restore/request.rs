@@ -1,0 +1,122 @@
+//! Finds in a store what the operator asks for: the source, and the plan for the target.
+
+use anyhow::{Result, bail, ensure};
+use etcd_charm_ports::etcd::{self, UsersVersion};
+
+use super::by_time::{self, Read};
+use super::log_reader::Reader;
+use super::plan::Plan;
+use super::refusal::BadRequest;
+use super::target::{self, Choice, Living, Target, Until};
+use crate::catalog::Source;
+use crate::catalog::folders::Folders as _;
+use crate::catalog::history::History;
+use crate::catalog::listing::{self, Depth};
+use crate::format::names::{self, Point};
+use crate::snapshot::restoring::archive::DATABASE;
+use crate::store::Store;
+
+/// Whose backups are meant.
+#[derive(Debug, Clone, Copy)]
+pub enum Whose<'a> {
+    /// Those of the source that the operator has named.
+    Named(&'a str),
+    /// Those of the application that asks, unless only another has the named backup.
+    Own(&'a str),
+    /// Those of the only source, or of the one with the named backup. Among several none is guessed: after a disaster
+    /// the newest has no keys.
+    Only,
+}
+
+/// Lists the source that is meant, which must have `backup` if one is named.
+pub async fn find(store: &Store, whose: Whose<'_>, backup: Option<Point>, depth: Depth) -> Result<Source> {
+    store.progress().say("listing the store");
+    let source = match (whose, backup) {
+        (Whose::Named(name), _) => named(store, name.trim_matches('/'), depth).await?,
+        (Whose::Own(name), _) => listing::source(store, name, depth).await?,
+        (Whose::Only, Some(id)) => with_backup(store, id, depth).await?,
+        (Whose::Only, None) => listing::source(store, &only(store).await?, depth).await?,
+    };
+    match (whose, backup.filter(|id| !has_backup(&source, *id))) {
+        (_, None) => Ok(source),
+        (Whose::Own(_), Some(id)) => with_backup(store, id, depth).await,
+        (_, Some(id)) => bail!(BadRequest::UnknownBackup(id)),
+    }
+}
+
+async fn named(store: &Store, name: &str, depth: Depth) -> Result<Source> {
+    let unknown = BadRequest::UnknownSource(name.to_owned());
+    ensure!(names::is_source(name), unknown);
+    let source = listing::source(store, name, depth).await?;
+    ensure!(!source.timelines.is_empty(), unknown);
+    Ok(source)
+}
+
+async fn only(store: &Store) -> Result<String> {
+    let mut found = Vec::new();
+    for name in listing::sources(store).await? {
+        // A folder that cannot be read may well have backups.
+        if !store.outline(&name).await.is_ok_and(|source| source.timelines.is_empty()) {
+            found.push(name);
+        }
+    }
+    ensure!(found.len() < 2, BadRequest::SeveralSources(found));
+    Ok(found.pop().ok_or(BadRequest::NoSource)?)
+}
+
+async fn with_backup(store: &Store, id: Point, depth: Depth) -> Result<Source> {
+    let mut why_not = BadRequest::UnknownBackup(id).into();
+    for name in listing::sources(store).await? {
+        match listing::source(store, &name, depth).await {
+            Ok(source) if has_backup(&source, id) => return Ok(source),
+            Ok(_) => {}
+            Err(error) => why_not = error.context(format!("no source that can be read has the backup {id}")),
+        }
+    }
+    Err(why_not)
+}
+
+fn has_backup(source: &Source, id: Point) -> bool {
+    source.timelines.iter().flat_map(|timeline| &timeline.fulls).any(|full| full.id == id)
+}
+
+/// Chooses the objects that lead to the target. For a time it reads the segments around that time.
+pub async fn plan(
+    reader: Reader<'_>,
+    source: &Source,
+    target: Target,
+    living: Option<Living>,
+) -> Result<Choice> {
+    let histories = target.histories(source);
+    let mut read = Read::new();
+    if let Until::Time(at) = target.until {
+        for segment in by_time::to_read(&histories, at) {
+            read.insert(segment, reader.times(&source.name, &segment).await?);
+        }
+    }
+    Ok(target::choose(&histories, target, living, &read)?)
+}
+
+/// Fails if the database in the scratch directory has no keys, and the operator may have meant another source. After a
+/// disaster the new application soon has backups of its own, which are the latest.
+pub async fn refuse_empty(reader: Reader<'_>, whose: Whose<'_>, target: Target) -> Result<()> {
+    let Whose::Own(own) = whose else { return Ok(()) };
+    if target.backup.is_some() || etcd::count_keys(&reader.scratch_dir.join(DATABASE))? > 0 {
+        return Ok(());
+    }
+    let listed = listing::sources(reader.store).await;
+    let others: Vec<String> = listed.iter().flatten().filter(|name| *name != own).cloned().collect();
+    ensure!(listed.is_ok() && others.is_empty(), BadRequest::EmptyBackup { own: own.to_owned(), others });
+    Ok(())
+}
+
+/// The users and roles in the full backup after the plan's, if they may already have been those of the target. A
+/// manifest that the restore does not need cannot fail it.
+pub async fn next_users(store: &Store, source: &Source, target: Target, plan: &Plan) -> Option<UsersVersion> {
+    if target.until == Until::Backup {
+        return None;
+    }
+    let history = History::of(source, source.timeline(plan.timeline)?);
+    let next = history.full_after(plan.full.id)?;
+    listing::manifest(store, &source.name, next).await.ok()?.ok()?.users
+}
