@@ -132,6 +132,11 @@ impl Attached {
         self.rebuilt.iter().flat_map(|rebuilt| rebuilt.facts.clone())
     }
 
+    /// The parameters that name exactly this state, if it comes from the store; each after a blank.
+    pub fn parameters(&self) -> &str {
+        self.rebuilt.as_ref().map_or("", |rebuilt| &rebuilt.parameters)
+    }
+
     /// What the cluster loses by it.
     pub fn given_up(&self) -> String {
         let known = self.rebuilt.as_ref().and_then(|rebuilt| rebuilt.given_up.clone());

@@ -54,6 +54,7 @@ pub(super) async fn run(
     let mut results = grouped("snapshot", said);
     if let Ok(plan) = &plan {
         results.insert("plan".to_owned(), steps(world, &attached, plan).join("\n"));
+        results.insert("next".to_owned(), command(world, &attached, parameters)?);
         results.extend(
             (world.host.disk.data == Data::Present).then(|| ("gives-up".to_owned(), attached.given_up())),
         );
@@ -61,6 +62,18 @@ pub(super) async fn run(
         results.extend((!warnings.is_empty()).then(|| ("warning".to_owned(), warnings.join("; "))));
     }
     Ok(Report::ended(results, plan.map(drop)))
+}
+
+/// The command that does what was checked. Words such as `latest` or `30m ago` would mean another state by then.
+fn command(world: &World, attached: &Attached, parameters: &Parameters) -> Result<String> {
+    let mut words = attached.parameters().to_owned();
+    if parameters.skip_hash_check {
+        words += " skip-hash-check=true";
+    }
+    if !parameters.skip_backup {
+        words += &format!(" skip-backup=false target={}", shlex::try_quote(&parameters.target)?);
+    }
+    Ok(format!("juju run {} restore{words} --wait=30m", world.unit))
 }
 
 /// Does all that a restore does before it changes anything, and returns its plan. A file may have damage that only a
