@@ -40,8 +40,10 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     }
     weigh(&mut look.etcd, &reads);
     let mut report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
-    if let (Some(failure), Some(unit)) = (&mut report.failure, world.as_ref().and_then(paused_unit)) {
-        *failure += &format!("; {unit} is paused: juju run {unit} resume");
+    if let (Some(failure), Some(world)) = (&mut report.failure, &world)
+        && let Some(unit) = paused_unit(world)
+    {
+        *failure += &format!("; {unit} is paused: {}", world.end_of_pause(unit));
     }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;

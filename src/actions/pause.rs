@@ -12,6 +12,7 @@ use crate::act::{self, StepError};
 use crate::decide::members::pause_plan::{self, Return};
 use crate::juju::{Context, Tools};
 use crate::reconcile::remembered;
+use crate::state::StateFile;
 use crate::step::Step;
 use crate::world::{Health, World};
 use crate::{observe, retry};
@@ -158,6 +159,10 @@ pub async fn before_series_upgrade(name: &str, context: &Context, tools: &Tools)
     let seen = call.look_again().await?;
     if pause_plan::pauses_for_upgrade(&seen.world) {
         pause(call, &seen, &Parameters::default()).await?;
+    }
+    // Until the upgrade is complete Juju runs no action here, so statuses must not advise `resume`.
+    if let (Some(_), Some(machine)) = (StateFile::Paused.text()?, &context.machine) {
+        StateFile::Paused.write_text(machine)?;
     }
     call.reconcile().await
 }

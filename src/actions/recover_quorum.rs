@@ -60,7 +60,7 @@ pub(super) async fn run(call: Call<'_>, mut seen: Seen, parameters: &Parameters)
         Err(why) => {
             // The other survivors may need it to compare their logs with.
             publish::log_end(&world, tools).await?;
-            return Ok(Report { results, failure: Some(why) });
+            return Ok(Report { results, failure: Some(why.to_string()) });
         }
     };
     let revision = plan.premises.revision;
@@ -167,6 +167,7 @@ fn surveyed(world: &World, heard: &Heard, without: &BTreeSet<UnitName>) -> Resul
                 put(&name, "log-index", end.index.to_string());
             }
             Log::Unknown(why) => put(&name, "log-index", format!("unknown: {why}")),
+            Log::Unusable => put(&name, "log-index", "unknown: its data is damaged or lost".to_owned()),
             Log::InUse => put(&name, "log-index", "unknown: it reports a quorum".to_owned()),
             Log::Silent => put(&name, "log-index", "unknown: its machine does not answer".to_owned()),
         }
@@ -176,7 +177,7 @@ fn surveyed(world: &World, heard: &Heard, without: &BTreeSet<UnitName>) -> Resul
 }
 
 fn done(world: &World) -> Results {
-    let next = recovery_plan::afterwards(world);
+    let next = recovery_plan::afterwards(world).to_string();
     Results::from([("recovered".to_owned(), world.member_name()), ("next".to_owned(), next)])
 }
 

@@ -41,6 +41,7 @@ pub(super) async fn look() -> Result<Host> {
     let trusted = tls.certificates.as_ref().map(|own| &own.trusted);
     let inherited = inherited::look(owner.as_ref().map(|owner| owner.unit.as_str()), trusted);
     let member = member(&place)?;
+    let pause = StateFile::Paused.text()?;
     let mut host = Host {
         software: Software {
             snap,
@@ -66,7 +67,8 @@ pub(super) async fn look() -> Result<Host> {
             restart_due: StateFile::RestartDue.text()?.as_deref().map(RestartDue::parse),
             damage,
             is_removed,
-            is_paused: StateFile::Paused.text()?.is_some(),
+            is_paused: pause.is_some(),
+            upgraded_machine: pause.filter(|machine| !machine.is_empty()),
         },
         tls,
         disk: Disk {

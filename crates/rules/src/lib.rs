@@ -28,6 +28,7 @@ pub mod issuing;
 pub mod options;
 pub mod reason;
 pub mod relations;
+pub mod remedy;
 pub mod state;
 pub mod step;
 pub mod world;

@@ -65,6 +65,16 @@ macro_rules! topics {
                     $(Reason::$topic(reason) => reason.kind(),)+
                 }
             }
+
+            /// The parts of the message that are advice.
+            #[cfg(any(test, feature = "testing"))]
+            pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
+                match self {
+                    Reason::Healthy { warnings, .. } => warnings.iter().flat_map(Warning::advice).collect(),
+                    Reason::Both(first, second) => [first.advice(), second.advice()].concat(),
+                    $(Reason::$topic(reason) => reason.advice(),)+
+                }
+            }
         }
 
         impl fmt::Display for Reason {

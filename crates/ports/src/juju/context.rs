@@ -95,6 +95,8 @@ pub struct Context {
     pub model_name: Option<String>,
     /// The availability zone of this unit's machine.
     pub zone: Option<String>,
+    /// The id of this unit's machine, such as `3/lxd/1`.
+    pub machine: Option<String>,
     /// The model's proxies.
     pub proxies: Proxies,
 }
@@ -134,6 +136,7 @@ impl Context {
             model_uuid: var("JUJU_MODEL_UUID"),
             model_name: var("JUJU_MODEL_NAME"),
             zone: var("JUJU_AVAILABILITY_ZONE"),
+            machine: var("JUJU_MACHINE_ID"),
             proxies: proxies::read(var),
         })
     }

@@ -7,26 +7,29 @@ use super::members::healing;
 use super::wording::voters;
 use crate::etcd::{Member, PortAnswer, port_of};
 use crate::juju::UnitName;
-use crate::lists::distinct;
+use crate::relations::cluster::UnitRecord;
+use crate::remedy::{Advice, Remedy, advise, joined};
+
 use crate::reason::{HealthReason, Reason};
-use crate::world::World;
 use crate::world::contact::Contact;
 use crate::world::naming::{name_and_address, unit_of};
 use crate::world::quorum::quorum;
+use crate::world::{Data, World};
 
-const CHECK_MACHINE: &str = "check that machine; if it is lost for good, run juju remove-unit --force";
-const RECOVER: &str = "if machines are lost for good, run the action recover-quorum on the best survivor";
-
-/// Whether the unit or member with this member name was tried, and shows no sign of life.
+/// Whether the unit or member with this member name was tried, shows no sign of life, and is not paused.
 pub(super) fn may_be_lost(w: &World, name: &str) -> bool {
+    is_silent(w, name) && !is_paused(w, name)
+}
+
+/// The same, even if it is paused. Its machine is then expected to be down, so resuming it is named first.
+pub(super) fn is_silent(w: &World, name: &str) -> bool {
     let confirmed = || voters(w.members().unwrap_or_default());
     let answering = confirmed().filter(|member| answers(w, &member.name)).count();
     // If those that answer are too few for the quorum that exists, any of the others may be part of it.
     let may_vote = confirmed().any(|member| member.name == name) && answering < quorum(confirmed().count());
-    w.etcd.contacts.known().is_some() && !answers(w, name) && !may_vote && !is_paused(w, name)
+    w.etcd.contacts.known().is_some() && !answers(w, name) && !may_vote
 }
 
-/// The machine of a paused unit is expected to be down for a while.
 fn is_paused(w: &World, name: &str) -> bool {
     w.paused_peers().any(|(unit, _)| unit.member_name() == name)
 }
@@ -47,19 +50,37 @@ pub(super) fn has_stopped_to_leave(w: &World, unit: &UnitName) -> bool {
     is_stopped && w.peers.leaving.contains(unit) && !is_paused(w, &unit.member_name())
 }
 
-/// The `destructive` advice if this unit may be lost, and otherwise what to check.
-pub(super) fn if_lost(w: &World, unit: &UnitName, destructive: &str) -> String {
-    if may_be_lost(w, &unit.member_name()) { destructive.to_owned() } else { about_living(w, unit) }
+/// What to do about a unit that stands in the way, or whose removal does not end.
+pub(super) fn about_obstacle(w: &World, unit: &UnitName) -> Advice {
+    if may_be_lost(w, &unit.member_name()) {
+        return Remedy::if_lost(unit, Remedy::remove_by_force(unit)).into();
+    }
+    about_living(w, unit)
 }
 
-/// What to do about a unit whose removal does not end.
-pub(super) fn about_leaver(w: &World, unit: &UnitName) -> String {
-    if_lost(w, unit, &format!("if its machine is lost: juju remove-unit --force {unit}"))
+/// What to do about a unit that may have the last copy of the data. One that is being removed cannot publish that its
+/// data is of no use.
+pub(super) fn about_holder(w: &World, unit: &UnitName) -> Advice {
+    if !has_stopped_to_leave(w, unit) {
+        return about_obstacle(w, unit);
+    }
+    advise!(
+        "{}; {}",
+        Remedy::SeeStatus(unit.to_string()),
+        Remedy::giving_up([unit], Remedy::remove_by_force(unit))
+    )
 }
 
-/// What to do about a unit that stands in an action's way.
-pub(super) fn about_obstacle(w: &World, unit: &UnitName) -> String {
-    if_lost(w, unit, &format!("if {unit} is lost for good, remove it (juju remove-unit {unit} --force)"))
+/// What to do about a paused unit that holds something up.
+pub(super) fn about_pause(w: &World, unit: &UnitName) -> Advice {
+    if !is_silent(w, &unit.member_name()) {
+        return w.end_of_pause(unit).into();
+    }
+    advise!("{}; {}", wake(w, unit), Remedy::if_lost(unit, Remedy::remove_by_force(unit)))
+}
+
+fn wake(w: &World, unit: &UnitName) -> Advice {
+    advise!("{}, then {}", Remedy::StartMachine(unit.clone()), w.end_of_pause(unit))
 }
 
 /// An action's words, which the checker sees in tests.
@@ -67,48 +88,147 @@ pub(super) fn about_obstacle(w: &World, unit: &UnitName) -> String {
     not(any(test, feature = "testing")),
     expect(unused_variables, reason = "only the checker needs the world")
 )]
-pub(super) fn checked(w: &World, words: String) -> String {
+pub(super) fn checked(w: &World, words: Advice) -> Advice {
     #[cfg(any(test, feature = "testing"))]
     super::rig::check::advice::enforce(w, &words);
     words
 }
 
 /// What to do about these unhealthy members of a cluster that has its quorum.
-pub(super) fn about_members(w: &World, members: &[&Member]) -> String {
+pub(super) fn about_members(w: &World, members: &[&Member]) -> Advice {
     let (lost, alive): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|it| may_be_lost(w, &it.name));
     let mut all = Vec::from_iter(alive.iter().map(|it| what_to_check(w, &it.name, &unit_of(w, it))));
     if !lost.is_empty() {
         let units = Vec::from_iter(lost.iter().map(|member| unit_of(w, member)));
-        all.push(format!("{CHECK_MACHINE} {}", units.join(" ")));
+        let then = advise!("run {}", Remedy::RemoveByForce(units.clone()));
+        all.push(advise!(
+            "check that machine; {}",
+            Remedy::IfLost { units, they_are: "it is".to_owned(), then }
+        ));
     }
-    distinct(all, PartialEq::eq).join("; ")
+    Advice::list(all)
 }
 
-/// What to do without a quorum. A recovery is named only if the members that may serve again are too few for one.
-pub(super) fn about_quorum(w: &World) -> String {
-    if w.etcd.contacts.known().is_none() {
-        return "check the other members".to_owned();
+/// What to do without a quorum.
+pub(super) fn about_quorum(w: &World) -> Advice {
+    match w.awaited_pause() {
+        Some(unit) => advise!("{unit} is paused: {}", about_paused_quorum(w, unit)),
+        None => about_voters(w),
     }
-    if let Some(unit) = w.awaited_pause() {
+}
+
+/// The same while this unit is paused: resuming it loses nothing, so that comes before any recovery.
+pub(super) fn about_paused_quorum(w: &World, unit: &UnitName) -> Advice {
+    if is_silent(w, &unit.member_name()) {
+        advise!("{}; {}", wake(w, unit), about_voters(w))
+    } else {
+        wake(w, unit)
+    }
+}
+
+/// The units with voters, including this one, by what they can do for a quorum.
+#[derive(Default)]
+struct Voters {
+    /// They show a sign of life, and have their data.
+    sound: Vec<UnitName>,
+    /// Their data is lost, set back or damaged.
+    unusable: Vec<UnitName>,
+    /// Their machines do not answer.
+    silent: Vec<UnitName>,
+    /// They are being removed, and their servers have stopped.
+    leaving: Vec<UnitName>,
+}
+
+impl Voters {
+    fn of(w: &World) -> Voters {
+        let mut voters = Voters::default();
+        if w.host.disk.data != Data::Empty && healing::damage(w).is_none() {
+            voters.sound.push(w.unit.clone());
+        } else {
+            voters.unusable.push(w.unit.clone());
+        }
+        for unit in units_with_voters(w) {
+            if record_of(w, &unit).is_some_and(UnitRecord::lacks_usable_data) {
+                voters.unusable.push(unit);
+            } else if has_stopped_to_leave(w, &unit) {
+                voters.leaving.push(unit);
+            } else if is_silent(w, &unit.member_name()) {
+                voters.silent.push(unit);
+            } else {
+                voters.sound.push(unit);
+            }
+        }
+        voters.unusable.sort();
+        voters
+    }
+}
+
+fn record_of<'a>(w: &'a World, unit: &UnitName) -> Option<&'a UnitRecord> {
+    w.peers.visible().find(|(other, _)| *other == unit).map(|(_, peer)| &peer.record)
+}
+
+/// A recovery is named only if the members that may serve again are too few for a quorum, and a restore only if there
+/// are none.
+pub(super) fn about_voters(w: &World) -> Advice {
+    if w.etcd.contacts.known().is_none() {
+        return see_others().into();
+    }
+    let voters = Voters::of(w);
+    let mut holders = voters.sound.iter().chain(&voters.silent);
+    if let Some(unit) = holders.find(|unit| record_of(w, unit).is_some_and(|record| record.sees_quorum)) {
+        return advise!("{unit} reports a quorum: {}", about_other_side(w, unit));
+    }
+    let others = Vec::from_iter(voters.sound.iter().filter(|unit| **unit != w.unit));
+    if voters.sound.len() >= quorum(voter_count(w, units_with_voters(w).len() + 1)) {
+        return if others.is_empty() {
+            see_log(w).into()
+        } else {
+            Advice::list(others.iter().map(|unit| about_living(w, unit)))
+        };
+    }
+    // Neither action runs beside a member that is only paused.
+    if let Some(unit) = others.iter().find(|unit| is_paused(w, &unit.member_name())) {
         return about_living(w, unit);
     }
-    let others = units_with_voters(w);
-    let mut remedies = Vec::new();
-    for unit in others.iter().filter(|unit| !has_stopped_to_leave(w, unit)) {
-        match w.peers.visible().find(|(other, _)| *other == unit) {
-            Some((_, peer)) if peer.record.is_data_lost => {}
-            Some((_, peer)) if peer.record.sees_quorum => {
-                return format!("{unit} reports a quorum: {}", about_living(w, unit));
-            }
-            _ if may_be_lost(w, &unit.member_name()) => {}
-            _ => remedies.push(about_living(w, unit)),
-        }
+    match voters.sound.first() {
+        Some(survivor) => about_recovery(survivor, &voters),
+        None => about_restore(w, &voters),
     }
-    let alive = remedies.len() + usize::from(healing::damage(w).is_none());
-    if alive < quorum(voter_count(w, others.len() + 1)) {
-        return RECOVER.to_owned();
+}
+
+/// This unit is most likely just cut off. But a lost unit cannot withdraw its report of a quorum.
+fn about_other_side(w: &World, unit: &UnitName) -> Advice {
+    if w.peers.leaving.contains(unit) || !may_be_lost(w, &unit.member_name()) {
+        return about_obstacle(w, unit);
     }
-    if remedies.is_empty() { see_log(w) } else { distinct(remedies, PartialEq::eq).join("; ") }
+    advise!("{}; {}", about_living(w, unit), Remedy::if_lost(unit, Remedy::Remove(unit.clone())))
+}
+
+fn about_recovery(survivor: &UnitName, voters: &Voters) -> Advice {
+    let recover =
+        if voters.unusable.is_empty() { Remedy::RecoverOnBest } else { Remedy::Recover(survivor.clone()) };
+    if voters.silent.is_empty() && !voters.unusable.is_empty() {
+        return advise!("the data of {} is damaged or lost: {}", joined(&voters.unusable, " and "), recover);
+    }
+    let units = voters.silent.iter().map(UnitName::to_string).collect();
+    Remedy::IfLost { units, they_are: "machines are".to_owned(), then: recover.into() }.into()
+}
+
+fn about_restore(w: &World, voters: &Voters) -> Advice {
+    match voters.silent.iter().chain(&voters.leaving).next() {
+        Some(unit) => advise!("{unit} may still have the data: {}", about_holder(w, unit)),
+        None => advise!("no unit has usable data: {}", restore()),
+    }
+}
+
+/// The last resort.
+pub(super) fn restore() -> Advice {
+    advise!("{}, with revision=latest or an attached snapshot", Remedy::Restore)
+}
+
+/// For a unit that can only wait for the others.
+pub(super) fn see_others() -> Remedy {
+    Remedy::SeeStatus("the other units".to_owned())
 }
 
 /// How many members vote, given the `units` that may have one. If this unit's server does not answer, its database may
@@ -134,38 +254,45 @@ fn units_with_voters(w: &World) -> Vec<UnitName> {
 }
 
 /// The harmless next step for a unit that may be alive.
-fn about_living(w: &World, unit: &UnitName) -> String {
+pub(super) fn about_living(w: &World, unit: &UnitName) -> Advice {
     what_to_check(w, &unit.member_name(), &unit.to_string())
 }
 
 /// The same by member name, since a member may have no unit.
-fn what_to_check(w: &World, name: &str, unit: &str) -> String {
+fn what_to_check(w: &World, name: &str, unit: &str) -> Advice {
     use PortAnswer::{HangsUp, Mute, Open, Refused, Rejects, Silent, Untrusted};
     if name == w.member_name() {
-        return see_log(w);
+        return see_log(w).into();
     }
-    if is_paused(w, name) {
-        return format!("{unit} is paused: juju run {unit} resume");
+    if let Some((unit, _)) = w.paused_peers().find(|(unit, _)| unit.member_name() == name) {
+        return advise!("{unit} is paused: {}", about_pause(w, unit));
     }
-    let see_status = format!("see the status of {unit}");
+    let see_status = Advice::from(Remedy::SeeStatus(unit.to_owned()));
     let Some(contact) = w.contact(name) else { return see_status };
     let client = port_of(&contact.target.client).unwrap_or_default();
     let peer = port_of(&contact.target.peer).unwrap_or_default();
     let closed = match (contact.client, contact.peer) {
         (Rejects | Untrusted(_) | HangsUp, _) | (_, Rejects | Untrusted(_) | HangsUp) => {
-            return "if this lasts, check the units' certificates and clocks".to_owned();
+            return advise!("if this lasts, {}", Remedy::CheckCertificates);
         }
         (Open | Mute, Open | Mute) => return see_status,
-        (Refused, Refused) => return format!("{see_status}, and if its etcd runs, check its firewall"),
-        (Silent, Silent) => format!("ports {client} and {peer}"),
-        (Silent, _) | (Refused, Open | Mute) => format!("port {client}"),
-        (_, Silent | Refused) => format!("port {peer}"),
+        (Refused, Refused) => {
+            return advise!(
+                "{}, and if its etcd runs, {}",
+                see_status,
+                Remedy::CheckFirewall(unit.to_owned())
+            );
+        }
+        (Silent, Silent) => vec![client, peer],
+        (Silent, _) | (Refused, Open | Mute) => vec![client],
+        (_, Silent | Refused) => vec![peer],
     };
-    format!("check that no firewall closes {closed} between the units")
+    Remedy::OpenPorts(closed).into()
 }
 
-fn see_log(w: &World) -> String {
-    format!("see juju exec --unit {} -- journalctl -u {} -n 50", w.unit, w.host.service_name())
+/// For a server whose own log says what it lacks.
+pub(super) fn see_log(w: &World) -> Remedy {
+    Remedy::SeeLog { unit: w.unit.clone(), service: w.host.service_name() }
 }
 
 /// A member whose peer port is out of reach although its client port serves, if that keeps it or this unit's member

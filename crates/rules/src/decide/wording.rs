@@ -41,9 +41,10 @@ pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
     paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says, remedy }.into()))
 }
 
-/// The status without a quorum while a member is paused: resuming it loses nothing, so that comes before any recovery.
+/// The status without a quorum while a member is paused.
 pub(super) fn paused_quorum(w: &World) -> Option<Reason> {
-    Some(PauseReason::NoQuorum { unit: w.awaited_pause()?.clone() }.into())
+    let unit = w.awaited_pause()?;
+    Some(PauseReason::NoQuorum { unit: unit.clone(), remedy: advice::about_paused_quorum(w, unit) }.into())
 }
 
 /// This cause, and what the ports of other units' members answer. It stands in for a list of the sick.

@@ -5,6 +5,7 @@ use super::table::reasons;
 use crate::etcd::MemberId;
 use crate::juju::UnitName;
 use crate::paths::{COMMON, DATA, STORAGE};
+use crate::remedy::Advice;
 
 reasons! {
     /// What is wrong with this unit's data, or with its storage.
@@ -67,13 +68,14 @@ reasons! {
         meaning: "storage is being detached, but the cluster needs this member, or the machine's disk has no \
             room; etcd keeps running",
         remedy: "fix the cause in the status: [detach storage](../how-to/use-storage.md#detach-storage)";
-    Damaged { damage: String, why: String }
-        Blocked: "Data directory is damaged, {damage}: etcd stays stopped; {why}; keep the disk",
+    Damaged { damage: String, why: Advice }
+        Blocked: "Data directory is damaged, {damage}: etcd cannot start; {why}; keep the disk",
         meaning: "the write-ahead log or the database is missing or damaged, and the other members have no quorum, \
             or this unit's member was already replaced less than a day ago",
-        remedy: "keep the disk and bring the other members back; if the status says so, remove this unit and \
-            add another";
-    SetBack { sign: String = "it is from before etcd/1 joined", why: String }
+        remedy: "keep the disk and follow the status: [a damaged \
+            member](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged)";
+
+    SetBack { sign: String = "it is from before etcd/1 joined", why: Advice }
         Blocked: "This unit's data was set back, {sign}: etcd stays stopped; {why}",
         meaning: "the machine or its disk was returned to an earlier state, for example a hypervisor's \
             snapshot, and the other members cannot replace its member yet",
@@ -136,8 +138,8 @@ reasons! {
         meaning: "the data on this machine belongs to another application, or to an earlier one, and etcd is \
             running on it",
         remedy: "[a machine with existing data](machines.md#machines-that-already-have-etcd-data)";
-    Lost { id: MemberId, why: String }
-        Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}; {AGAIN}",
+    Lost { id: MemberId, why: Advice }
+        Blocked: "Data of member {id} is lost, and the member cannot be replaced: {why}",
         meaning: "replacing it would cost the others their quorum, or it was replaced less than a day ago",
         remedy: "bring the other members back; if the status says so, remove this unit and add another";
 }

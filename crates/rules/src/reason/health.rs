@@ -4,6 +4,7 @@ use super::phrases::{AGAIN, KnownPeers};
 use super::table::reasons;
 use crate::etcd::MemberId;
 use crate::juju::UnitName;
+use crate::remedy::Advice;
 
 reasons! {
     /// Why the cluster as a whole is unhealthy.
@@ -11,7 +12,7 @@ reasons! {
 
     Sick {
         known: KnownPeers = "3 known peers",
-        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no answer)", remedy: String
+        sick: String = "etcd2 (10.0.0.3) unreachable (ports 2379 and 2380: no answer)", remedy: Advice
     }
         Blocked: "UnHealthy with {known}: {sick}; {remedy}",
         meaning: "the cluster serves, but this unit cannot use that member. With `no answer`, its machine is down or \
@@ -19,7 +20,7 @@ reasons! {
         remedy: "follow the status; units need both ports of each other. If the machine is lost, [replace \
             it](../how-to/replace-a-lost-machine.md). The status advises that only if nothing answers at its address";
     PeerPortClosed {
-        who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no answer", remedy: String
+        who: String = "etcd0 (10.0.0.1)", ports: String = "port 2379: open, port 2380: no answer", remedy: Advice
     }
         Blocked: "Cannot reach the peer port of {who}: {ports}; {remedy}",
         meaning: "that member runs, but this unit's member cannot talk to it, so one of them cannot join or follow",
@@ -35,13 +36,13 @@ reasons! {
         meaning: "nothing proves that the unit is gone, so its member stays",
         remedy: "find the cause in `juju debug-log`; if the machine is gone for good, remove the member as \
             the status says";
-    NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: String }
+    NoQuorum { known: KnownPeers = "3 known peers", why: String, remedy: Advice }
         Blocked: "UnHealthy with {known}: no quorum; {why}; {remedy}",
         meaning: "half of the members or more do not answer: no writes, no safe reads",
         remedy: "follow the status to bring the other members back. If their machines or their data are lost for \
             good, [recover the quorum](../how-to/recover-lost-quorum.md); the status advises that only if too few of \
             them show a sign of life";
-    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: String }
+    SilentWithoutQuorum { known: KnownPeers = "3 known peers", says: String, remedy: Advice }
         Blocked: "UnHealthy with {known}: no quorum; etcd is waiting for one: {says}; {remedy}",
         meaning: "this unit's etcd was started without a quorum, and does not answer until there is one",
         remedy: "follow the status to bring the other members back. If their machines or their data are lost for \
@@ -52,32 +53,29 @@ reasons! {
         meaning: "the members answer, but cannot list the alarms",
         remedy: "if it lasts, run the action `health`, and `journalctl -u snap.etcd.etcd` on the unit \
             (with `bin-source`: `-u etcd-release`)";
-    LockedOut { user: String = "client" }
-        Blocked: "etcd's users and roles are on, and the charm's user {user} lacks the role root: on a \
-            unit run etcdctl --user root user add {user} --no-password, then etcdctl --user root user \
-            grant-role {user} root",
+    LockedOut { user: String = "client", remedy: Advice = "on a unit run etcdctl …" }
+        Blocked: "etcd's users and roles are on, and the charm's user {user} lacks the role root: {remedy}",
         meaning: "etcd serves the clients that have access; the charm changes nothing",
         remedy: "the two commands in the status: [users and \
             roles](access.md#when-the-charm-is-locked-out)";
-    Rivals { first: UnitName = "etcd/0", others: String = "etcd/1", last: UnitName = "etcd/1" }
+    Rivals { first: UnitName = "etcd/0", others: String = "etcd/1", remedy: Advice = "juju remove-unit --force etcd/1" }
         Blocked: "{first} and {others} each serve as a separate cluster, so writes to one never reach the \
             other: stop the clients, run the action snapshot on each, keep one and remove the other, for \
-            example juju remove-unit {last} --force",
+            example {remedy}",
         meaning: "the quorum was recovered on both, or on one while the other still served; or several \
             machines were set back to an earlier state together",
         remedy: "stop the clients, run `snapshot` on each unit and fetch the files, remove the unit you can \
             do without (`juju remove-unit etcd/1 --force`), and write back the data that only it had";
-    PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0", remedy: String }
+    PredatesRecovery { on: UnitName = "etcd/0", unit: UnitName = "etcd/0", remedy: Advice }
         Blocked: "This unit's data predates the recovery of the quorum on {on}, and the recovered cluster \
             does not answer: bring {unit} back, and this unit joins it on its own; {remedy}",
         meaning: "this member came back after the quorum was recovered without it, and the recovered cluster \
             does not answer. etcd stays stopped, since its writes would be lost",
         remedy: "follow the status: bring the unit named there back, or if it is lost for good, remove it \
             and run `recover-quorum` here";
-    PredatesLostRecovery
+    PredatesLostRecovery { remedy: Advice = "run the action recover-quorum on etcd/1" }
         Blocked: "This unit's data predates the recovery of the quorum on units that are gone: if the action \
-            list-backups shows newer data, or you have a newer snapshot, run the action restore, otherwise run \
-            the action recover-quorum here",
+            list-backups shows newer data, or you have a newer snapshot, run the action restore, otherwise {remedy}",
         meaning: "this member came back after the quorum was recovered without it, and the units of the \
             recovered cluster have since been removed. etcd stays stopped, since its data lacks their \
             writes",
@@ -85,18 +83,19 @@ reasons! {
             snapshot](../how-to/restore.md), or [recover the \
             quorum](../how-to/recover-lost-quorum.md) from this unit's data";
     AllDataLost {
-        unit: UnitName = "etcd/0", application: String = "etcd", here: &'static str = "on the leader"
+        unit: UnitName = "etcd/0", application: String = "etcd", here: &'static str = "on the leader",
+        remedy: Advice = "run the action restore on the leader"
     }
         Blocked: "All data of the cluster is lost: if there are backups, run the action list-backups, then \
             restore revision=latest {here}; if detached storage has the data (see juju storage), juju \
             attach-storage {unit} ID instead, which keeps the last writes too; with only a snapshot, juju \
-            attach-resource {application} snapshot=FILE.gz, then run the action restore {here}",
+            attach-resource {application} snapshot=FILE.gz, then {remedy}",
         meaning: "a cluster was started, but neither this unit nor any other has its data",
         remedy: "[restore from the store or from a snapshot](../how-to/restore.md#when-all-data-is-lost). If \
             `juju storage` lists detached storage with the data, [attach that](../how-to/use-storage.md) \
             instead: it also has the last writes. Only if there is none of these, remove the application and \
             deploy it again";
-    RestoreUnderWay { unit: UnitName = "etcd/0", remedy: &'static str }
+    RestoreUnderWay { unit: UnitName = "etcd/0", remedy: Advice }
         Waiting: "Waiting for the restore on {unit}: the cluster accepts no writes until it has ended; {remedy}",
         meaning: "that unit has fenced the cluster, so that no write is acknowledged and then lost with it",
         remedy: "nothing; if the action was killed, that unit's next hook finishes or undoes it. If its machine \

@@ -3,6 +3,7 @@
 use super::table::reasons;
 use crate::etcd::Version;
 use crate::juju::UnitName;
+use crate::remedy::Advice;
 
 reasons! {
     /// What a unit that joins or leaves is waiting for.
@@ -30,7 +31,7 @@ reasons! {
         Waiting: "Waiting for {unit} to start the cluster",
         meaning: "one unit starts the cluster, the others join it",
         remedy: "nothing; if that unit is gone for good, remove it";
-    AwaitsLeavingFounder { unit: UnitName = "etcd/0", remedy: String }
+    AwaitsLeavingFounder { unit: UnitName = "etcd/0", remedy: Advice }
         Waiting: "Waiting for {unit}, which was to start the cluster and is being removed; {remedy}",
         meaning: "that unit may have started a cluster, so no other does until it is gone",
         remedy: "nothing; if its machine is lost, run the command in the status";
@@ -39,7 +40,7 @@ reasons! {
         meaning: "units join one at a time. One that is named like `etcd/4 (10.0.0.9)` has asked to join, \
             but its etcd has not started yet; after a minute it loses its turn and joins later",
         remedy: "nothing; if it lasts, check that unit's status, and remove it if it is lost";
-    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", remedy: String }
+    AwaitsSickLearner { who: String = "etcd1 (10.0.0.2)", why: String = "unreachable", remedy: Advice }
         Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
         meaning: "units join one at a time, and that one has stopped half-way",
         remedy: "start that machine, or remove its unit";
@@ -51,7 +52,7 @@ reasons! {
         Waiting: "Joining: no member has published its address yet",
         meaning: "a cluster was started, but this unit does not know where",
         remedy: "nothing; if it lasts, check the other units' statuses";
-    AwaitsRestoredCluster { why: &'static str = "has not published its address yet", remedy: &'static str }
+    AwaitsRestoredCluster { why: &'static str = "has not published its address yet", remedy: Advice }
         Waiting: "Joining: the restored cluster {why}; {remedy}",
         meaning: "a snapshot was restored on another unit. This unit's member belongs to the previous cluster, \
             and stays stopped with its data until the restored one answers",
@@ -88,7 +89,7 @@ reasons! {
         meaning: "that unit is being removed",
         remedy: "nothing";
     OtherCannotLeave {
-        who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", remedy: String
+        who: String = "etcd2 (10.0.0.3)", why: String = "unreachable", remedy: Advice
     }
         Blocked: "{who} {why} and being removed; {remedy}",
         meaning: "that machine cannot remove its own member; the leader does so once the others have a \

@@ -3,6 +3,7 @@
 use super::table::reasons;
 use crate::etcd::Version;
 use crate::juju::UnitName;
+use crate::remedy::Advice;
 
 reasons! {
     /// Why an option has no effect yet.
@@ -20,10 +21,11 @@ reasons! {
             names; every hook retries";
     Rejected {
         what: String = "etcd_settings (auth-token)", why: String = "discovery failed: auth: invalid auth options",
-        unit: UnitName = "etcd/0"
+        unit: UnitName = "etcd/0",
+        remedy: Advice = "correct the option, or fix the cause and run juju run etcd/0 retry-change"
     }
         Blocked: "{what}: etcd did not start with this change on {unit}, so the earlier configuration stays: \
-            {why}; correct the option, or fix the cause and run juju run {unit} retry-change",
+            {why}; {remedy}",
         meaning: "etcd kept exiting on its new configuration, with the message in the status. That member serves \
             with its earlier one again, and no member takes up further changes of the configuration. If several \
             options have changed and etcd names none of them, all are listed",

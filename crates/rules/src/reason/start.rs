@@ -2,6 +2,7 @@
 
 use super::table::reasons;
 use crate::juju::UnitName;
+use crate::remedy::Advice;
 
 reasons! {
     /// Why etcd is not installed, or does not run.
@@ -59,26 +60,23 @@ reasons! {
             message",
         remedy: "`journalctl -u snap.etcd.etcd` on the unit (with `bin-source`: `-u etcd-release`)";
     Silent {
-        minutes: u64 = "12", says: String, unit: UnitName = "etcd/0", service: &'static str = "snap.etcd.etcd"
+        minutes: u64 = "12", says: String, remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …"
     }
-        Blocked: "etcd was started {minutes} min ago and does not answer: {says}; see juju exec --unit \
-            {unit} -- journalctl -u {service} -n 50",
+        Blocked: "etcd was started {minutes} min ago and does not answer: {says}; {remedy}",
         meaning: "etcd has been silent for longer than it needs to read its database; its last log message \
             follows",
         remedy: "the command in the status";
-    Failing { words: String, unit: UnitName = "etcd/0", service: &'static str = "snap.etcd.etcd" }
-        Blocked: "etcd does not start: {words}; see juju exec --unit {unit} -- journalctl -u {service} -n \
-            50",
+    Failing { words: String, remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …" }
+        Blocked: "etcd does not start: {words}; {remedy}",
         meaning: "etcd keeps exiting, or systemd does not start it; its last log message follows. systemd \
             keeps trying, so etcd starts once the cause is fixed",
         remedy: "fix the cause in the status; the command there shows more of the log";
     FailingAfterUpgrade {
         words: String,
         why: String = "channel 3.5/stable: the new etcd is not healthy, and rolling back is unsafe: …",
-        unit: UnitName = "etcd/0", service: &'static str = "snap.etcd.etcd"
+        remedy: Advice = "see juju exec --unit etcd/0 -- journalctl …"
     }
-        Blocked: "etcd does not start: {words} ({why}); see juju exec --unit {unit} -- journalctl -u \
-            {service} -n 50",
+        Blocked: "etcd does not start: {words} ({why}); {remedy}",
         meaning: "the cluster has already switched to the new version, or the charm cannot tell; all data is \
             still there",
         remedy: "if other members serve, replace this unit. Otherwise restore in a new application, [from the \

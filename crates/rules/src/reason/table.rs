@@ -29,6 +29,15 @@ macro_rules! reasons {
                 }
             }
 
+            /// Its fields that are advice.
+            #[cfg(any(test, feature = "testing"))]
+            pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
+                let fields: Vec<&dyn std::any::Any> = match self {
+                    $(Self::$variant $({ $($field),+ })? => vec![$($($field),+)?],)+
+                };
+                fields.into_iter().filter_map(|field| field.downcast_ref()).collect()
+            }
+
             #[cfg(test)]
             pub(super) fn rows() -> Vec<super::page::Row> {
                 vec![$({

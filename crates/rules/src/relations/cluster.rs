@@ -49,8 +49,12 @@ pub struct UnitRecord {
     pub sees_quorum: bool,
     /// `member-data`: it was a member, and nothing is left of its data, or only an earlier state.
     pub is_data_lost: bool,
+    /// `member-damage`: what is wrong with its data, which can therefore not serve.
+    pub damage: Option<String>,
     /// `paused`: an operator has stopped its member.
     pub is_paused: bool,
+    /// `upgraded-machine`: its machine, if an upgrade of Ubuntu has paused it. Juju then runs no action there.
+    pub upgraded_machine: Option<String>,
     /// `removed-members`: members that other units still publish, and that its cluster has removed.
     pub removed: BTreeSet<MemberId>,
     /// `client-address-db-7`: where the other side of that relation reaches it, if that is a different
@@ -119,6 +123,8 @@ impl UnitRecord {
             sees_quorum: text("sees-quorum").is_some(),
             is_data_lost: text("member-data").is_some(),
             is_paused: text(PAUSED).is_some(),
+            damage: text("member-damage"),
+            upgraded_machine: text("upgraded-machine"),
             removed: removed.split(',').filter_map(|id| id.parse().ok()).collect(),
             inherited: list(INHERITED),
             inherited_names: list(INHERITED_NAMES),
@@ -134,6 +140,11 @@ impl UnitRecord {
     /// Whether it has published that it is a member. Units of the earlier charm publish only an address.
     pub fn was_member(&self) -> bool {
         self.member.is_some() || self.address.is_some()
+    }
+
+    /// Whether it has published that its data is lost, set back or damaged.
+    pub fn lacks_usable_data(&self) -> bool {
+        self.is_data_lost || self.damage.is_some()
     }
 
     /// To a databag, replacing `before`.
@@ -162,6 +173,8 @@ impl UnitRecord {
             (INQUIRY.to_owned(), self.inquiry.map(|number| number.to_string())),
             ("sees-quorum".to_owned(), self.sees_quorum.then(|| "yes".to_owned())),
             ("member-data".to_owned(), self.is_data_lost.then(|| "lost".to_owned())),
+            ("member-damage".to_owned(), self.damage.clone()),
+            ("upgraded-machine".to_owned(), self.upgraded_machine.clone()),
             (PAUSED.to_owned(), self.is_paused.then(|| "yes".to_owned())),
             ("removed-members".to_owned(), (!removed.is_empty()).then(|| removed.join(","))),
             (INHERITED.to_owned(), list(&self.inherited)),
@@ -282,6 +295,8 @@ mod tests {
             sees_quorum: true,
             is_data_lost: true,
             is_paused: true,
+            damage: Some("the database is invalid".into()),
+            upgraded_machine: Some("3/lxd/1".into()),
             removed: [MemberId(7), MemberId(0xc)].into(),
             reached_at: [("db-7".to_owned(), "192.0.2.1".to_owned())].into(),
             inherited: ["db-2".to_owned(), "proxy-3".to_owned()].into(),
@@ -292,7 +307,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 23);
+        assert_eq!(written.len(), 25);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -77,7 +77,8 @@ pub enum StateFile {
     TakenPorts,
     /// A run of this unit has taken the restart lock and not released it yet.
     RestartLock,
-    /// An operator has paused this unit's member. `templates/restart.conf` names this file too.
+    /// This unit's member is paused: empty, or the machine's id during an upgrade of Ubuntu.
+    /// `templates/restart.conf` names this file too.
     Paused,
     /// A channel or release that was tried and rolled back: its name on the first line, then why.
     UpgradeRefused,

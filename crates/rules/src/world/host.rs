@@ -86,6 +86,8 @@ pub struct Server {
     pub is_removed: bool,
     /// An operator has stopped it until further notice.
     pub is_paused: bool,
+    /// Juju's id of this machine, if an upgrade of Ubuntu has paused the server.
+    pub upgraded_machine: Option<String>,
 }
 
 /// This unit's certificates and keys, and whom it trusts.

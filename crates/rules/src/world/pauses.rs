@@ -4,6 +4,7 @@
 use super::{Peer, World};
 use crate::etcd::Member;
 use crate::juju::UnitName;
+use crate::remedy::{Advice, Remedy, advise};
 
 impl World {
     /// Whether this unit is paused. An earlier unit's pause ends when this one claims the machine.
@@ -13,8 +14,22 @@ impl World {
 
     /// Why an action that may start this unit's server is refused.
     pub fn why_paused(&self) -> Option<String> {
+        self.refusal_while_paused().map(|why| why.to_string())
+    }
+
+    /// The same, with its remedy.
+    pub(crate) fn refusal_while_paused(&self) -> Option<Advice> {
         self.is_paused()
-            .then(|| format!("this unit is paused; resume it first: juju run {} resume", self.unit))
+            .then(|| advise!("this unit is paused; resume it first: {}", self.end_of_pause(&self.unit)))
+    }
+
+    /// The command that starts the paused member of this unit or another.
+    pub fn end_of_pause(&self, unit: &UnitName) -> Remedy {
+        let machine = match self.peers.visible().find(|(other, _)| *other == unit) {
+            Some((_, peer)) => peer.record.upgraded_machine.clone(),
+            None => self.host.server.upgraded_machine.clone(),
+        };
+        machine.map_or_else(|| Remedy::Resume(unit.clone()), |machine| Remedy::CompleteUpgrade { machine })
     }
 
     /// The other units that are paused. A member that serves has been resumed, even if its databag does not say so yet.

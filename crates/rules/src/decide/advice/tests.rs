@@ -1,14 +1,15 @@
 //! What statuses advise for each answer of the ports, and what the checker rejects.
 
-use crate::decide::disasters::recovery_plan;
+use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::next;
 use crate::decide::reports::status::alarm_first;
 use crate::decide::rig::check::advice::check;
 use crate::decide::rig::worlds::{answer_ports, member, reason_of, settled, three};
 use crate::etcd::MemberId;
 use crate::etcd::PortAnswer::{self, Open, Refused, Rejects, Silent, Untrusted};
+use crate::relations::cluster::UnitRecord;
 use crate::step::StepKind;
-use crate::world::{Health, Membership, OwnServer, Reading, World};
+use crate::world::{Data, Health, Leadership, Membership, OwnServer, Reading, Service, World};
 
 fn told(w: &World) -> String {
     alarm_first(w, reason_of(next(w))).to_string()
@@ -80,12 +81,48 @@ fn a_recovery_is_named_only_if_too_few_members_can_return() {
 }
 
 #[test]
-fn a_paused_member_is_not_given_up_while_its_machine_is_down() {
+fn a_paused_member_is_given_up_only_if_its_machine_is_silent_and_lost() {
     let mut w = without_quorum(Silent);
-    w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
-    assert!(recovery_plan::afterwards(&w).contains("(juju remove-unit --force etcd/2)"));
+    record(&mut w, 1).is_paused = true;
+    assert!(told(&w).contains(
+        "then juju run etcd/1 resume; if machines are lost for good, run the action recover-quorum"
+    ));
+    assert!(recovery_plan::afterwards(&w).contains("(juju remove-unit --force etcd/1 etcd/2)"));
     assert!(check(&w, "juju remove-unit --force etcd/1").is_err());
     assert!(check(&w, "run the action recover-quorum").is_err());
+    answer_ports(&mut w, Refused, Refused);
+    assert!(told(&w).ends_with("juju run etcd/1 resume"), "{}", told(&w));
+    assert!(check(&w, "if it is lost for good, juju remove-unit --force etcd/1").is_err());
+}
+
+fn record(w: &mut World, number: u32) -> &mut UnitRecord {
+    let unit = w.unit.sibling(number);
+    &mut w.peers.units.get_mut(&unit).unwrap().record
+}
+
+#[test]
+fn an_upgrade_of_ubuntu_is_completed_rather_than_resumed() {
+    let mut w = without_quorum(Refused);
+    record(&mut w, 1).is_paused = true;
+    record(&mut w, 1).upgraded_machine = Some("4".into());
+    assert!(told(&w).ends_with("juju upgrade-machine 4 complete"), "{}", told(&w));
+}
+
+#[test]
+fn the_way_out_of_damage_fits_the_number_of_sound_members() {
+    let mut w = without_quorum(Refused);
+    w.leadership = Leadership::Leader;
+    w.host.disk.data = Data::Partial("the log");
+    w.host.server.service = Service::Stopped;
+    w.etcd.own_server = OwnServer::Down;
+    w.peers.own.insert("member-id".into(), "64".into());
+    assert!(told(&w).contains("see the status of etcd/1"), "{}", told(&w));
+    record(&mut w, 1).damage = Some("the database is invalid".into());
+    assert!(told(&w).contains("run the action recover-quorum on etcd/2"), "{}", told(&w));
+    assert!(restore_plan::why_not(&w).unwrap().contains("etcd/2 may have better"));
+    record(&mut w, 2).damage = Some("the database is invalid".into());
+    assert!(told(&w).contains("run the action restore on the leader"), "{}", told(&w));
+    assert_eq!(restore_plan::why_not(&w), None);
 }
 
 #[test]

@@ -2,10 +2,12 @@
 //! cannot be seen, read or reached may have it.
 //!
 //! So every unit that Juju lists must be visible and readable, and either never have been a member or say
-//! that it has no data left (`member-data`). Then a restore on the leader starts from nothing.
+//! that it has no data left (`member-data`) or only damaged data (`member-damage`).
+//! Then a restore on the leader starts from nothing.
 
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};
+use crate::remedy::Remedy;
 use crate::world::{Membership, World};
 
 /// Whether no unit has any data.
@@ -33,7 +35,7 @@ pub fn who_may_have_data(w: &World) -> Option<(UnitName, &'static str)> {
         let why = match w.peers.units.get(unit) {
             None => "it has not joined the peer relation",
             Some(peer) if peer.unread.is_some() => "its databag cannot be read",
-            Some(peer) if peer.record.is_data_lost => return None,
+            Some(peer) if peer.record.lacks_usable_data() => return None,
             // Juju shows what that unit has published only once it runs the next hook about it.
             Some(_) if w.peers.cluster.bootstrap_unit.as_ref() == Some(unit) => "it has started the cluster",
             Some(peer) if peer.record.was_member() => "it has published that it is a member",
@@ -51,7 +53,7 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
     let here = if w.leads() { "here" } else { "on the leader" };
     let (application, unit) = (w.unit.application().to_owned(), w.unit.clone());
     // Storage that a removed unit has left behind is not visible here.
-    Some(HealthReason::AllDataLost { unit, application, here }.into())
+    Some(HealthReason::AllDataLost { unit, application, here, remedy: Remedy::Restore.into() }.into())
 }
 
 #[cfg(test)]

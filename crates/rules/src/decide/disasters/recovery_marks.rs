@@ -15,6 +15,7 @@ use crate::decide::advice;
 use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};
 use crate::relations::recovery_mark::RecoveryMark;
+use crate::remedy::Remedy;
 use crate::world::World;
 use crate::world::recoveries::{may_predate_recovery, member_id, newest, only, own, recovered};
 
@@ -75,7 +76,10 @@ pub fn rivals(w: &World) -> Option<Reason> {
     all.extend(recovered.iter().map(|one| one.unit.clone()).filter(|_| recovered.len() > 1));
     let (first, rest) = (all.first()?, all.iter().skip(1).map(UnitName::to_string).collect::<Vec<_>>());
     let (others, last) = (rest.join(", "), all.last()?);
-    Some(HealthReason::Rivals { first: first.clone(), others, last: last.clone() }.into())
+    Some(
+        HealthReason::Rivals { first: first.clone(), others, remedy: Remedy::remove_by_force(last).into() }
+            .into(),
+    )
 }
 
 /// Why a member that predates a recovery stays down.
@@ -85,13 +89,10 @@ pub(crate) fn why_down(w: &World) -> Reason {
     }
     match later_unit(w) {
         Some((unit, mark)) => {
-            let give_up = format!(
-                "if it is lost for good, juju remove-unit {unit} --force, then run the action recover-quorum here"
-            );
-            let remedy = advice::if_lost(w, unit, &give_up);
+            let remedy = advice::about_obstacle(w, unit);
             HealthReason::PredatesRecovery { on: mark.unit, unit: unit.clone(), remedy }.into()
         }
-        None => HealthReason::PredatesLostRecovery.into(),
+        None => HealthReason::PredatesLostRecovery { remedy: Remedy::Recover(w.unit.clone()).into() }.into(),
     }
 }
 

@@ -17,11 +17,12 @@ use etcd_charm_ports::plural::counted;
 
 use super::survey::Survey;
 use super::{recovery_marks, restoring, revision};
-use crate::decide::members::{etcd_users, leaving};
+use crate::decide::members::{etcd_users, healing, leaving};
 use crate::decide::versions::outdated;
 use crate::decide::{advice, wording};
 use crate::juju::UnitName;
 use crate::relations::recovery_mark::RecoveryMark;
+use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::state::recovery::Premises;
 use crate::world::{Data, Heard, World, history};
 
@@ -44,21 +45,25 @@ pub struct Plan {
 }
 
 /// Why there is nothing to recover here, whatever the other units answer.
-pub fn why_not(world: &World) -> Option<String> {
+pub fn why_not(world: &World) -> Option<Advice> {
+    if let Some(why) = why_not_here(world) {
+        return Some(advice::checked(world, why));
+    }
     let refused = || etcd_users::why_refused(world).map(|refused| format!("nothing was changed: {refused}"));
-    let not_here = why_not_here(world).map(|why| advice::checked(world, why));
-    not_here.or_else(|| outdated::why_data_stays(world)).or_else(refused).or_else(|| {
+    let why = outdated::why_data_stays(world).or_else(refused).or_else(|| {
         let members = counted(world.members()?.len(), "member", "members");
         Some(format!(
             "a quorum of the {members} answers, so there is nothing to recover; run the health action"
         ))
-    })
+    });
+    why.map(Advice::from)
 }
 
 /// The first look: the recovery that may begin, or why none does.
-pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, String> {
+pub fn plan(world: &World, heard: &Heard, consent: &Consent) -> Result<Plan, Advice> {
     let survey = Survey::of(world, heard);
-    let not_agreed = || Some(format!("nothing was changed: {}", why_not_agreed(world, &survey, consent)?));
+    let not_agreed =
+        || why_not_agreed(world, &survey, consent).map(|why| advise!("nothing was changed: {}", why));
     let not_lost = || why_not_lost(world, heard, &survey, &consent.without);
     if let Some(why) = why_not(world).or_else(not_lost).or_else(not_agreed) {
         return Err(advice::checked(world, why));
@@ -97,33 +102,44 @@ pub fn why_not_open(world: &World, before: &Heard, now: &Heard) -> Option<String
 }
 
 /// What the operator does once the quorum is recovered.
-pub fn afterwards(world: &World) -> String {
-    let removal = removal_of_lost(world).map(|command| format!("remove the lost units ({command}) and "));
-    let next = format!(
+pub fn afterwards(world: &World) -> Advice {
+    let removal = removal_of_lost(world).map(|command| advise!("remove the lost units ({}) and ", command));
+    let next = advise!(
         "{}add new units as needed; units that come back rejoin on their own",
         removal.unwrap_or_default()
     );
     advice::checked(world, next)
 }
 
-/// The command that removes the units that show no sign of life, if there are any.
-fn removal_of_lost(world: &World) -> Option<String> {
+/// The command that removes the units that show no sign of life, if there are any. A recovery goes ahead only once the
+/// operator has given up the paused ones.
+fn removal_of_lost(world: &World) -> Option<Remedy> {
     let units = world.peers.visible().map(|(unit, _)| unit).filter(|unit| world.peers.may_exist(unit));
-    let lost = units.filter(|unit| advice::may_be_lost(world, &unit.member_name()));
+    let lost = units.filter(|unit| advice::is_silent(world, &unit.member_name()));
     let lost = Vec::from_iter(lost.map(UnitName::to_string));
-    (!lost.is_empty()).then(|| format!("juju remove-unit --force {}", lost.join(" ")))
+    (!lost.is_empty()).then_some(Remedy::RemoveByForce(lost))
 }
 
 /// Why this unit cannot be the survivor, at least for now.
-fn why_not_here(world: &World) -> Option<String> {
+fn why_not_here(world: &World) -> Option<Advice> {
     let is_recovered = world.host.member.recovery.as_ref().is_some_and(|recovery| !recovery.is_half_done());
     if is_recovered && world.members().is_some() {
         let next = afterwards(world);
-        return Some(format!("the interrupted recovery is finished, and this unit serves again: {next}"));
+        return Some(advise!("the interrupted recovery is finished, and this unit serves again: {}", next));
     }
-    if let Some(why) = world.why_paused().or_else(|| world.host.why_half_done()) {
+    if let Some(why) = world.refusal_while_paused().or_else(|| world.host.why_half_done().map(Advice::from)) {
         return Some(why);
     }
+    if let (Some(damage), None) = (healing::damage(world), world.members()) {
+        return Some(advise!(
+            "this unit's data directory is damaged, {damage}; {}",
+            healing::without_quorum(world)
+        ));
+    }
+    why_not_this_data(world).map(Advice::from)
+}
+
+fn why_not_this_data(world: &World) -> Option<String> {
     match &world.host.disk.data {
         Data::Empty => Some("this unit has no data to recover from; run the action on a unit that has data".to_owned()),
         Data::Partial(missing) => Some(format!(
@@ -175,33 +191,34 @@ fn why_not_lost(
     heard: &Heard,
     survey: &Survey,
     without: &BTreeSet<UnitName>,
-) -> Option<String> {
+) -> Option<Advice> {
     let answering = heard.answers.values().flatten().filter(|status| !status.learner);
     // This unit's own member always counts: it is here.
     let (present, voters) = (answering.count() + 1, wording::voters(world.last_known()).count());
     if let Some(rivals) = recovery_marks::rivals(world) {
-        return Some(format!("nothing was changed: {rivals}"));
+        return Some(format!("nothing was changed: {rivals}").into());
     }
     if let Some((unit, _)) = world.paused_peers().find(|(unit, _)| !without.contains(unit)) {
-        let resume =
-            format!("nothing was changed: {unit} is only paused; resume it first: juju run {unit} resume");
+        let resume = advise!(
+            "nothing was changed: {unit} is only paused; resume it first: {}",
+            world.end_of_pause(unit)
+        );
         if heard.there.contains(unit) {
             return Some(resume);
         }
-        return Some(format!(
-            "{resume}; its machine does not answer: if that is lost for good, run this action again with without={}",
-            given_up(without, [unit])
-        ));
+        let give_up = Remedy::if_lost(unit, confirm(world, without, [unit]));
+        return Some(advise!("{}; its machine does not answer: {}", resume, give_up));
     }
     if let Some((unit, mark)) = recovery_marks::later_unit(world) {
-        return Some(format!(
-            "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; {}, then run this action again",
-            mark.unit,
-            advice::about_obstacle(world, unit)
+        return Some(advise!(
+            "nothing was changed: the quorum has already been recovered on {}: bring {unit} back, and this unit joins it on its own; {}, then {}",
+            mark.unit.to_string(),
+            advice::about_holder(world, unit),
+            Remedy::RunAgain
         ));
     }
     if present > voters / 2 && voters > 0 {
-        return Some(format!(
+        return Some(advise!(
             "{present} of {} answer, which is a quorum: wait until they have elected a raft leader, then run the health action",
             counted(voters, "member", "members")
         ));
@@ -209,84 +226,109 @@ fn why_not_lost(
     // A second cluster would cost the first one its members, and with them everything written there since.
     if let Some(unit) = survey.with_quorum() {
         if advice::has_stopped_to_leave(world, unit) {
-            return Some(format!(
-                "nothing was changed: {unit} reported a quorum before its etcd stopped, and is being removed: to give up its data, finish that (juju remove-unit {unit} --force), then run this action again"
+            return Some(advise!(
+                "nothing was changed: {unit} reported a quorum before its etcd stopped, and is being removed: {}, then {}",
+                advice::about_holder(world, unit),
+                Remedy::RunAgain
             ));
         }
-        return Some(format!(
-            "nothing was changed: {unit} reports a quorum, from which this unit is only cut off: check the network between them; {}, then run this action again",
-            advice::about_obstacle(world, unit)
+        return Some(advise!(
+            "nothing was changed: {unit} reports a quorum, from which this unit is only cut off: check the network between them; {}, then {}",
+            advice::about_obstacle(world, unit),
+            Remedy::RunAgain
         ));
     }
     let is_busy =
         |unit: &UnitName| *unit != world.unit && world.peers.may_exist(unit) && !without.contains(unit);
     let unit = restoring::fences(world).into_iter().find(is_busy)?;
-    Some(format!(
-        "nothing was changed: a restore is under way on {unit}: wait until it has ended; if {unit} is lost for good, run this action again with without={}",
-        given_up(without, [&unit])
+    let give_up = Remedy::if_lost(&unit, confirm(world, without, [&unit]));
+    Some(advise!(
+        "nothing was changed: a restore is under way on {unit}: wait until it has ended; {}",
+        give_up
     ))
 }
 
 /// Why the recovery would, or could, lose data that the operator has not given up.
-fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<String> {
+fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<Advice> {
     let Consent { is_confirmed, without } = consent;
     let voters = advice::voter_count(world, survey.logs.len());
     if let Some((unit, why)) = survey.unknown(without).next() {
         let told = format!("the log of {unit} cannot be compared: {why}");
         return Some(match *unit == world.unit {
-            true => format!("{told}; run the action on another unit, or restore a snapshot"),
-            false => format!(
-                "{told}; run recover-quorum on {unit} without confirm, so that it reports its log, then here again; to give up data that only {unit} has: confirm=true without={}",
-                given_up(without, [unit])
+            true => format!("{told}; run the action on another unit, or restore a snapshot").into(),
+            false => advise!(
+                "{told}; {} without confirm, so that it reports its log, then here again; {}",
+                Remedy::RecoverThere(unit.clone()),
+                give_up(world, without, [unit].into())
             ),
         });
     }
     if let Some(best) = survey.best(without).filter(|best| **best != world.unit) {
-        return Some(format!(
-            "{best} has as much data or more; run recover-quorum on {best} instead, or if its data is lost for good, here with confirm=true without={}",
-            given_up(without, [best])
+        return Some(advise!(
+            "{best} has as much data or more; {} instead; {}",
+            Remedy::RecoverThere(best.clone()),
+            give_up(world, without, [best].into())
         ));
     }
     let mut up = survey.up(without);
     // Members from before a recovery are kept down, so they never form a quorum.
     if up.len() > voters / 2 && up.len() > 1 && !recovery_marks::predates_recovery(world) {
-        let all = named(&up);
+        let all = joined(&up, " and ");
         up.remove(&world.unit);
-        return Some(format!(
-            "{all} are up and have their data, which makes a quorum once their servers have started: wait for that, or see their statuses; only if theirs cannot start, run the action on {} again with confirm=true without={}",
-            world.unit,
-            given_up(without, up)
+        return Some(advise!(
+            "{all} are up and have their data, which makes a quorum once their servers have started: wait for that, or see their statuses; only if theirs cannot start: {}",
+            give_up(world, without, up)
         ));
     }
-    let (own, silent) = (&world.unit, survey.possible_quorum(voters, without));
+    let unusable = survey.unusable(without);
+    if !unusable.is_empty() {
+        let named = joined(&unusable, " and ");
+        return Some(advise!(
+            "the data of {named} is damaged or lost; {}",
+            give_up(world, without, unusable)
+        ));
+    }
+    let silent = survey.possible_quorum(voters, without);
     if !silent.is_empty() {
-        let named = named(&silent);
-        return Some(format!(
-            "{named} do not answer, but may have a quorum without this unit: check their machines and the network; if they are lost for good, with the data that only they have, run the action on {own} again with confirm=true without={}",
-            given_up(without, silent)
+        let named = joined(&silent, " and ");
+        let units = silent.iter().map(ToString::to_string).collect();
+        let then = advise!("with the data that only they have, {}", confirm(world, without, silent));
+        return Some(advise!(
+            "{named} do not answer, but may have a quorum without this unit: check their machines and the network; {}",
+            Remedy::IfLost { units, they_are: "they are".to_owned(), then }
         ));
     }
     if !is_confirmed {
-        return Some(format!(
-            "data that only the lost members have will be gone for good; to rebuild the cluster from {}, run the action on {own} again with confirm=true",
-            world.member_name()
+        return Some(advise!(
+            "data that only the lost members have will be gone for good; to rebuild the cluster from {}, {}",
+            world.member_name(),
+            confirm(world, without, [])
         ));
     }
     survey.outdated(without).map(|unit| {
-        format!(
-            "the server of {unit} does not answer, and its log may have grown since the unit reported it: it has been asked again; run this action again in a minute, or with without={} to give up data that only {unit} has",
-            given_up(without, [unit])
+        advise!(
+            "the server of {unit} does not answer, and its log may have grown since the unit reported it: it has been asked again; {} in a minute; {}",
+            Remedy::RunAgain,
+            give_up(world, without, [unit].into())
         )
     })
 }
 
-fn given_up<'a>(without: &'a BTreeSet<UnitName>, more: impl IntoIterator<Item = &'a UnitName>) -> String {
-    let all: BTreeSet<&UnitName> = without.iter().chain(more).collect();
-    all.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+/// The confirmed action on this unit, giving up `more` units too.
+fn confirm<'a>(
+    world: &World,
+    without: &'a BTreeSet<UnitName>,
+    more: impl IntoIterator<Item = &'a UnitName>,
+) -> Remedy {
+    Remedy::ConfirmRecovery {
+        unit: world.unit.clone(),
+        without: without.iter().chain(more).cloned().collect(),
+    }
 }
 
-fn named(units: &BTreeSet<&UnitName>) -> String {
-    units.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+/// The same, with its price.
+fn give_up(world: &World, without: &BTreeSet<UnitName>, more: BTreeSet<&UnitName>) -> Remedy {
+    Remedy::giving_up(more.clone(), confirm(world, without, more))
 }
 
 #[cfg(test)]

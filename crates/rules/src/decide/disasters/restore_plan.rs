@@ -12,6 +12,7 @@ use crate::decide::advice;
 use crate::decide::server::service;
 use crate::decide::versions::outdated;
 use crate::etcd::{OnDisk, Permission, quota_bytes};
+use crate::remedy::{Advice, advise};
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Heard, Peer, World};
 
@@ -80,51 +81,58 @@ pub fn why_not_here(w: &World) -> Option<String> {
 
 /// Why no file can be restored on this unit now.
 pub fn why_not(w: &World) -> Option<String> {
+    refusal(w).map(|why| why.to_string())
+}
+
+/// The same, with its remedies.
+pub(crate) fn refusal(w: &World) -> Option<Advice> {
     why_not_here(w)
-        .or_else(|| w.why_paused())
-        .or_else(|| outdated::why_data_stays(w))
-        .or_else(|| w.host.why_half_done())
+        .map(Advice::from)
+        .or_else(|| w.refusal_while_paused())
+        .or_else(|| outdated::why_data_stays(w).or_else(|| w.host.why_half_done()).map(Advice::from))
         .or_else(|| why_not_on_this_data(w))
         .or_else(|| why_others_are_busy(w))
         .map(|why| advice::checked(w, why))
 }
 
-fn why_not_on_this_data(w: &World) -> Option<String> {
-    let why = match &w.host.disk.data {
-        Data::Partial(_) | Data::Unreadable(_) => {
-            "the data on this unit is damaged or cannot be read: see its status".to_owned()
+/// Incomplete data is set aside like any other, if no unit has better.
+fn why_not_on_this_data(w: &World) -> Option<Advice> {
+    let place = &w.host.disk.place;
+    let why: Advice = match (&w.host.disk.data, loss::who_may_have_data(w)) {
+        (Data::Unreadable(_), _) => "the data on this unit cannot be read: see its status".into(),
+        (Data::Partial(_), _) if w.members().is_some() || w.own_status().is_some() => {
+            "the data on this unit is damaged: see its status".into()
         }
-        Data::Empty if !loss::is_total(w) => match loss::who_may_have_data(w) {
-            Some((unit, why)) if w.peers.cluster.cluster.is_some() => format!(
-                "this unit has no data, and {unit} may have some: {why}; bring it back; {}",
-                advice::about_obstacle(w, &unit)
-            ),
-            _ => "this unit has no member: wait until it is active".to_owned(),
-        },
-        _ if w.host.disk.place.log.is_some() || !Journal::can_be_in(Path::new(&w.host.disk.place.data)) => {
-            format!(
-                "etcd's data is in {}: wait until the charm has moved it to its usual place",
-                w.host.disk.place
-            )
+        (Data::Partial(_), Some((unit, why))) => advise!(
+            "the data on this unit is damaged, and {unit} may have better: {why}; {}",
+            advice::about_holder(w, &unit)
+        ),
+        (Data::Empty, Some((unit, why))) if w.peers.cluster.cluster.is_some() => advise!(
+            "this unit has no data, and {unit} may have some: {why}; bring it back; {}",
+            advice::about_holder(w, &unit)
+        ),
+        (Data::Empty, _) if !loss::is_total(w) => "this unit has no member: wait until it is active".into(),
+        _ if place.log.is_some() || !Journal::can_be_in(Path::new(&place.data)) => {
+            format!("etcd's data is in {place}: wait until the charm has moved it to its usual place").into()
         }
-        Data::Empty | Data::Present => return None,
+        (Data::Empty | Data::Partial(_) | Data::Present, _) => return None,
     };
-    Some(format!("{why}, then run restore again"))
+    Some(advise!("{}, then run restore again", why))
 }
 
-fn why_others_are_busy(w: &World) -> Option<String> {
+fn why_others_are_busy(w: &World) -> Option<Advice> {
     // Its restored member may serve, out of this unit's sight.
     if let Some(unit) =
         restoring::fences(w).into_iter().find(|unit| *unit != w.unit && w.peers.may_exist(unit))
     {
-        return Some(format!(
+        return Some(advise!(
             "a restore is under way on {unit}: wait until it has ended; {}; then run restore again",
             advice::about_obstacle(w, &unit)
         ));
     }
     // A learner that is down, or has no quorum, never votes: waiting for it would not end.
     let learner = w.members()?.iter().find(|member| member.learner && w.is_healthy(member.id))?;
-    Some(format!("{} is joining: wait until it votes, then run restore again", learner.name))
+    Some(format!("{} is joining: wait until it votes, then run restore again", learner.name).into())
 }
 
 /// What a restore of this file builds, or why it is refused. Nothing has been changed so far.

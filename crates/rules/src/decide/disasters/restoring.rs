@@ -20,6 +20,7 @@ use crate::etcd::{Alarm, ClusterId, MemberStatus, Permission};
 use crate::juju::UnitName;
 use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{HealthReason, MembershipReason, Reason};
+use crate::remedy::{Remedy, advise};
 use crate::state::restore::{Journal, Phase};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, Membership, OwnServer, Peer, Place, SetAside, World};
@@ -84,9 +85,9 @@ pub(crate) fn fences(w: &World) -> BTreeSet<UnitName> {
 pub(crate) fn under_way(w: &World) -> Option<Reason> {
     let unit = fences(w).pop_first()?;
     let remedy = if advice::may_be_lost(w, &unit.member_name()) {
-        "if that unit is lost for good, run the action alarm-disarm here"
+        Remedy::if_lost(&unit, Remedy::Disarm).into()
     } else {
-        "if the action was interrupted, that unit's next hook finishes or undoes it"
+        "if the action was interrupted, that unit's next hook finishes or undoes it".into()
     };
     Some(HealthReason::RestoreUnderWay { unit, remedy }.into())
 }
@@ -157,10 +158,18 @@ pub(crate) fn await_restored(w: &World) -> Next {
     // Until the restored cluster's unit has published its member, it may be any of them.
     let is_restored = |peer: &Peer| peer.record.cluster == w.peers.cluster.cluster;
     let is_published = w.peers.all().any(is_restored);
-    let mut units = w.peers.visible().filter(|(_, peer)| is_restored(peer) || !is_published);
-    let remedy = match units.find(|(unit, _)| !advice::may_be_lost(w, &unit.member_name())) {
-        Some(_) => "see the status of the unit that ran the restore, and check the network to it",
-        None => "if its unit is lost for good, run the action restore on the leader again",
+    let units = Vec::from_iter(
+        w.peers.visible().filter(|(_, peer)| is_restored(peer) || !is_published).map(|(unit, _)| unit),
+    );
+    let remedy = match units.iter().find(|unit| !advice::may_be_lost(w, &unit.member_name())) {
+        Some(unit) if is_published => advice::about_living(w, unit),
+        Some(_) => Remedy::SeeStatus("the unit that ran the restore".to_owned()).into(),
+        None => Remedy::IfLost {
+            units: units.iter().map(ToString::to_string).collect(),
+            they_are: "its unit is".to_owned(),
+            then: advise!("{} again", Remedy::Restore),
+        }
+        .into(),
     };
     match w.etcd.membership {
         // The hook that brings the address comes after the one that announces the restore.

@@ -19,6 +19,8 @@ pub enum Log {
     EndedAt(LogEnd),
     /// The machine is up, or may be, but it is unknown where its log ends; with the reason.
     Unknown(String),
+    /// The unit has published that its data is damaged, set back or lost.
+    Unusable,
     /// The unit reports a quorum, from which this one is only cut off.
     InUse,
     /// The unit has not reported where its log ends, and its machine does not answer at all.
@@ -58,7 +60,14 @@ impl Survey {
 
     /// The units whose machines are up and have a log, except those that are given up.
     pub(crate) fn up(&self, without: &BTreeSet<UnitName>) -> BTreeSet<&UnitName> {
-        self.logs.keys().filter(|unit| !self.gone.contains(unit) && !without.contains(unit)).collect()
+        let usable = self.logs.iter().filter(|(_, log)| **log != Log::Unusable).map(|(unit, _)| unit);
+        usable.filter(|unit| !self.gone.contains(unit) && !without.contains(unit)).collect()
+    }
+
+    /// The units whose data cannot serve, except those that are given up. They may have acknowledged the last writes.
+    pub(crate) fn unusable(&self, without: &BTreeSet<UnitName>) -> BTreeSet<&UnitName> {
+        let unusable = self.logs.iter().filter(|(_, log)| **log == Log::Unusable).map(|(unit, _)| unit);
+        unusable.filter(|unit| !without.contains(unit)).collect()
     }
 
     /// Survivors whose logs cannot be compared, except those that are given up.
@@ -66,7 +75,7 @@ impl Survey {
         let logs = self.logs.iter().filter(|(unit, _)| !without.contains(unit));
         logs.filter_map(|(unit, log)| match log {
             Log::Unknown(why) => Some((unit, why.as_str())),
-            Log::EndsAt(_) | Log::EndedAt(_) | Log::InUse | Log::Silent => None,
+            Log::EndsAt(_) | Log::EndedAt(_) | Log::InUse | Log::Silent | Log::Unusable => None,
         })
     }
 
@@ -93,7 +102,7 @@ impl Survey {
         let logs = self.logs.iter().filter(|(unit, _)| !without.contains(unit));
         let known = logs.filter_map(|(unit, log)| match log {
             Log::EndsAt(end) | Log::EndedAt(end) => Some((unit, *end)),
-            Log::Unknown(_) | Log::InUse | Log::Silent => None,
+            Log::Unknown(_) | Log::InUse | Log::Silent | Log::Unusable => None,
         });
         known.max_by_key(|(unit, end)| (*end, Reverse(unit.number()))).map(|(unit, _)| unit)
     }
@@ -130,6 +139,7 @@ fn log(peer: &Peer, answer: Option<&MemberStatus>, is_there: bool, is_recent: bo
     let sees_leader = answer.is_none_or(|status| status.raft_leader.is_some());
     match (&peer.unread, peer.record.log) {
         (Some(why), _) => Log::Unknown(format!("its databag cannot be read: {why}")),
+        (None, _) if peer.record.lacks_usable_data() && answer.is_none() => Log::Unusable,
         (None, _) if peer.record.sees_quorum && sees_leader => Log::InUse,
         (None, Some(end)) if answer.is_some_and(|status| status.raft_index > end.index) => {
             Log::Unknown("what it reported about its log is outdated".to_owned())

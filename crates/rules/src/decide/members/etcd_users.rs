@@ -7,6 +7,7 @@
 use crate::decide::{Next, wording};
 use crate::etcd::Permission;
 use crate::reason::{HealthReason, Reason};
+use crate::remedy::Remedy;
 use crate::world::{Data, OwnServer, World};
 
 /// Every later rule needs permissions in etcd, except starting a member that has its data.
@@ -22,7 +23,10 @@ pub fn why_refused(w: &World) -> Option<Reason> {
     }
     // If the name cannot be read, the operator has to fill it in.
     let user = w.host.user().unwrap_or_else(|| "COMMON_NAME".to_owned());
-    let locked_out = Reason::from(HealthReason::LockedOut { user });
+    let locked_out = Reason::from(HealthReason::LockedOut {
+        user: user.clone(),
+        remedy: Remedy::GrantRoot { user }.into(),
+    });
     Some(locked_out.after(wording::sick_members(w)))
 }
 

@@ -10,6 +10,7 @@ use time::OffsetDateTime;
 use crate::decide::{Next, advice};
 use crate::etcd::Member;
 use crate::reason::{DataReason, Warning};
+use crate::remedy::{Advice, Remedy, advise};
 use crate::state::healed::Healed;
 use crate::step::{Step, StepKind};
 use crate::tls::seconds;
@@ -17,6 +18,9 @@ use crate::world::{Data, Service, World, quorum};
 
 /// Why this unit's data cannot be used to start a member, if so.
 pub(crate) fn damage(w: &World) -> Option<String> {
+    if w.own_status().is_some() {
+        return None;
+    }
     match (&w.host.disk.data, &w.host.server.service) {
         (Data::Partial(missing), _) => Some(format!("{missing} is missing")),
         (Data::Present, Service::Failing(_)) => w.host.server.damage.map(str::to_owned),
@@ -24,30 +28,41 @@ pub(crate) fn damage(w: &World) -> Option<String> {
     }
 }
 
+/// What the other units are told, so that they do not wait for this member. A first start has incomplete data too.
+pub(crate) fn damage_of_voter(w: &World) -> Option<String> {
+    let is_joining = w.members().is_some() && started_member(w).is_none();
+    if is_joining || !w.own_record().was_member() || w.host.half_done().is_some() {
+        return None;
+    }
+    damage(w)
+}
+
 /// Replaces the damaged member, or leaves it and gives the reason in the status.
 pub(crate) fn next(w: &World) -> Option<Next> {
-    let damage = damage(w).filter(|_| w.own_status().is_none())?;
+    let damage = damage(w)?;
     let Some(own) = started_member(w) else {
-        return Some(blocked(&damage, &without_quorum(w)));
+        return Some(blocked(&damage, without_quorum(w)));
     };
-    let error = w.attempts.failed(StepKind::ReplaceDamaged).map(str::to_owned);
+    let error = w
+        .attempts
+        .failed(StepKind::ReplaceDamaged)
+        .map(|error| advise!("{error}; if that lasts, {}", Remedy::ReplaceUnit(w.unit.clone())));
     Some(match error.or_else(|| why_not_give_up(w, own)) {
-        Some(why) => blocked(&damage, &why),
+        Some(why) => blocked(&damage, why),
         None => Next::Do(Step::ReplaceDamaged { member: own.id, damage, place: w.host.disk.place.clone() }),
     })
 }
 
-fn blocked(damage: &str, why: &str) -> Next {
-    Next::done(DataReason::Damaged { damage: damage.to_owned(), why: why.to_owned() })
+fn blocked(damage: &str, why: Advice) -> Next {
+    Next::done(DataReason::Damaged { damage: damage.to_owned(), why })
 }
 
 /// What to do if no quorum can give this member its data again.
-fn without_quorum(w: &World) -> String {
+pub(crate) fn without_quorum(w: &World) -> Advice {
     if w.peers.all().any(|peer| peer.unread.is_some() || peer.record.address.is_some()) {
-        return format!("the other members have no quorum: {}", advice::about_quorum(w));
+        return advise!("the other members have no quorum: {}", advice::about_quorum(w));
     }
-    let data = &w.host.disk.place.data;
-    format!("no other unit reports a member: move {data}/member elsewhere, then run the action restore")
+    advise!("no other unit reports a member: {}", advice::restore())
 }
 
 /// This unit's member, as listed by a quorum.
@@ -56,14 +71,16 @@ pub(crate) fn started_member(w: &World) -> Option<&Member> {
 }
 
 /// Why this unit's member may not be removed and replaced.
-pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<String> {
+pub(crate) fn why_not_give_up(w: &World, own: &Member) -> Option<Advice> {
     if let Some(healed) = w.host.member.healed.filter(|healed| healed.forbids(own.id, w.now_s)) {
         let at = utc(&healed);
-        return Some(format!(
-            "its member was already replaced at {at}, so the disk may be failing: remove this unit and add another"
+        return Some(advise!(
+            "its member was already replaced at {at}, so the disk may be failing: {}",
+            Remedy::ReplaceUnit(w.unit.clone())
         ));
     }
-    quorum::why_not_remove(own.id, w.members()?, &w.etcd.health)
+    let why = quorum::why_not_remove(own.id, w.members()?, &w.etcd.health)?;
+    Some(advise!("{why}: {}", advice::see_others()))
 }
 
 /// Shown to operators for a day: the member works, but its disk may be failing.
@@ -134,7 +151,7 @@ mod tests {
         w.peers.units.clear();
         w.etcd.membership = Membership::NobodyToAsk;
         let told = told(&w);
-        let remedy = "move /var/snap/etcd/current/member elsewhere, then run the action restore";
+        let remedy = "no other unit reports a member: run the action restore";
         assert!(told.contains(remedy), "{told}");
     }
 

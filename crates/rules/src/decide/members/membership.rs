@@ -150,7 +150,7 @@ pub(crate) fn bootstrap(w: &World) -> Next {
         (Some(unit), _) if w.peers.leaving.contains(unit) => {
             Next::done(MembershipReason::AwaitsLeavingFounder {
                 unit: unit.clone(),
-                remedy: advice::about_leaver(w, unit),
+                remedy: advice::about_obstacle(w, unit),
             })
         }
         (Some(unit), _) => Next::done(MembershipReason::AwaitsFounder { unit: unit.clone() }),
@@ -328,7 +328,7 @@ mod tests {
         w.peers.expected.as_mut().unwrap().insert("etcd/2".parse().unwrap());
         w.peers.leaving.insert(third);
         w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
-        let told = "etcd2 (10.0.0.3) unreachable and being removed; if its machine is lost: juju remove-unit --force etcd/2";
+        let told = "etcd2 (10.0.0.3) unreachable and being removed; if etcd/2 is lost for good, juju remove-unit --force etcd/2";
         let Next::Wait(Waiting::Departure(reason)) = next(&w) else { panic!("it may be restarting") };
         assert_eq!(reason.status().to_string(), format!("blocked {told}"));
         w.attempts.run_age_s = OUT_OF_REACH_S;

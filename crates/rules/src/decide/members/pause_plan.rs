@@ -108,7 +108,7 @@ fn why_not_restart(w: &World) -> Option<String> {
         return Some(format!("etcd is not running on this unit; to start it: juju run {unit} resume"));
     }
     if let Some(paused) = w.awaited_pause() {
-        return Some(format!("{paused} is paused; resume it first: juju run {paused} resume"));
+        return Some(format!("{paused} is paused; resume it first: {}", w.end_of_pause(paused)));
     }
     if restoring::is_replaced(w) || history::why_set_back(w, &w.host).is_some() {
         return Some("this member's data is outdated; see the unit's status".to_owned());

@@ -5,7 +5,7 @@ use super::membership;
 use crate::decide::access::{grants, port_trust, users};
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
-use crate::decide::{Next, certificates, wording};
+use crate::decide::{Next, advice, certificates, wording};
 use crate::event::Event;
 use crate::reason::{PauseReason, Warning};
 use crate::step::Step;
@@ -51,7 +51,9 @@ fn keep_users(w: &World) -> Option<Next> {
 
 /// The end of a run on a paused unit.
 pub(crate) fn hold(w: &World) -> Option<Next> {
-    w.is_paused().then(|| Next::done(PauseReason::Paused { unit: w.unit.clone() }))
+    w.is_paused().then(|| {
+        Next::done(PauseReason::Paused { unit: w.unit.clone(), remedy: w.end_of_pause(&w.unit).into() })
+    })
 }
 
 /// The status instead of a step that needs every member. Trying it would only hold up each hook until it is refused.
@@ -68,7 +70,10 @@ pub(crate) fn postpone(w: &World, next: &Next) -> Option<Next> {
         _ => false,
     };
     let unit = w.awaited_pause().filter(|_| needs_all && w.members().is_some())?.clone();
-    let waits = || PauseReason::AwaitsResume { step: step.to_string(), unit }.into();
+    let waits = || {
+        PauseReason::AwaitsResume { step: step.to_string(), remedy: advice::about_pause(w, &unit), unit }
+            .into()
+    };
     Some(Next::Done(wording::sick_members(w).unwrap_or_else(waits)))
 }
 

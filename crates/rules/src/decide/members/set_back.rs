@@ -9,6 +9,7 @@ use super::healing;
 use crate::decide::Next;
 use crate::decide::server::starting;
 use crate::reason::DataReason;
+use crate::remedy::{Advice, Remedy, advise};
 use crate::step::Step;
 use crate::world::history::why_set_back;
 use crate::world::{Data, SetAside, World};
@@ -40,14 +41,17 @@ fn is_of_earlier_member(w: &World) -> bool {
     is_idle && both.is_some_and(|(found, published)| lists(published) && !lists(found))
 }
 
-fn why_kept(w: &World) -> Option<String> {
+fn why_kept(w: &World) -> Option<Advice> {
     if w.members().is_some() {
         return healing::why_not_give_up(w, healing::started_member(w)?);
     }
-    if !w.peers.all().any(|peer| peer.may_be_member() && !peer.record.is_data_lost) {
-        return Some("no other unit has the data: run the action restore on the leader".to_owned());
+    if !w.peers.all().any(|peer| peer.may_be_member() && !peer.record.lacks_usable_data()) {
+        return Some(advise!("no other unit has the data: {}", Remedy::Restore));
     }
-    Some("it joins again once the other members have a quorum: see the status of their units".to_owned())
+    Some(advise!(
+        "it joins again once the other members have a quorum: {}",
+        Remedy::SeeStatus("their units".to_owned())
+    ))
 }
 
 #[cfg(test)]

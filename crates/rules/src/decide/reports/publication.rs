@@ -14,7 +14,7 @@ use crate::decide::backups;
 use crate::decide::certificates::{ca_rotation, created_pairs, related_authority};
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
-use crate::decide::members::leaving;
+use crate::decide::members::{healing, leaving};
 use crate::decide::server::{fallback, ports, service};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
@@ -218,6 +218,8 @@ fn own_record(w: &World) -> UnitRecord {
             sees_quorum: false,
             is_data_lost: loss::is_own(w) || is_set_back(w),
             is_paused: w.is_paused(),
+            damage: healing::damage_of_voter(w),
+            upgraded_machine: w.host.server.upgraded_machine.clone(),
             inherited: w.inherited_relations(),
             refused_config: fallback::own_refusal(w).cloned(),
             refused_release: release::own_refusal(w),
@@ -242,6 +244,8 @@ fn own_record(w: &World) -> UnitRecord {
         sees_quorum: sees_quorum(w),
         is_data_lost: false,
         is_paused: false,
+        damage: None,
+        upgraded_machine: None,
         removed: history::removed(w).unwrap_or_else(|| w.own_record().removed),
         reached_at: reached_at(w),
         zone: w.zone.clone(),

@@ -46,7 +46,7 @@ fn departure(w: &World, leaver: &Member) -> Reason {
         (Some(why), Some(unit)) if !w.is_member_paused(leaver) => MembershipReason::OtherCannotLeave {
             who: name_and_address(leaver),
             why,
-            remedy: advice::about_leaver(w, unit),
+            remedy: advice::about_obstacle(w, unit),
         }
         .into(),
         _ => MembershipReason::OtherLeaves { name: leaver.name.clone() }.into(),

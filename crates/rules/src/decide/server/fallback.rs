@@ -24,6 +24,7 @@ use crate::paths::port_trust::MEMBER;
 use crate::reason::{OptionReason, Reason};
 use crate::relations::port_trust::{Anchor, generation};
 use crate::relations::refusal::Refusal;
+use crate::remedy::{Remedy, advise};
 use crate::state::config_change::{ConfigChange, Outcome};
 use crate::step::{Step, StepKind};
 use crate::world::changes::{Refused, config_refused_elsewhere, usable_file};
@@ -151,9 +152,15 @@ pub(crate) fn why_config_stays(w: &World) -> Option<Reason> {
     let own = own_refusal(w).map(|refusal| Refused { by: &w.unit, refusal });
     let Refused { by, refusal } =
         own.or_else(|| config_refused_elsewhere(w).filter(|_| !service::follows_options(w)))?;
+    let remedy = advise!("{}, or {}", Remedy::CorrectOption, Remedy::RetryChange(by.clone()));
     Some(
-        OptionReason::Rejected { what: refusal.what.clone(), why: refusal.why.clone(), unit: by.clone() }
-            .into(),
+        OptionReason::Rejected {
+            what: refusal.what.clone(),
+            why: refusal.why.clone(),
+            unit: by.clone(),
+            remedy,
+        }
+        .into(),
     )
 }
 

@@ -6,7 +6,7 @@
 //! not every hook waits for a server known to fail.
 
 use crate::decide::versions::goal;
-use crate::decide::{Next, Waiting};
+use crate::decide::{Next, Waiting, advice};
 use crate::reason::{Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Service, World};
@@ -41,10 +41,11 @@ pub(crate) fn failed_start(w: &World) -> Option<Reason> {
 }
 
 fn does_not_start(w: &World, words: &str) -> Reason {
-    let (words, unit, service) = (words.to_owned(), w.unit.clone(), w.host.service_name());
+    let words = words.to_owned();
+    let remedy = advice::see_log(w).into();
     Reason::Start(match goal::why_it_is_down(w) {
-        None => StartReason::Failing { words, unit, service },
-        Some(why) => StartReason::FailingAfterUpgrade { words, why, unit, service },
+        None => StartReason::Failing { words, remedy },
+        Some(why) => StartReason::FailingAfterUpgrade { words, why, remedy },
     })
 }
 
@@ -57,12 +58,7 @@ pub(crate) fn wait(w: &World, says: &str) -> Next {
         return Next::Wait(Waiting::Start(told));
     }
     let minutes = w.host.server.lifetime.up_s / 60;
-    Next::done(StartReason::Silent {
-        minutes,
-        says: told,
-        unit: w.unit.clone(),
-        service: w.host.service_name(),
-    })
+    Next::done(StartReason::Silent { minutes, says: told, remedy: advice::see_log(w).into() })
 }
 
 #[cfg(test)]

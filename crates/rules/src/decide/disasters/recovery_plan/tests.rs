@@ -24,7 +24,7 @@ fn consent(is_confirmed: bool, without: &[&str]) -> Consent {
 
 /// No other machine answers.
 fn refused(w: &World, is_confirmed: bool, without: &[&str]) -> Option<String> {
-    plan(w, &Heard::default(), &consent(is_confirmed, without)).err()
+    plan(w, &Heard::default(), &consent(is_confirmed, without)).err().map(|why| why.to_string())
 }
 
 fn there(units: &[&str]) -> Heard {
@@ -129,4 +129,13 @@ fn a_restore_is_not_mistaken_for_a_lost_quorum() {
     assert_eq!(refused(&w, true, &["etcd/1"]), None);
     w.peers.cluster.replaced.insert(CLUSTER);
     assert!(refused(&w, true, &["etcd/1"]).unwrap().contains("belongs to the cluster from before a restore"));
+}
+
+#[test]
+fn damaged_members_are_neither_waited_for_nor_given_up_unasked() {
+    let mut w = survivor();
+    w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.damage = Some("it is invalid".into());
+    let told = plan(&w, &there(&["etcd/1"]), &consent(true, &[])).unwrap_err();
+    assert!(told.contains("the data of etcd/1 is damaged") && told.ends_with("without=etcd/1"), "{told}");
+    assert!(plan(&w, &there(&["etcd/1"]), &consent(true, &["etcd/1"])).is_ok());
 }

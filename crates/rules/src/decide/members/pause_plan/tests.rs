@@ -82,7 +82,9 @@ fn an_upgrade_of_ubuntu_pauses_no_member_that_can_never_be_spared() {
 fn neither_a_hook_nor_another_action_starts_a_paused_member() {
     let w = paused();
     assert_eq!(done(next(&w)).message, PAUSED);
-    for refusal in [restart(&w).err(), restore_plan::why_not(&w), recovery_plan::why_not(&w)] {
+    for refusal in
+        [restart(&w).err(), restore_plan::why_not(&w), recovery_plan::why_not(&w).map(|why| why.to_string())]
+    {
         assert_eq!(refusal.unwrap(), "this unit is paused; resume it first: juju run etcd/0 resume");
     }
 }

@@ -49,7 +49,7 @@ fn check_restore(w: &World, heard: &Heard, revision: i64) -> Verdict {
     demand(w.leadership == Leadership::Leader && !w.event.is_leaving(), "this unit cannot tell the others")?;
     check_idle(w)?;
     let may_serve =
-        w.peers.units.values().any(|peer| peer.record.member.is_some() && !peer.record.is_data_lost);
+        w.peers.units.values().any(|peer| peer.record.member.is_some() && !peer.record.lacks_usable_data());
     let is_listed = |unit| w.peers.expected.as_ref().is_none_or(|all| all.contains(unit));
     let may_serve = may_serve && w.peers.units.keys().all(is_listed);
     demand(w.host.disk.data == Data::Present || !may_serve, "another unit may have the data")?;

@@ -46,9 +46,7 @@ pub(crate) fn check(w: &World, words: &str) -> Verdict {
     }
     if words.contains(" without=") {
         // This answers an operator who has asked for a recovery, and is the only way past a machine with useless data.
-        let warns = ["lost for good", "to give up data", "only if theirs cannot start"]
-            .iter()
-            .any(|it| words.contains(it));
+        let warns = ["lost for good", "to give up data", "gone for good"].iter().any(|it| words.contains(it));
         demand(warns && confirmed(w).is_err(), "units are given up without a warning, or beside a quorum")?;
     }
     if arguments_of("juju remove-relation", words).any(|all| all.contains(&"--force")) {
@@ -71,16 +69,24 @@ fn check_forced_removal(w: &World, unit: &UnitName, words: &str) -> Verdict {
     if words.contains("each serve as a separate cluster") {
         return demand(words.contains("run the action snapshot on each"), "the data is not saved first");
     }
-    if has_stopped_to_leave(w, unit) && words.contains("to give up its data") {
+    if has_stopped_to_leave(w, unit) && words.contains(&format!("to give up data that only {unit} has")) {
         return Ok(());
     }
+    check_pause(w, unit, words)?;
     check_lifeless(w, &unit.member_name())
+}
+
+/// A paused unit is given up only if its machine is silent, and the operator is asked whether it is lost or has said so.
+fn check_pause(w: &World, unit: &UnitName, words: &str) -> Verdict {
+    let is_asked = words.contains("lost for good") || words.contains("remove the lost units");
+    let name = unit.member_name();
+    demand(!is_paused(w, &name) || (is_asked && !is_alive(w, &name)), &format!("{name} is only paused"))
 }
 
 /// The ports were tried, nothing was heard from this member, and a confirmed quorum is complete without it.
 fn check_lifeless(w: &World, name: &str) -> Verdict {
     demand(w.etcd.contacts.known().is_some(), "nobody has tried the ports")?;
-    demand(!is_paused(w, name), &format!("{name} is paused"))?;
+
     demand(!is_alive(w, name), &format!("{name} shows a sign of life"))?;
     let voters = Vec::from_iter(confirmed(w).unwrap_or_default().iter().filter(|member| !member.learner));
     let alive = voters.iter().filter(|member| is_alive(w, &member.name)).count();
@@ -112,7 +118,8 @@ fn has_stopped_to_leave(w: &World, unit: &UnitName) -> bool {
 fn holders(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
     let staying =
         w.peers.visible().filter(|(unit, _)| w.peers.may_exist(unit) && !has_stopped_to_leave(w, unit));
-    let members = staying.filter(|(_, peer)| peer.record.member.is_some() && !peer.record.is_data_lost);
+    let members =
+        staying.filter(|(_, peer)| peer.record.member.is_some() && !peer.record.lacks_usable_data());
     members.filter(|(_, peer)| peer.record.cluster == w.peers.cluster.cluster)
 }
 
@@ -134,7 +141,7 @@ fn check_recovery(w: &World, words: &str) -> Verdict {
     let others =
         Vec::from_iter(holders(w).filter(|(unit, peer)| votes(unit) && peer.record.mark == own_mark));
     demand(others.iter().all(|(_, peer)| !peer.record.sees_quorum), "another unit reports a quorum")?;
-    demand(others.iter().all(|(unit, _)| !is_paused(w, &unit.member_name())), "a voter is only paused")?;
+    others.iter().try_for_each(|(unit, _)| check_pause(w, unit, words))?;
     let is_whole = w.host.disk.data == Data::Present && w.host.server.damage.is_none();
     let alive =
         others.iter().filter(|(unit, _)| is_alive(w, &unit.member_name())).count() + usize::from(is_whole);

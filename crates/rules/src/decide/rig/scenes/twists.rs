@@ -183,8 +183,15 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 49] = [
+pub(super) const FOUND: [Twist; 51] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
+    twist("Ubuntu is being upgraded", |w| {
+        w.host.server.is_paused = true;
+        w.host.server.upgraded_machine = Some("3".into());
+    }),
+    twist("the other units say that their data is damaged", |w| {
+        w.peers.units.values_mut().for_each(|peer| peer.record.damage = Some("it is invalid".into()));
+    }),
     twist("the other units say that they are paused", |w| {
         w.peers.units.values_mut().for_each(|peer| peer.record.is_paused = true);
     }),

@@ -137,7 +137,7 @@ fn only_peers_and_clients_are_told_anything() {
 fn no_action_replaces_the_data() {
     let mut w = left(0, "3.3.15", "3.3.15");
     w.leadership = Leadership::Leader;
-    for refusal in [restore_plan::why_not(&w), recovery_plan::why_not(&w)] {
+    for refusal in [restore_plan::why_not(&w), recovery_plan::why_not(&w).map(|why| why.to_string())] {
         assert!(refusal.unwrap().starts_with("this action needs etcd 3.4 or later on all members"));
     }
 }

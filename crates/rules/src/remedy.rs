@@ -1,0 +1,160 @@
+//! What a status or an action's answer tells an operator to do. The words are made from these types, so the operator in
+//! the generated sequences, who follows the types, does what a person would read.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use crate::juju::UnitName;
+
+/// One thing to do. A unit is a `String` where it may be a member that has none.
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[allow(missing_docs, reason = "the words show what each one is")]
+pub enum Remedy {
+    #[display("see the status of {_0}")]
+    SeeStatus(String),
+    #[display("see juju exec --unit {unit} -- journalctl -u {service} -n 50")]
+    SeeLog { unit: UnitName, service: &'static str },
+    #[display("check its firewall")]
+    CheckFirewall(String),
+    #[display("check that no firewall closes {} between the units", ports(_0))]
+    OpenPorts(Vec<u16>),
+    #[display("check the units' certificates and clocks")]
+    CheckCertificates,
+    #[display("start its machine if that is off")]
+    StartMachine(UnitName),
+    #[display("juju run {_0} resume")]
+    Resume(UnitName),
+    #[display("juju upgrade-machine {machine} complete")]
+    CompleteUpgrade { machine: String },
+    #[display("correct the option")]
+    CorrectOption,
+    #[display("fix the cause and run juju run {_0} retry-change")]
+    RetryChange(UnitName),
+    #[display(
+        "on a unit run etcdctl --user root user add {user} --no-password, then etcdctl --user root user grant-role {user} root"
+    )]
+    GrantRoot { user: String },
+    #[display("remove this unit and add another")]
+    ReplaceUnit(UnitName),
+    /// Without force, a unit that is alive after all hands its data over first.
+    #[display("remove that unit")]
+    Remove(UnitName),
+    #[display("juju remove-unit --force {}", joined(_0, " "))]
+    RemoveByForce(Vec<String>),
+    /// Without parameters the action changes nothing, and says how to go on.
+    #[display("run the action recover-quorum on {_0}")]
+    Recover(UnitName),
+    #[display("run the action recover-quorum on the best survivor")]
+    RecoverOnBest,
+    #[display("run the action on {unit} again with confirm=true{}", given_up(without))]
+    ConfirmRecovery { unit: UnitName, without: BTreeSet<UnitName> },
+    /// The action `recover-quorum` names a better unit for itself.
+    #[display("run recover-quorum on {_0}")]
+    RecoverThere(UnitName),
+    #[display("run this action again")]
+    RunAgain,
+    #[display("run the action restore on the leader")]
+    Restore,
+    #[display("run the action alarm-disarm here")]
+    Disarm,
+    /// Only the operator can find out whether these units' machines will return. `they_are` names them, with its verb.
+    #[display("if {they_are} lost for good, {then}")]
+    IfLost { units: Vec<String>, they_are: String, then: Advice },
+    /// The price of a command, which an operator pays only if these units' data can no longer serve.
+    #[display("to give up data that only {} {}, {then}", joined(units, " and "), if units.len() == 1 { "has" } else { "have" })]
+    GivingUp { units: Vec<UnitName>, then: Advice },
+}
+
+impl Remedy {
+    /// `if etcd/1 is lost for good, …`.
+    pub fn if_lost(unit: &UnitName, then: impl Into<Advice>) -> Remedy {
+        Remedy::IfLost { units: vec![unit.to_string()], they_are: format!("{unit} is"), then: then.into() }
+    }
+
+    /// `to give up data that only etcd/1 has, …`.
+    pub fn giving_up<'a>(units: impl IntoIterator<Item = &'a UnitName>, then: impl Into<Advice>) -> Remedy {
+        Remedy::GivingUp { units: units.into_iter().cloned().collect(), then: then.into() }
+    }
+
+    /// `juju remove-unit --force etcd/1`.
+    pub fn remove_by_force(unit: &UnitName) -> Remedy {
+        Remedy::RemoveByForce(vec![unit.to_string()])
+    }
+}
+
+/// These items, with `separator` between them.
+pub(crate) fn joined(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
+}
+
+fn ports(numbers: &[u16]) -> String {
+    format!("{} {}", if numbers.len() == 1 { "port" } else { "ports" }, joined(numbers, " and "))
+}
+
+fn given_up(units: &BTreeSet<UnitName>) -> String {
+    if units.is_empty() { String::new() } else { format!(" without={}", joined(units, ",")) }
+}
+
+/// A text, and the remedies that it names. A remedy gets in only together with its words.
+#[derive(Debug, Clone, Default, PartialEq, Eq, derive_more::Display, derive_more::Deref)]
+#[display("{text}")]
+pub struct Advice {
+    #[deref(forward)]
+    text: String,
+    remedies: Vec<Remedy>,
+}
+
+impl Advice {
+    /// The remedies, in the order of the text.
+    pub fn remedies(&self) -> &[Remedy] {
+        &self.remedies
+    }
+
+    /// These parts, each once, with semicolons between them.
+    pub(crate) fn list(parts: impl IntoIterator<Item = Advice>) -> Advice {
+        let parts = crate::lists::distinct(Vec::from_iter(parts), PartialEq::eq);
+        Advice::compose(|whole| joined(parts.into_iter().map(|part| whole.quote(part)), "; "))
+    }
+
+    /// For `advise!`: `write` returns the text, and quotes each part of it.
+    pub(crate) fn compose(write: impl FnOnce(&mut Advice) -> String) -> Advice {
+        let mut whole = Advice::default();
+        whole.text = write(&mut whole);
+        whole
+    }
+
+    /// For `advise!`: takes over the remedies of a part, and returns its words.
+    pub(crate) fn quote(&mut self, part: impl Into<Advice>) -> String {
+        let part = part.into();
+        self.remedies.extend(part.remedies);
+        part.text
+    }
+}
+
+impl From<Remedy> for Advice {
+    fn from(remedy: Remedy) -> Advice {
+        Advice { text: remedy.to_string(), remedies: vec![remedy] }
+    }
+}
+
+/// Words that name no remedy, such as a cause.
+impl From<String> for Advice {
+    fn from(text: String) -> Advice {
+        Advice { text, remedies: Vec::new() }
+    }
+}
+
+impl From<&str> for Advice {
+    fn from(text: &str) -> Advice {
+        text.to_owned().into()
+    }
+}
+
+/// Like `format!`, for an [`Advice`]. Each `{}` takes a remedy or other advice; `{name}` takes only words.
+macro_rules! advise {
+    ($text:literal $(, $part:expr)+ $(,)?) => {
+        crate::remedy::Advice::compose(|whole| format!($text $(, whole.quote($part))+))
+    };
+}
+
+pub(crate) use advise;
