@@ -27,8 +27,8 @@ pub use etcd::{health_now, serves_reads, status_at, status_of};
 pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};
 pub use place::{adopted_version, configured_room, has_users, old_records};
-pub use service::log_excerpt;
 pub(crate) use service::time_to_read;
+pub use service::{log_excerpt, log_excerpt_since_start};
 
 use anyhow::{Context as _, Result};
 

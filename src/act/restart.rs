@@ -139,7 +139,7 @@ pub(super) async fn serve_again(world: &World) -> Result<(), StepError> {
         Ok(words) => format!("etcd does not start: {words}"),
         Err(_) => format!(
             "etcd did not become healthy after its restart; last log message: {}",
-            observe::log_excerpt().await
+            observe::log_excerpt_since_start().await
         ),
     }))
 }

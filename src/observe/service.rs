@@ -14,6 +14,7 @@ use crate::{clock, etcd};
 const LINES: usize = 400;
 /// If a server has been silent for this many seconds, its log is read.
 const SILENT_S: u64 = 5;
+const NO_REASON: &str = "no reason in its log";
 
 /// etcd's service.
 pub(super) struct Found {
@@ -103,7 +104,7 @@ pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
         host.server.service = Service::Failing(lifetime.words.clone().unwrap_or_default());
         etcd.own_server = OwnServer::Down;
     } else if lifetime.up_s >= SILENT_S {
-        lifetime.words = Some(log_excerpt().await);
+        lifetime.words = etcd::telling_of_last_run(&log().await);
     }
 }
 
@@ -122,8 +123,19 @@ pub async fn log_excerpt() -> String {
     words(&log().await)
 }
 
+/// The same for a server that was started a while ago, and has perhaps never exited since.
+pub async fn log_excerpt_since_start() -> String {
+    let has_exited = host::etcd_service().state().await.is_ok_and(|state| state.restarts > 0);
+    let log = log().await;
+    if has_exited {
+        words(&log)
+    } else {
+        etcd::telling_of_last_run(&log).unwrap_or_else(|| NO_REASON.to_owned())
+    }
+}
+
 fn words(log: &str) -> String {
-    etcd::telling(log).unwrap_or_else(|| "no reason in its log".to_owned())
+    etcd::telling(log).unwrap_or_else(|| NO_REASON.to_owned())
 }
 
 async fn log() -> String {

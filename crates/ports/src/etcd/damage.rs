@@ -8,7 +8,7 @@ const START: &str = "starting an etcd server";
 ///
 /// Seen with etcd 3.4 and 3.5 on files that were truncated, zeroed and overwritten; the last entry is raft's
 /// message for data older than what the member has acknowledged.
-const KNOWN: [(&[&str], &str); 10] = [
+const KNOWN: [(&[&str], &str); 15] = [
     (&["failed to open database", "invalid database"], "the database is invalid"),
     (&["failed to open database", "checksum error"], "the database has a wrong checksum"),
     (&["panic: freepages: "], "the database's pages are damaged"),
@@ -17,6 +17,11 @@ const KNOWN: [(&[&str], &str); 10] = [
     (&["panic: failed to recover v3 backend from snapshot"], "the database is older than its raft snapshot"),
     (&["\"level\":\"fatal\"", "crc mismatch"], "the write-ahead log has a wrong checksum"),
     (&["\"level\":\"fatal\"", "max entry size limit exceeded"], "the write-ahead log is damaged"),
+    (&["\"level\":\"fatal\"", "wal: file not found"], "a file of the write-ahead log is missing"),
+    (&["\"level\":\"fatal\"", "do not increase continuously"], "a file of the write-ahead log is missing"),
+    (&["\"level\":\"fatal\"", "wal: snapshot not found"], "the write-ahead log lacks its raft snapshot"),
+    (&["\"level\":\"fatal\"", "wal: slice bounds out of range"], "the write-ahead log has a gap"),
+    (&["\"level\":\"fatal\"", "proto: Record: illegal tag"], "the write-ahead log is damaged"),
     (&["panic: cannot use none as id"], "the beginning of the write-ahead log is missing"),
     (&["Was the raft log corrupted, truncated, or lost?"], "the end of the write-ahead log is missing"),
 ];
@@ -79,6 +84,7 @@ mod tests {
             "panic: failed to recover v3 backend from snapshot",
             r#"{"level":"fatal","msg":"discovery failed","error":"walpb: crc mismatch"}"#,
             r#"{"level":"fatal","msg":"discovery failed","error":"wal: max entry size limit exceeded"}"#,
+            r#"{"level":"fatal","msg":"failed to open WAL","error":"wal: file not found"}"#,
             "panic: cannot use none as id",
             "panic: tocommit(9) is out of range [lastIndex(5)]. Was the raft log corrupted, truncated, or lost?",
         ] {

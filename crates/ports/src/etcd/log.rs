@@ -6,11 +6,16 @@ use serde::Deserialize;
 /// Maximum length of the line shown, in characters.
 const CHARS_MAX: usize = 300;
 
+/// etcd 3.5 to 3.7 exit after this message, although they log it as a warning.
+const INVALID_SETTINGS: &str = "failed to verify flags";
+
 /// How much a line says about why its program ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
     /// A routine message.
     Usual,
+    /// A warning with a cause, such as a connection that was rejected.
+    Warning,
     /// systemd's own message about the end, successful or not.
     End,
     /// An error; a server may log many and keep running.
@@ -42,6 +47,13 @@ pub fn telling(journal: &str) -> Option<String> {
     Some(text.chars().take(CHARS_MAX).collect())
 }
 
+/// The most telling line of a server that still runs. What earlier ones said does not explain its silence.
+pub fn telling_of_last_run(journal: &str) -> Option<String> {
+    let lines: Vec<&str> = journal.lines().filter(|line| !line.trim().is_empty()).collect();
+    let (_, text) = heaviest(lines.rsplit(|line| line.starts_with("Started ")).next()?)?;
+    Some(text.chars().take(CHARS_MAX).collect())
+}
+
 /// Whether systemd has restarted a server after a fatal message, and that run has not ended yet. Its errors
 /// explain less: etcd logs harmless ones while it replays its log.
 fn is_retrying(before: &[&str], last: &[&str]) -> bool {
@@ -61,6 +73,8 @@ fn weigh(line: &str) -> (Weight, String) {
         let weight = match entry.level.as_str() {
             "fatal" | "panic" | "dpanic" => Weight::Fatal,
             "error" => Weight::Error,
+            "warn" if entry.msg == INVALID_SETTINGS => Weight::Fatal,
+            "warn" if !entry.error.is_empty() => Weight::Warning,
             _ => Weight::Usual,
         };
         let detail = if entry.error.is_empty() { String::new() } else { format!(": {}", entry.error) };
@@ -143,5 +157,24 @@ Started snap.etcd.etcd.service - Service for snap application etcd.etcd.
         assert_eq!(telling("one\ntwo\n").as_deref(), Some("two"));
         assert_eq!(telling("\n"), None);
         assert_eq!(telling(&"x".repeat(1000)).unwrap().len(), CHARS_MAX);
+    }
+
+    #[test]
+    fn invalid_settings_are_the_cause_although_etcd_only_warns_of_them() {
+        let line =
+            r#"{"level":"warn","msg":"failed to verify flags","error":"unrecognized feature gate: A"}"#;
+        let log = format!("Started a.\n{line}\na.service: Main process exited\nStarted a.\n");
+        assert_eq!(telling(&log).as_deref(), Some("failed to verify flags: unrecognized feature gate: A"));
+    }
+
+    #[test]
+    fn a_running_server_is_explained_only_by_its_own_messages() {
+        assert_eq!(telling_of_last_run(LOOP).as_deref(), Some("Running: "));
+        assert_eq!(telling_of_last_run(&format!("{LOOP}Started a.\n")), None);
+        let line = r#"{"level":"warn","msg":"rejected connection","error":"tls: no version"}"#;
+        assert_eq!(
+            telling_of_last_run(&format!("{LOOP}{line}\nan election\n")).as_deref(),
+            Some("rejected connection: tls: no version")
+        );
     }
 }
