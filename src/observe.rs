@@ -39,7 +39,7 @@ use crate::servers::{Servers, own_endpoints};
 use crate::state::recovery::Recovery;
 use crate::world::history::{why_doubted, why_set_back};
 use crate::world::recoveries::may_predate_recovery;
-use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World, versions};
+use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World, trial, versions};
 
 /// This machine and its server, without asking Juju.
 #[derive(Debug)]
@@ -116,6 +116,10 @@ pub async fn world(
     let lowest = versions::lowest(&world);
     if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {
         world.host.software.source = juju::source(facts, lowest, tools).await;
+    }
+    if trial::needs_ports(&world) {
+        world.host.server.lifetime.is_loading = contacts::is_loading(&world.host).await;
+        world = with_contacts(world).await;
     }
     if needs_old_records(&world) {
         world.host.member.old_records = old_records(&world).await;

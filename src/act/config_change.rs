@@ -11,7 +11,8 @@ use crate::relations::refusal::Subject;
 use crate::state::StateFile;
 use crate::state::config_change::{ConfigChange, Outcome};
 use crate::world::changes::begun_by;
-use crate::world::{World, by_hand};
+use crate::world::trial::Tried;
+use crate::world::{Service, World, by_hand};
 
 /// The mark for the due restart is written before the file, so that no crash can lose it.
 pub(super) fn write(settings: &Settings, version: &Version, restart: bool, world: &World) -> Result<()> {
@@ -62,12 +63,16 @@ pub(super) async fn end(cancels_restart: bool, world: &World) -> Result<()> {
     StateFile::ConfigChange.remove()
 }
 
-/// The server keeps exiting, so no other member depends on it, and this needs no lock.
+/// The server does not serve, so no other member depends on it, and this needs no lock.
 pub(super) async fn roll_back(
     settings: &Settings,
     version: &Version,
     world: &World,
 ) -> Result<(), StepError> {
+    // If the run were killed after the write, nothing would show that a running server has not read its file.
+    if world.host.server.service == Service::Running {
+        host::etcd_service().stop().await.context("cannot stop etcd's service")?;
+    }
     files::write_settings(&settings.render(version))?;
     let started = restart_anew().await;
     let is_started = started.is_ok();
@@ -81,7 +86,7 @@ pub(super) async fn roll_back(
     {
         note(&change.postponed())?;
     }
-    Err(error.context("etcd does not serve with its earlier configuration yet").into())
+    Err(error.context("etcd does not serve with this configuration yet").into())
 }
 
 /// The exits on the rejected file must not count against the earlier one.
@@ -96,10 +101,10 @@ async fn restart_anew() -> Result<()> {
 ///
 /// # Errors
 /// The record cannot be changed.
-pub async fn reopen(subject: Subject, world: &World) -> Result<()> {
-    match (subject, &world.host.server.change) {
-        (Subject::Configuration, Some(change)) => note(&change.with(Outcome::Open)),
-        (Subject::Configuration, None) => Ok(()),
-        (Subject::Release, _) => super::release::forget_refusal(world).await,
+pub async fn reopen(tried: Tried, world: &World) -> Result<()> {
+    match (tried, &world.host.server.change) {
+        (Tried::Configuration, Some(change)) => note(&change.with(Outcome::Open)),
+        (Tried::Configuration, None) => Ok(()),
+        (Tried::Version, _) => super::release::forget_refusal(world).await,
     }
 }

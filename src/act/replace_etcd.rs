@@ -19,7 +19,7 @@
 //!       └────────── it does not ──────────► new etcd stays; blocked
 //! ```
 //!
-//! `upgrade.json` is removed in each of the four states on the right.
+//! [`Trial`] gives the verdict, as for a configuration. `upgrade.json` is removed in each of the four states on the right.
 //!
 //! Nothing starts etcd while snapd changes its snap, not even a boot after a power cut: snapd resumes copying
 //! the data then, and whatever the old server wrote meanwhile would be missing from the copy. So the charm
@@ -33,9 +33,7 @@ use super::{StepError, membership, restart, restart_lock, snap};
 use crate::host::{self, Snap, SnapError};
 use crate::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
 use crate::world::World;
-
-/// After a power cut the other machines may need this long to start, in seconds.
-const ALL_START_BY_S: u64 = 900;
+use crate::world::trial::{Start, Trial, Tried, Verdict, are_too_few};
 
 /// `put` installs the new etcd or leaves everything unchanged; afterwards the server must become healthy.
 pub(super) async fn replace(
@@ -139,35 +137,52 @@ pub(super) async fn start(world: &World) -> Result<(), StepError> {
 
 /// The new etcd is installed: either it becomes healthy or the old one is put back.
 async fn serve_or_go_back(pending: PendingUpgrade, world: &World) -> Result<(), StepError> {
-    let Err(StepError::Retry(why) | StepError::Failed(why)) = start(world).await else {
-        // Otherwise snapd would refresh, and so restart, all members in the same window.
-        if world.host.software.releases.current.is_none()
-            && let Err(error) = Snap::new("etcd").hold().await
-        {
-            tracing::warn!(error = %error, "could not hold automatic refreshes of the etcd snap");
-        }
-        return Ok(PendingUpgrade::remove()?);
-    };
-    // A server that only waits for its quorum does not exit.
-    let has_exited = host::etcd_service().state().await.is_ok_and(|state| state.restarts > 0);
-    if !has_exited && may_lack_the_others(world.machine_up_s, &membership::who_answers(world).await) {
-        return Err(StepError::Retry(format!("{why}; no other member answers yet")));
+    let failure = start(world).await.err().map(|error| error.to_string());
+    let trial = trial(failure.is_none(), world).await;
+    let why = failure.unwrap_or_default();
+    match trial.verdict() {
+        Verdict::Accept => accept(world).await,
+        Verdict::Wait => Err(StepError::Retry(format!("{why}; too few other members answer yet"))),
+        Verdict::Reject => reject(pending, &why, world).await,
     }
+}
+
+/// What the start has shown, now that its time is over. `world` is from before it.
+async fn trial(serves: bool, world: &World) -> Trial {
+    let before = Trial::of(world, Tried::Version);
+    if serves {
+        return Trial { start: Start::Serves, ..before };
+    }
+    let has_exited = host::etcd_service().state().await.is_ok_and(|state| state.restarts > 0);
+    let answers = membership::who_answers(world).await;
+    let running = answers.iter().filter(|answers| **answers).count();
+    Trial {
+        start: if has_exited { Start::Exits } else { Start::Overdue },
+        lacks_others: are_too_few(running, answers.len()),
+        ..before
+    }
+}
+
+async fn accept(world: &World) -> Result<(), StepError> {
+    // Otherwise snapd would refresh, and so restart, all members in the same window.
+    if world.host.software.releases.current.is_none()
+        && let Err(error) = Snap::new("etcd").hold().await
+    {
+        tracing::warn!(error = %error, "could not hold automatic refreshes of the etcd snap");
+    }
+    Ok(PendingUpgrade::remove()?)
+}
+
+async fn reject(pending: PendingUpgrade, why: &str, world: &World) -> Result<(), StepError> {
     // Both come before the rollback, so that a run killed during it neither retries the new etcd forever nor
     // starts it where its data no longer is.
     RefusedUpgrade::record(
         &pending.target,
         &format!("the new etcd did not become healthy and was rolled back: {why}"),
     )?;
-    let pending = PendingUpgrade { back: Some(why.clone()), ..pending };
+    let pending = PendingUpgrade { back: Some(why.to_owned()), ..pending };
     pending.write()?;
-    go_back(&pending, &why, world).await
-}
-
-/// Whether all machines may have lost power, so that the new etcd is not to blame. `answers`: whether each of
-/// the other members answers.
-fn may_lack_the_others(machine_up_s: u64, answers: &[bool]) -> bool {
-    machine_up_s < ALL_START_BY_S && !answers.is_empty() && !answers.contains(&true)
+    go_back(&pending, why, world).await
 }
 
 async fn go_back(pending: &PendingUpgrade, why: &str, world: &World) -> Result<(), StepError> {
@@ -234,14 +249,6 @@ mod tests {
         assert!(snap.refresh("3.5/stable").await.is_err());
         put_into_use(&snap).await.unwrap();
         assert_eq!(snap.installed().unwrap().unwrap().revision, "230");
-    }
-
-    #[test]
-    fn a_new_etcd_is_not_blamed_while_all_machines_boot() {
-        assert!(may_lack_the_others(60, &[false, false]));
-        assert!(!may_lack_the_others(60, &[true, false]), "one that runs would answer this one too");
-        assert!(!may_lack_the_others(60, &[]), "a single member needs nobody");
-        assert!(!may_lack_the_others(ALL_START_BY_S, &[false, false]), "the others are lost");
     }
 
     /// A broken snapd is a reason to run a release, and etcd is stopped while the two are exchanged.

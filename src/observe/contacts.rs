@@ -28,6 +28,14 @@ pub async fn with_contacts(mut world: World) -> World {
     world
 }
 
+/// Whether this unit's server is still reading its data: it opens its peer port first, and answers there afterwards.
+pub(super) async fn is_loading(host: &Host) -> bool {
+    let Some(url) = host.valid_config().and_then(|file| file.initial_advertise_peer_urls.first()) else {
+        return false;
+    };
+    probe(url, member_credentials(host).as_ref(), PATIENCE).await == PortAnswer::Mute
+}
+
 /// The answers, by member name.
 pub(super) async fn contacts(world: &World, shown: &Shown) -> BTreeMap<String, Contact> {
     let tried =

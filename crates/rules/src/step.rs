@@ -245,10 +245,10 @@ pub enum Step {
     /// Record that etcd has rejected its new configuration, or that this no longer counts.
     #[display("{}", _0.outcome)]
     JudgeChange(Box<ConfigChange>),
-    /// Put back the configuration that last worked, and restart the server, which keeps exiting.
-    #[display("Putting back etcd's earlier configuration")]
+    /// Replace a configuration on which the server does not serve, and restart it.
+    #[display("{}", if settings.earlier.is_some() { "Putting back etcd's earlier configuration" } else { "Restarting etcd with the corrected options" })]
     RollBackConfig {
-        /// The settings, with the earlier file.
+        /// The settings, with the earlier file unless the options were corrected.
         settings: Box<Settings>,
         /// The version of the server.
         version: Version,

@@ -44,6 +44,7 @@ mod snapd;
 mod source;
 mod storage;
 mod tracked_channel;
+pub mod trial;
 mod unread;
 pub mod versions;
 

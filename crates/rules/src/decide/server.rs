@@ -6,6 +6,7 @@ pub(crate) mod defragmentation;
 pub(crate) mod fallback;
 pub(crate) mod metrics;
 pub mod ports;
+pub mod retry;
 pub(crate) mod service;
 pub(crate) mod starting;
 pub(crate) mod tuning;

@@ -26,7 +26,8 @@ reasons! {
     }
         Blocked: "{what}: etcd did not start with this change on {unit}, so the earlier configuration stays: \
             {why}; {remedy}",
-        meaning: "etcd kept exiting on its new configuration, with the message in the status. That member serves \
+        meaning: "etcd kept exiting on its new configuration, or ran without serving; the status has its message. \
+            That member serves \
             with its earlier one again, and no member takes up further changes of the configuration. If several \
             options have changed and etcd names none of them, all are listed",
         remedy: "[correct the option, or try again](../how-to/change-options.md#if-etcd-rejects-a-change)";

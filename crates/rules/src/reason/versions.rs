@@ -4,6 +4,7 @@ use super::phrases::AGAIN;
 use super::table::reasons;
 use crate::etcd::{Channel, Minor, Version};
 use crate::juju::UnitName;
+use crate::remedy::Advice;
 
 reasons! {
     /// Why this unit does not run the etcd that the operator wants. `named` is the operator's name for it.
@@ -70,17 +71,19 @@ reasons! {
     ChannelRolledBack {
         named: String = "channel 3.5/stable",
         why: String = "the new etcd did not become healthy and was rolled back: …",
-        stay: Channel = "3.4/stable"
+        stay: Channel = "3.4/stable",
+        retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
     }
-        Blocked: "{named}: {why}: set channel={stay}, then try again",
+        Blocked: "{named}: {why}: set channel={stay}, or {retry}",
         meaning: "this unit runs its old etcd again, and the units after it were not upgraded",
-        remedy: "set the previous channel, find the cause (`journalctl -u snap.etcd.etcd`), then set the new \
-            channel again";
+        remedy: "set the previous channel, or find the cause (`journalctl -u snap.etcd.etcd`) and try again";
+
     RolloutRolledBack {
         named: String = "channel 3.5/stable (revision 8123)",
-        why: String = "the new etcd did not become healthy and was rolled back: …"
+        why: String = "the new etcd did not become healthy and was rolled back: …",
+        retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
     }
-        Blocked: "{named}: {why}: run the action upgrade on the leader to try again",
+        Blocked: "{named}: {why}: {retry}, or run the action upgrade on the leader to try again",
         meaning: "the action `upgrade` tried that revision, or the attached snap. The unit runs the old one \
             again, and the units after it were not upgraded",
         remedy: "fix the cause, or wait for another revision, then run `upgrade` on the leader again";
@@ -113,13 +116,18 @@ reasons! {
             again, or replace the unit (juju add-unit, then juju remove-unit)",
         meaning: "the option was reset, but the snap cannot replace a release; etcd keeps running",
         remedy: "[follow the status](etcd-versions.md#upstream-releases)";
-    ReleaseRolledBack { why: String, previous: &'static str = "set the previous release again" }
-        Blocked: "bin-source: {why}: {previous}, or set a later one",
+    ReleaseRolledBack {
+        why: String, previous: &'static str = "set the previous release again",
+        retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
+    }
+        Blocked: "bin-source: {why}: {retry}, {previous}, or set a later one",
         meaning: "the release was tried and did not become healthy",
         remedy: "[follow the status](etcd-versions.md#upstream-releases)";
-    ReleaseFailedElsewhere { why: String, unit: UnitName = "etcd/0" }
-        Blocked: "bin-source: not tried here, since it failed on {unit}: {why}; set another release, or fix the \
-            cause and run juju run {unit} retry-change",
+    ReleaseFailedElsewhere {
+        why: String, unit: UnitName = "etcd/0",
+        retry: Advice = "fix the cause and run juju run etcd/0 retry-change"
+    }
+        Blocked: "bin-source: not tried here, since it failed on {unit}: {why}; set another release, or {retry}",
         meaning: "the first unit that rolls a release back ends its roll-out; this member runs as before",
         remedy: "[follow the status](../how-to/upgrade-etcd.md#what-happens)";
     Refused { named: String = "channel 3.6/stable", why: Obstacle }

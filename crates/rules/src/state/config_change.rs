@@ -29,7 +29,7 @@ pub enum Outcome {
     /// It is to be tried.
     #[display("Clearing the mark of the rejected configuration")]
     Open,
-    /// etcd keeps exiting on the new file, so the earlier one is in use.
+    /// etcd does not serve with the new file, so the earlier one is in use.
     #[display("Giving up the new configuration: {}: {}", refusal.what, refusal.why)]
     Rejected { inputs: String, refusal: Refusal },
     /// It exits on the earlier file too, so something else is wrong. The change waits until the server answers.

@@ -1,5 +1,5 @@
-//! What the ports of the other units and members answer. It only chooses the words of a status or a refusal: no step
-//! depends on it, so a hook finds it out once, at its end.
+//! What the ports of the other units and members answer. It mostly chooses the words of a status or a refusal, so a
+//! hook finds it out once, at its end. Only the verdict on an overdue change needs it sooner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -42,6 +42,8 @@ pub struct Lifetime {
     pub is_retried: bool,
     /// It keeps exiting because systemd cannot set up its sandbox.
     pub is_sandbox_refused: bool,
+    /// It does not talk to other members yet, since it is still reading its data. Only asked during a trial.
+    pub is_loading: bool,
 }
 
 impl Lifetime {
@@ -53,6 +55,6 @@ impl Lifetime {
 
     /// It should have answered long ago.
     pub fn is_overdue(&self) -> bool {
-        self.up_s > self.reading_s.max(STEADY_S)
+        self.up_s >= self.reading_s.max(STEADY_S)
     }
 }

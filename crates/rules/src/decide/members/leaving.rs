@@ -94,9 +94,9 @@ fn serve_again(w: &World) -> Option<Next> {
     upgrade::unfinished(w).or_else(|| may_start(w).then_some(Next::Do(Step::StartService)))
 }
 
-/// A run may have been killed while etcd was exiting on a new configuration.
+/// A run may have been killed while etcd was failing on a new configuration.
 fn fall_back(w: &World) -> Option<Next> {
-    let is_down = matches!((&w.host.disk.data, &w.etcd.own_server), (Data::Present, OwnServer::Down));
+    let is_down = w.host.disk.data == Data::Present && w.own_status().is_none();
     if !is_down || stayers(w).is_empty() || !may_start(w) || w.host.software.pending_upgrade.is_some() {
         return None;
     }

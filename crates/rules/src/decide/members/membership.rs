@@ -17,7 +17,7 @@
 use super::healing;
 use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
-use crate::decide::server::{addresses, ports, service, starting};
+use crate::decide::server::{addresses, fallback, ports, service, starting};
 use crate::decide::versions::{install, outdated, version_skew};
 use crate::decide::{Next, Waiting, advice, certificates, wording};
 use crate::etcd::{Member, MemberId};
@@ -63,7 +63,9 @@ fn member(w: &World) -> Option<Next> {
         OwnServer::Down | OwnServer::Silent(_) if restoring::is_replaced(w) => {
             Some(restoring::await_restored(w))
         }
-        OwnServer::Silent(says) => healing::next(w).or_else(|| Some(await_answer(w, says))),
+        OwnServer::Silent(says) => {
+            healing::next(w).or_else(|| fallback::when_stalled(w)).or_else(|| Some(await_answer(w, says)))
+        }
         OwnServer::Down => healing::next(w).or_else(|| Some(service::start(w))),
     }
 }

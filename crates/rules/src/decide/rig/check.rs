@@ -97,7 +97,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         }
         Step::RollBackConfig { settings, version } => {
             data::check_rollback(w, settings)?;
-            rollbacks::check_exits(w)?;
+            rollbacks::check_useless(w)?;
             rollbacks::check_file(w, settings, version)
         }
         Step::JudgeChange(change) => rollbacks::check_judgement(w, change),

@@ -1,6 +1,6 @@
-//! The last working configuration returns if etcd keeps exiting on a new one. Invariants:
+//! The last working configuration returns if etcd does not serve with a new one; [`Trial`] says when. Invariants:
 //!
-//! - Only a server that exits has rejected anything. One that is slow, or lacks its quorum, keeps its file.
+//! - A server that is slow, or whose peers are down, has rejected nothing and keeps its file.
 //! - While one unit's refusal stands, every member keeps the file that it has served with.
 //! - That file never brings back an address, a member's identity or a trust that has ended.
 //!
@@ -9,7 +9,7 @@
 //!       │ config-change.json written, then the new file; restart
 //!       ▼
 //!     Open ──── the server answers ────► the new file serves
-//!       │ it keeps exiting                    ▲
+//!       │ it exits, or is overdue             ▲
 //!       ▼                                     │ other inputs, or the action retry-change: Open again
 //!   Rejected ── the earlier file serves; blocked
 //!       │ it exits on that too
@@ -17,9 +17,11 @@
 //!   Postponed ─ once it answers, the change begins again
 //! ```
 
-use super::{blame, service};
-use crate::decide::Next;
-use crate::etcd::{EarlierFile, Settings, Topic, Version, host_of, port_of, read_config, same_at_run_time};
+use super::{addresses, blame, service};
+use crate::decide::{Next, certificates};
+use crate::etcd::{
+    EarlierFile, Permission, Settings, Topic, Version, host_of, port_of, read_config, same_at_run_time,
+};
 use crate::paths::port_trust::MEMBER;
 use crate::reason::{OptionReason, Reason};
 use crate::relations::port_trust::{Anchor, generation};
@@ -28,7 +30,14 @@ use crate::remedy::{Remedy, advise};
 use crate::state::config_change::{ConfigChange, Outcome};
 use crate::step::{Step, StepKind};
 use crate::world::changes::{Refused, config_refused_elsewhere, usable_file};
+use crate::world::trial::{Start, Trial, Tried, Verdict};
 use crate::world::{Service, World};
+
+const STALLED: &str = "it ran, but did not serve in time";
+
+fn verdict(w: &World) -> Verdict {
+    Trial::of(w, Tried::Configuration).verdict()
+}
 
 /// Ends a change that is over, and reopens one whose inputs have changed.
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -46,7 +55,9 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 
 /// A server that was started since has read the new file. The earlier server needs none if the change was taken back.
 fn end(w: &World, change: &ConfigChange) -> Option<Step> {
-    w.own_status()?;
+    if verdict(w) != Verdict::Accept {
+        return None;
+    }
     if w.host.server.lifetime.started_us != change.started_us {
         return Some(Step::EndChange { cancels_restart: false });
     }
@@ -54,11 +65,18 @@ fn end(w: &World, change: &ConfigChange) -> Option<Step> {
     is_taken_back.then_some(Step::EndChange { cancels_restart: change.is_only_cause })
 }
 
-/// Gives up the change if the server keeps exiting on the file that the options ask for, and nothing else explains it.
+/// Gives up the change if the server fails its trial on the file that the options ask for, and nothing else explains it.
 pub(super) fn reject(w: &World) -> Option<Next> {
     let server = &w.host.server;
     let change = server.change.as_ref().filter(|change| change.outcome == Outcome::Open)?;
-    let Service::Failing(words) = &server.service else { return None };
+    if verdict(w) != Verdict::Reject {
+        return None;
+    }
+    let words = &match (&server.service, &server.lifetime.words) {
+        (Service::Failing(words), _) => words.clone(),
+        (_, Some(words)) => format!("{STALLED}: {words}"),
+        (_, None) => STALLED.to_owned(),
+    };
     let new = usable_file(w).filter(|new| !same_at_run_time(new, &change.earlier))?;
     let has_other_cause = server.damage.is_some()
         || server.is_removed
@@ -86,11 +104,35 @@ pub(super) fn roll_back(w: &World, settings: &Settings, version: &Version) -> Op
     )
 }
 
+/// For a server that runs, but has never served with its file. It gets another one as soon as there is one: the earlier
+/// file, or that of corrected options.
+pub(crate) fn when_stalled(w: &World) -> Option<Next> {
+    let server = &w.host.server;
+    let is_unproven = match &server.change {
+        Some(change) => change.started_us != server.lifetime.started_us,
+        None => !w.own_record().was_member(),
+    };
+    // Such a server may well serve, and only this unit cannot ask it.
+    let is_shut_out = w.etcd.permission != Permission::Granted
+        || certificates::expired(w).or_else(|| addresses::awaited_certificate(w)).is_some();
+    let is_overdue = Trial::of(w, Tried::Configuration).start == Start::Overdue;
+    if !is_overdue || !is_unproven || is_shut_out || w.host.half_done().is_some() || w.is_outdated() {
+        return None;
+    }
+    let (settings, version) = service::own_settings(w)?;
+    let is_wanted = same_at_run_time(usable_file(w)?, &settings.render(&version));
+    if is_wanted || (w.event.is_leaving() && settings.earlier.is_none()) {
+        return reject(w);
+    }
+    Next::unless_failed(w, Step::RollBackConfig { settings: Box::new(settings), version })
+}
+
 /// For a departing unit whose member is still needed: it tries no other change, but takes back the one under way.
 pub(crate) fn before_leaving(w: &World) -> Option<Next> {
     let server = &w.host.server;
-    if server.change.is_none() || !matches!(server.service, Service::Failing(_)) {
-        return None;
+    server.change.as_ref()?;
+    if !matches!(server.service, Service::Failing(_)) {
+        return when_stalled(w);
     }
     if let Some(next) = reject(w) {
         return Some(next);

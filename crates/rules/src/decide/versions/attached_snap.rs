@@ -6,6 +6,7 @@ use super::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
 use crate::etcd::{Minor, Version};
 use crate::reason::{Reason, VersionReason};
+use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};
 use crate::world::World;
 
@@ -30,7 +31,8 @@ pub(crate) fn snap_blocker(w: &World) -> Option<Reason> {
     let wanted = wanted_snap(w)?;
     let name = wanted.name();
     if let Some(why) = refused_snap(w) {
-        return Some(VersionReason::RolloutRolledBack { named: name, why: why.to_owned() }.into());
+        let retry = Remedy::RetryChange(w.unit.clone()).into();
+        return Some(VersionReason::RolloutRolledBack { named: name, why: why.to_owned(), retry }.into());
     }
     let minor = wanted.version.minor_version();
     if let Some(next) = w.installed_minor().map(Minor::next).filter(|next| *next < minor) {

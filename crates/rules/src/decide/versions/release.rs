@@ -14,6 +14,7 @@ use crate::options::{Options, WantedRelease};
 use crate::paths::{self, RELEASE};
 use crate::reason::{Reason, VersionReason};
 use crate::relations::refusal::Refusal;
+use crate::remedy::Remedy;
 use crate::state::installation::Installation;
 use crate::step::{Step, StepKind};
 use crate::world::changes::{Refused, release_refused_elsewhere};
@@ -164,11 +165,17 @@ fn failure(w: &World) -> Option<Reason> {
             Some(_) => "set the previous release again",
             None => "reset the option",
         };
-        return Some(VersionReason::ReleaseRolledBack { why: why.to_owned(), previous }.into());
+        let retry = Remedy::RetryChange(w.unit.clone()).into();
+        return Some(VersionReason::ReleaseRolledBack { why: why.to_owned(), previous, retry }.into());
     }
     if let Some(Refused { by, refusal }) = refused_elsewhere(w).filter(|_| w.own_voter().is_some()) {
         return Some(
-            VersionReason::ReleaseFailedElsewhere { why: refusal.why.clone(), unit: by.clone() }.into(),
+            VersionReason::ReleaseFailedElsewhere {
+                why: refusal.why.clone(),
+                unit: by.clone(),
+                retry: Remedy::RetryChange(by.clone()).into(),
+            }
+            .into(),
         );
     }
     let steps = [StepKind::PrepareRelease, StepKind::WriteReleaseUnit, StepKind::SwitchRelease];

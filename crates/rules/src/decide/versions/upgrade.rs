@@ -24,6 +24,7 @@ use crate::event::Event;
 use crate::host::{Installed, Offer};
 use crate::juju::UnitName;
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
+use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};
 use crate::world::versions::is_first_on;
 use crate::world::{Data, Reading, TrackedChannel, World};
@@ -109,9 +110,10 @@ pub(crate) fn upgrade_blocker(w: &World) -> Option<Reason> {
     let stay = Channel::stable(installed);
     if let Some(why) = refused_channel(w) {
         let (named, why) = (format!("channel {}", from_channel(w, channel)), why.to_owned());
+        let retry = Remedy::RetryChange(w.unit.clone()).into();
         return Some(Reason::Version(match w.peers.rollout(&w.host, channel) {
-            Some(_) => VersionReason::RolloutRolledBack { named, why },
-            None => VersionReason::ChannelRolledBack { named, why, stay },
+            Some(_) => VersionReason::RolloutRolledBack { named, why, retry },
+            None => VersionReason::ChannelRolledBack { named, why, stay, retry },
         }));
     }
     let target = match way(w)? {

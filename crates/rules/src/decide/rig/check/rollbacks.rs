@@ -2,7 +2,7 @@
 
 use super::members::is_own;
 use super::verdict::{Verdict, confirmed, demand};
-use crate::etcd::{Settings, Version, port_of, read_config};
+use crate::etcd::{PortAnswer, Settings, Version, port_of, read_config};
 use crate::host::Release;
 use crate::paths::port_trust::REVOKED;
 use crate::relations::cluster::UnitRecord;
@@ -49,13 +49,23 @@ pub(super) fn check_judgement(w: &World, change: &ConfigChange) -> Verdict {
         return Ok(());
     }
     demand(w.host.server.damage.is_none(), "the data is to blame")?;
-    check_exits(w)
+    let exits = matches!(w.host.server.service, Service::Failing(_));
+    let is_alone = w.peers.all().all(|peer| !peer.record.was_member());
+    let mut contacts = w.etcd.contacts.known().into_iter().flat_map(|all| all.values());
+    let has_company = confirmed(w).is_ok()
+        || contacts.any(|it| ![PortAnswer::Silent, PortAnswer::Refused].contains(&it.client));
+    demand(exits || is_alone || has_company, "a server that lacks its quorum has rejected nothing")?;
+    check_useless(w)
 }
 
 /// Such a server is restarted without the lock, so it must be of no use to anybody.
-pub(super) fn check_exits(w: &World) -> Verdict {
-    let exits = matches!(w.host.server.service, Service::Failing(_)) && w.own_status().is_none();
-    demand(exits, "a server that serves, is slow or lacks its quorum has rejected nothing")
+pub(super) fn check_useless(w: &World) -> Verdict {
+    let server = &w.host.server;
+    let is_overdue = server.lifetime.up_s >= server.lifetime.reading_s.max(60);
+    let has_read_it =
+        server.change.as_ref().is_none_or(|change| change.started_us != server.lifetime.started_us);
+    let has_failed = matches!(server.service, Service::Failing(_)) || (is_overdue && has_read_it);
+    demand(has_failed && w.own_status().is_none(), "a server that serves or is slow has rejected nothing")
 }
 
 pub(super) fn check_end(w: &World, cancels_restart: bool) -> Verdict {
