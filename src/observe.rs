@@ -117,6 +117,9 @@ pub async fn world(
     if may_install(&world.host, lowest.is_some()) && !facts.juju.event.is_leaving() {
         world.host.software.source = juju::source(facts, lowest, tools).await;
     }
+    if world.host.disk.data == Data::Present && world.own_status().is_none() && !world.was_started() {
+        world.host.member.is_log_blank = place::is_log_blank(&world.host.disk.place).await;
+    }
     if trial::needs_ports(&world) {
         world.host.server.lifetime.is_loading = contacts::is_loading(&world.host).await;
         world = with_contacts(world).await;

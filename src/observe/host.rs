@@ -137,6 +137,7 @@ fn member(place: &Place) -> Result<OwnMember> {
         roster: Reading::Unknown("it was not read".to_owned()),
         log_end: Reading::Unknown("it was not read".to_owned()),
         old_records: Reading::Unknown("it was not read".to_owned()),
+        is_log_blank: false,
         healed: Healed::read()?,
         dispensable: StateFile::Dispensable.record()?,
         restore: Journal::read()?,

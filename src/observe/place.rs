@@ -147,6 +147,12 @@ pub(super) async fn log_end(place: &Place) -> Reading<LogEnd> {
     in_background(move || etcd::log_end(&directory)).await
 }
 
+/// Whether the log there can be read, and has no entry.
+pub(super) async fn is_log_blank(place: &Place) -> bool {
+    let directory = log(place);
+    in_background(move || etcd::is_log_blank(&directory)).await == Reading::Known(true)
+}
+
 /// What etcd's old store has left in this member's files; its server may be running.
 pub async fn old_records(world: &World) -> Reading<OldRecords> {
     let place = &world.host.disk.place;

@@ -106,6 +106,9 @@ pub enum SetAside {
     /// An earlier unit has left it on its storage.
     #[display("another member has left it on the storage")]
     OfAnother,
+    /// The first start has ended before the log got an entry.
+    #[display("its first start has failed")]
+    NeverUsed,
     /// An unused copy.
     #[display("it is an unfinished copy")]
     Unfinished,
@@ -126,7 +129,7 @@ impl SetAside {
         match self {
             SetAside::MemberRemoved | SetAside::ClusterRestored => "removed",
             SetAside::OfAnother => "of-another",
-            SetAside::Unfinished => "unfinished",
+            SetAside::Unfinished | SetAside::NeverUsed => "unfinished",
             SetAside::ElsewhereNow => "moved",
             SetAside::Damaged => "damaged",
             SetAside::SetBack => "set-back",

@@ -141,6 +141,8 @@ pub struct OwnMember {
     pub roster: Reading<Roster>,
     /// Where the log ends; read only while no quorum answers.
     pub log_end: Reading<LogEnd>,
+    /// The log certainly has no entry; read only until the cluster has started.
+    pub is_log_blank: bool,
     /// What the v2 store has left in the log; read only before an upgrade to an etcd without it.
     pub old_records: Reading<OldRecords>,
     /// The last time that this unit's member was replaced because its data was damaged.

@@ -31,6 +31,13 @@ pub fn raft_snapshot(directory: &Path) -> Result<Option<u64>> {
     Ok(log.snapshot.map(|snapshot| snapshot.index).filter(|index| *index <= commit))
 }
 
+/// Whether the log in `directory` was created and never used: its server has exited before its first entry.
+pub fn is_log_blank(directory: &Path) -> Result<bool> {
+    let [(_, 0, path)] = &files(directory)?[..] else { return Ok(false) };
+    let log = Log::new(0).read(path)?;
+    Ok(log.entry.is_none() && log.snapshot.is_none_or(|snapshot| snapshot.index == 0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::log::tests::{frame, message};

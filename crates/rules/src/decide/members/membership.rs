@@ -14,7 +14,7 @@
 //!   remaining unit must also be visible, readable and at another address. Goal state and leadership are read
 //!   again right before, since units may have joined during a long hook.
 
-use super::healing;
+use super::{first_start, healing};
 use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
 use crate::decide::server::{addresses, fallback, ports, service, starting};
@@ -36,7 +36,7 @@ const SILENT_S: u64 = 60;
 const GIVES_WAY_MAX: usize = 3;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
-    if let Some(next) = give_way(w) {
+    if let Some(next) = give_way(w).or_else(|| first_start::next(w)) {
         return Some(next);
     }
     // According to Juju, no member of this unit has ever voted.

@@ -169,6 +169,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
             roster: Reading::Unknown("it was not read".into()),
             log_end: Reading::Unknown("it was not read".into()),
             old_records: Reading::Unknown("it was not read".into()),
+            is_log_blank: false,
             healed: None,
             dispensable: None,
             restore: None,

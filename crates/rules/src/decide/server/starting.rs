@@ -8,6 +8,7 @@
 use crate::decide::versions::goal;
 use crate::decide::{Next, Waiting, advice};
 use crate::reason::{Reason, StartReason};
+use crate::remedy::{Remedy, advise};
 use crate::step::{Step, StepKind};
 use crate::world::{Service, World};
 
@@ -42,7 +43,13 @@ pub(crate) fn failed_start(w: &World) -> Option<Reason> {
 
 fn does_not_start(w: &World, words: &str) -> Reason {
     let words = words.to_owned();
-    let remedy = advice::see_log(w).into();
+    // A member that has never served has no earlier configuration to return to.
+    let may_be_option =
+        !w.own_record().was_member() && w.options.as_ref().is_ok_and(|it| !it.etcd_settings.is_empty());
+    let remedy = match may_be_option {
+        true => advise!("if etcd_settings is the cause, {}; {}", Remedy::CorrectOption, advice::see_log(w)),
+        false => advice::see_log(w).into(),
+    };
     Reason::Start(match goal::why_it_is_down(w) {
         None => StartReason::Failing { words, remedy },
         Some(why) => StartReason::FailingAfterUpgrade { words, why, remedy },

@@ -67,6 +67,11 @@ fn check_bootstrap(w: &World) -> Verdict {
     demand(all_are_readable(w), "a unit that cannot be read may have published a member")
 }
 
+/// The founder's first start has failed before anything was written.
+pub(super) fn is_never_used(w: &World) -> bool {
+    w.host.member.is_log_blank && w.own_status().is_none() && check_bootstrap(w).is_ok()
+}
+
 fn all_are_readable(w: &World) -> bool {
     w.peers.units.values().all(|peer| peer.unread.is_none())
 }
@@ -215,6 +220,9 @@ pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdic
     let is_down = matches!(w.host.server.service, Service::Stopped | Service::Missing);
     demand(is_down, "etcd is running on it")?;
     demand(w.host.member.restore.is_none(), "a restore is under way")?;
+    if why == SetAside::NeverUsed && is_never_used(w) {
+        return Ok(());
+    }
     let members = confirmed(w)?;
     match why {
         SetAside::MemberRemoved => {
@@ -228,7 +236,7 @@ pub(super) fn check_set_aside(w: &World, why: SetAside, place: &Place) -> Verdic
         }
         SetAside::SetBack => super::members::check_set_back(w),
         SetAside::OfAnother => demand(check_owner(w).is_err(), "it is this unit's own data"),
-        SetAside::Unfinished | SetAside::ElsewhereNow | SetAside::Damaged => {
+        SetAside::Unfinished | SetAside::ElsewhereNow | SetAside::Damaged | SetAside::NeverUsed => {
             Err("it is the data that etcd runs on".into())
         }
     }

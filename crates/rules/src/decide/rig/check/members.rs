@@ -148,7 +148,7 @@ pub(super) fn check_set_back(w: &World) -> Verdict {
 }
 
 pub(super) fn check_stop(w: &World) -> Verdict {
-    if super::actions::is_replaced(w) || is_set_back(w) {
+    if super::actions::is_replaced(w) || is_set_back(w) || super::data::is_never_used(w) {
         return Ok(());
     }
     // The quorum was recovered elsewhere, with a higher number than this unit's.

@@ -56,7 +56,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             place, runs_in, data, root_data, usual_is_newer, volume, kept, room, owner,
         }),
         texts!(&w.host.member => OwnMember {
-            identity, roster, log_end, old_records, healed, dispensable, restore, recovery,
+            identity, roster, log_end, is_log_blank, old_records, healed, dispensable, restore, recovery,
         }),
         texts!(&w.host.daemons => Daemons {
             backups, waiting_log_s, monitor,

@@ -183,7 +183,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 51] = [
+pub(super) const FOUND: [Twist; 52] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -280,6 +280,7 @@ pub(super) const FOUND: [Twist; 51] = [
                 (Service::Failing("it was removed".into()), true);
         }
     }),
+    twist("the log has no entry", |w| w.host.member.is_log_blank = true),
     twist("the data is damaged", |w| w.host.server.damage = Some("its database is corrupt")),
     twist("a member was replaced today", |w| {
         w.host.member.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
