@@ -84,7 +84,7 @@ pub async fn run(context: &Context, event: Event, tools: &Tools) -> Result<()> {
 /// If members are in trouble, tries their ports and lets the rules word the status again. That can take seconds, which
 /// a run cannot afford after every step.
 async fn explained(world: World, reason: Reason) -> (World, Reason) {
-    if world.etcd.is_all_well() {
+    if !world.needs_contacts() {
         return (world, reason);
     }
     let world = observe::with_contacts(world).await;

@@ -57,7 +57,8 @@ impl LastCheck {
         };
         // Juju runs no further hook if an option is changed back before this one ends.
         let is_provisional = tools.has_written() || tools.has_new_options();
-        if is_provisional || !world.attempts.failed.is_empty() || warnings.iter().any(may_end) {
+        let tries_again = !world.attempts.failed.is_empty() || world.is_peer_moving();
+        if is_provisional || tries_again || warnings.iter().any(may_end) {
             return None;
         }
         Some(LastCheck {

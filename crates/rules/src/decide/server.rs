@@ -5,6 +5,7 @@ pub(crate) mod blame;
 pub(crate) mod defragmentation;
 pub(crate) mod fallback;
 pub(crate) mod metrics;
+pub(crate) mod new_peer_port;
 pub mod ports;
 pub mod retry;
 pub(crate) mod service;

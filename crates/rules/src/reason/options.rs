@@ -45,6 +45,16 @@ reasons! {
         Waiting: "management_port: waiting until clients no longer use {port}",
         meaning: "members switch to the new port one at a time, once clients no longer use it",
         remedy: "nothing, or follow the status: [change ports](../how-to/change-options.md#change-ports)";
+    PortUntried { who: String = "etcd/1", port: u16 = "2390" }
+        Waiting: "management_port: waiting until {who} has reached this unit at port {port}",
+        meaning: "this member listens on both ports, and moves once every other voter has reached the new one",
+        remedy: "nothing; if it lasts, check that unit's status";
+
+    PortOutOfReach { who: String = "etcd/1", port: u16 = "2390", remedy: Advice }
+        Blocked: "management_port: {who} cannot reach this unit at port {port}, so the old port stays; {remedy}",
+        meaning: "moving would cut this member off. The cluster serves as before",
+        remedy: "open the port between all units, which try it again at every check; or set the old port again";
+
     PortNotAccepted { to: String = "https://10.0.0.1:2390", why: String }
         Waiting: "management_port: waiting until the other members use {to}: {why}",
         meaning: "the cluster does not accept this member's new port yet",

@@ -21,6 +21,10 @@ pub struct UnitRecord {
     pub address: Option<String>,
     /// `peer-url`.
     pub peer_url: Option<String>,
+    /// `next-peer-url`: its server listens there too, and moves there once the others have reached it.
+    pub next_peer_url: Option<String>,
+    /// `tried-peer-urls`: whether it has reached those of the others, as JSON.
+    pub tried_peer_urls: BTreeMap<String, bool>,
     /// `client-url`.
     pub client_url: Option<String>,
     /// `member-id`, lower-case hexadecimal.
@@ -109,6 +113,10 @@ impl UnitRecord {
             refused_config: Refusal::read(bag, Subject::Configuration),
             refused_release: Refusal::read(bag, Subject::Release),
             peer_url: text("peer-url"),
+            next_peer_url: text("next-peer-url"),
+            tried_peer_urls: text("tried-peer-urls")
+                .and_then(|all| serde_json::from_str(&all).ok())
+                .unwrap_or_default(),
             client_url: text("client-url"),
             member: text("member-id").and_then(|id| id.parse().ok()),
             cluster: text("cluster-id").and_then(|id| id.parse().ok()),
@@ -154,12 +162,15 @@ impl UnitRecord {
         let by_relation = gone.chain(there).map(|(tag, address)| (format!("{REACHED_AT}{tag}"), address));
         let removed: Vec<String> = self.removed.iter().map(ToString::to_string).collect();
         let list = |all: &BTreeSet<String>| (!all.is_empty()).then(|| Vec::from_iter(all.clone()).join(","));
+        let tried = Some(&self.tried_peer_urls).filter(|all| !all.is_empty());
         let own = [
             ("db-ingress-address".to_owned(), self.address.clone()),
             ("availability-zone".to_owned(), self.zone.clone()),
             (Subject::Configuration.key(), self.refused_config.as_ref().and_then(Refusal::write)),
             (Subject::Release.key(), self.refused_release.as_ref().and_then(Refusal::write)),
             ("peer-url".to_owned(), self.peer_url.clone()),
+            ("next-peer-url".to_owned(), self.next_peer_url.clone()),
+            ("tried-peer-urls".to_owned(), tried.and_then(|all| serde_json::to_string(all).ok())),
             ("client-url".to_owned(), self.client_url.clone()),
             ("member-id".to_owned(), self.member.map(|id| id.to_string())),
             ("cluster-id".to_owned(), self.cluster.map(|id| id.to_string())),
@@ -295,6 +306,8 @@ mod tests {
             sees_quorum: true,
             is_data_lost: true,
             is_paused: true,
+            next_peer_url: Some("https://10.0.0.1:2390".into()),
+            tried_peer_urls: [("https://10.0.0.2:2390".to_owned(), false)].into(),
             damage: Some("the database is invalid".into()),
             upgraded_machine: Some("3/lxd/1".into()),
             removed: [MemberId(7), MemberId(0xc)].into(),
@@ -307,7 +320,7 @@ mod tests {
         assert_eq!(record.write(&before)["client-address-db-3"], None, "that relation has ended");
         let written = record.write(&before).into_iter().filter_map(|(k, v)| Some((k, v?)));
         let written: Databag = written.collect();
-        assert_eq!(written.len(), 25);
+        assert_eq!(written.len(), 27);
         assert_eq!(UnitRecord::read(&written), record);
     }
 

@@ -14,6 +14,8 @@ pub struct Target {
     pub client: String,
     /// The URL of its peer port.
     pub peer: String,
+    /// The peer URL to which it wants to move.
+    pub next_peer: Option<String>,
     /// URLs at the further addresses of its unit, which may have moved.
     pub elsewhere: BTreeSet<String>,
 }
@@ -27,6 +29,8 @@ pub struct Contact {
     pub client: PortAnswer,
     /// At its peer port.
     pub peer: PortAnswer,
+    /// At the peer port to which it wants to move.
+    pub next_peer: Option<PortAnswer>,
     /// Whether a further address has answered.
     pub answers_elsewhere: bool,
 }
@@ -67,7 +71,12 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
     let mut all = BTreeMap::new();
     for member in w.last_known() {
         if let (Some(client), Some(peer)) = (member.client_urls.first(), member.peer_urls.first()) {
-            let target = Target { client: client.clone(), peer: peer.clone(), elsewhere: BTreeSet::new() };
+            let target = Target {
+                client: client.clone(),
+                peer: peer.clone(),
+                next_peer: None,
+                elsewhere: BTreeSet::new(),
+            };
             all.insert(member.name.clone(), target);
         }
     }
@@ -80,8 +89,10 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
         let target = all.entry(unit.member_name()).or_insert_with(|| Target {
             client: record.client_url.clone().unwrap_or_else(|| url(host, client_port)),
             peer: record.peer_url.clone().unwrap_or_else(|| url(host, peer_port)),
+            next_peer: None,
             elsewhere: BTreeSet::new(),
         });
+        target.next_peer.clone_from(&record.next_peer_url);
         let tried = [host_of(&target.client), host_of(&target.peer)];
         let further = hosts.iter().filter(|host| !tried.contains(host));
         target.elsewhere = further.flat_map(|host| [url(host, client_port), url(host, peer_port)]).collect();
@@ -91,6 +102,16 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
 }
 
 impl World {
+    /// Whether the others' ports have to be tried: there is trouble to explain, or a unit offers a new peer port.
+    pub fn needs_contacts(&self) -> bool {
+        !self.etcd.is_all_well() || self.is_peer_moving()
+    }
+
+    /// Whether another unit waits for this one to reach its new peer port.
+    pub fn is_peer_moving(&self) -> bool {
+        self.peers.existing().any(|(_, peer)| peer.record.next_peer_url.is_some())
+    }
+
     /// What the unit or member with this member name has answered, if it was tried.
     pub fn contact(&self, name: &str) -> Option<&Contact> {
         self.etcd.contacts.known()?.get(name)

@@ -15,7 +15,7 @@ use crate::decide::certificates::{ca_rotation, created_pairs, related_authority}
 use crate::decide::data::ownership;
 use crate::decide::disasters::{loss, recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
-use crate::decide::server::{fallback, ports, service};
+use crate::decide::server::{fallback, new_peer_port, ports, service};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
 use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
 use crate::juju::{RelationId, UnitName};
@@ -124,7 +124,9 @@ fn ended_copies(w: &World) -> Changes {
 fn slow_restart(w: &World) -> Option<(String, Option<String>)> {
     let starts = [StepKind::RestartService, StepKind::MoveData];
     let was_slow = w.attempts.run_age_s >= SLOW_S && starts.into_iter().any(|step| w.attempts.done(step));
-    let wakes = was_slow || w.attempts.done(StepKind::LiftFence);
+    // The others may have tried a new peer port just while the server was down.
+    let was_missed = w.attempts.done(StepKind::RestartService) && w.own_record().next_peer_url.is_some();
+    let wakes = was_slow || was_missed || w.attempts.done(StepKind::LiftFence);
     wakes.then(|| (SLOW_RESTART.to_owned(), Some(w.now_s.to_string())))
 }
 
@@ -230,6 +232,8 @@ fn own_record(w: &World) -> UnitRecord {
     UnitRecord {
         address: w.addresses.client.clone(),
         peer_url: ports::peer_url(w),
+        next_peer_url: new_peer_port::offered(w),
+        tried_peer_urls: new_peer_port::tried(w),
         client_url: client_url(w),
         member: Some(status.member),
         cluster: Some(status.cluster),

@@ -7,7 +7,7 @@ use crate::decide::certificates::client_certificates;
 use crate::decide::data::{inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving, paused};
-use crate::decide::server::{addresses, defragmentation, fallback, service, tuning};
+use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
@@ -197,6 +197,7 @@ fn healthy(w: &World) -> Reason {
 pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
     let options = w.options.as_ref().ok()?;
     fallback::why_config_stays(w)
+        .or_else(|| new_peer_port::why_not_move(w))
         .or_else(|| release::release_blocker(w, options))
         .or_else(|| service::why_too_old_for_tls(w, options))
         .or_else(|| service::why_not_v2(w, options))

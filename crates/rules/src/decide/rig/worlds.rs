@@ -297,6 +297,8 @@ pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
             version: "3.4.23".parse().ok(),
             quota: Some(0),
             set_by_hand: None,
+            next_peer_url: None,
+            tried_peer_urls: BTreeMap::new(),
             address: Some(address.clone()),
             serves_v2: false,
             prepared_for: None,
@@ -409,6 +411,6 @@ pub fn consumer(relation: &str) -> Related {
 
 /// The ports of all other units and members answer like this.
 pub fn answer_ports(w: &mut World, client: PortAnswer, peer: PortAnswer) {
-    let contact = |target| Contact { target, client, peer, answers_elsewhere: false };
+    let contact = |target| Contact { target, client, peer, next_peer: None, answers_elsewhere: false };
     w.etcd.contacts = Reading::Known(targets(w).into_iter().map(|(name, it)| (name, contact(it))).collect());
 }

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use super::addresses;
+use super::{addresses, new_peer_port};
 use crate::decide::Next;
 use crate::etcd::{MemberId, host_of, port_of, url};
 use crate::options::Options;
@@ -121,6 +121,9 @@ pub(crate) fn next(w: &World, options: &Options) -> Option<Next> {
     if !ports_of(&w.host.valid_config()?.listen_peer_urls).contains(&port) {
         return None;
     }
+    if new_peer_port::why_not_move(w).is_some() {
+        return None;
+    }
     let Some(why) = w.attempts.failed(StepKind::MovePeerUrl) else {
         return Some(Next::Do(Step::MovePeerUrl { member, peer_url: wanted }));
     };
@@ -154,7 +157,7 @@ fn unused_spelling(w: &World, wanted: String, own: MemberId) -> String {
     }
 }
 
-fn wanted_peer_url(w: &World) -> Option<String> {
+pub(super) fn wanted_peer_url(w: &World) -> Option<String> {
     Some(url(&addresses::peer(w)?, w.options.as_ref().ok()?.management_port))
 }
 
@@ -227,7 +230,29 @@ mod tests {
         assert_eq!(follow(&mut w).listen_client_urls, ["https://0.0.0.0:3379"]);
     }
 
+    fn report(w: &mut World, url: &str, is_reached: bool) {
+        for peer in w.peers.units.values_mut() {
+            peer.record.tried_peer_urls.insert(url.into(), is_reached);
+        }
+    }
+
+    #[test]
+    fn a_member_moves_only_to_a_port_that_the_others_have_reached() {
+        let mut w = told(2379, 3380);
+        follow(&mut w);
+        assert!(
+            done(next(&w))
+                .to_string()
+                .starts_with("waiting management_port: waiting until etcd/1 has reached")
+        );
+        report(&mut w, "https://10.0.0.1:3380", false);
+        assert!(done(next(&w)).to_string().starts_with("blocked management_port: etcd/1 cannot reach"));
+        w.options.as_mut().unwrap().management_port = 2380;
+        assert_eq!(follow(&mut w).listen_peer_urls, ["https://0.0.0.0:2380"]);
+    }
+
     fn tell_the_cluster(w: &mut World, url: &str) {
+        report(w, url, true);
         let own = member(0, false);
         assert_eq!(next(w), Next::Do(Step::MovePeerUrl { member: own.id, peer_url: url.into() }));
         let Membership::Confirmed(members) = &mut w.etcd.membership else { panic!() };

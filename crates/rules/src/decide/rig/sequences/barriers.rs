@@ -58,7 +58,7 @@ impl Model {
             (Some(Barrier::Certificates), _) if usual == PortAnswer::Open => PortAnswer::Rejects,
             _ => usual,
         };
-        Contact { target, client, peer, answers_elsewhere: false }
+        Contact { target, client, peer, next_peer: None, answers_elsewhere: false }
     }
 
     /// Fails the test if this status gives up a machine that its unit could have heard from.
