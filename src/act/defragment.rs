@@ -9,7 +9,7 @@ use super::StepError;
 use super::membership::{another, own};
 use super::restart::under_restart_lock;
 use crate::etcd::{Client, Error, MemberStatus, Taken, patience};
-use crate::host::disk;
+use crate::host::{disk, files, record};
 use crate::retry::insist;
 use crate::servers::ClusterLock;
 use crate::world::restart_safety::may_hold_lock;
@@ -42,6 +42,32 @@ pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
     .await;
     maintenance.release().await;
     outcome
+}
+
+/// A defragmentation copies the open database into a new file at its usual path. It waits for the restart lock only
+/// while all members are healthy: a pause of writes costs less than what may be the last copy.
+pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
+    let status = world.own_voter().context("this unit's member does not answer")?;
+    let place = &world.host.disk.place;
+    if let Some(why) = why_no_room_to_defragment(Path::new(&place.data), status) {
+        return Err(StepError::Failed(why));
+    }
+    // Many versions of etcd crash if they cannot create the new file.
+    for directory in ["member", "member/snap"].map(|name| format!("{}/{name}", place.data)) {
+        files::make_missing_dir(&directory, 0o700).with_context(|| format!("cannot create {directory}"))?;
+    }
+    let rewrite = async || {
+        // Somebody may have put another database there, which etcd would overwrite.
+        if record::exists(place.database())? {
+            let kept = format!("{}/member.replaced-{}", place.data, world.now_s);
+            files::make_dir(&kept, 0o700).with_context(|| format!("cannot create {kept}"))?;
+            std::fs::hard_link(place.database(), format!("{kept}/db"))
+                .context("cannot keep the file in its place")?;
+        }
+        defragment(&world.member_name(), &own(world).await?, status.db_size_bytes).await?;
+        Ok(())
+    };
+    if world.etcd.is_all_well() { under_restart_lock(world, rewrite).await } else { rewrite().await }
 }
 
 /// A member may have been added while this unit waited for the locks.

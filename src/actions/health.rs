@@ -158,7 +158,9 @@ async fn report(look: &Local) -> Result<Report> {
     } else if !look.etcd.has_no_alarms() && !is_explained {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))
     } else {
-        has_sick.then(|| "a member is unhealthy; see the results".to_owned())
+        look.host
+            .why_not_stop()
+            .or_else(|| has_sick.then(|| "a member is unhealthy; see the results".to_owned()))
     };
     lines.push(if failure.is_none() { "cluster is healthy" } else { "cluster is unhealthy" }.to_owned());
     results.insert("alarms".to_owned(), alarms);

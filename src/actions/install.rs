@@ -47,6 +47,7 @@ fn why_not(world: &World) -> Option<String> {
     world
         .why_paused()
         .or_else(|| world.host.why_half_done())
+        .or_else(|| world.host.why_not_stop())
         .or_else(|| etcd_users::why_refused(world).map(|refused| refused.to_string()))
         .or_else(|| is_kept_down.then(|| "etcd is stopped on this unit; its status says why".to_owned()))
 }

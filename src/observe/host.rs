@@ -33,7 +33,7 @@ pub(super) async fn look() -> Result<Host> {
     let releases = releases()?;
     let (root_data, volume) = (place::data(&Place::whole(DATA)), storage::volume()?);
     let config = text(format!("{COMMON}/etcd.conf.yml"))?.map(ConfigFile::new);
-    let service::Found { service, lifetime, runs_in, damage, is_removed } =
+    let service::Found { service, lifetime, runs_in, deleted, damage, is_removed } =
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
     let tls = tls()?;
@@ -82,6 +82,7 @@ pub(super) async fn look() -> Result<Host> {
             owner,
             place,
             runs_in,
+            deleted,
             root_data,
             volume,
         },

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use crate::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
 use crate::host::{directory, disk, files, record};
 use crate::paths;
-use crate::world::{ConfigFile, Data, Place, Reading, Room, Volume, World};
+use crate::world::{ConfigFile, Data, Deleted, Place, Reading, Room, Volume, World};
 
 /// etcd's database within its data directory.
 const DATABASE: &str = "member/snap/db";
@@ -65,6 +65,23 @@ pub(super) fn of_open_files(open: &BTreeSet<PathBuf>) -> Option<Place> {
     let log = log.filter(|log| !is_same(log.trim_end_matches(".tmp"), &format!("{database}/{LOG}")));
     let data = usual_name(usual_name(database.to_owned(), paths::DATA), paths::STORAGE_DATA);
     Some(Place { data, log: log.map(|log| usual_name(log, paths::DATA)) })
+}
+
+/// What a server lacks on disk, given the files that it has `open` in their places and those that were `deleted`. After
+/// a snapshot from another member it keeps the previous database open for a while, beside the new one.
+pub(super) fn deleted(open: &BTreeSet<PathBuf>, deleted: &BTreeSet<PathBuf>) -> Option<Deleted> {
+    if deleted.iter().any(|path| path.ends_with(DATABASE))
+        && !open.iter().any(|path| path.ends_with(DATABASE))
+    {
+        return Some(Deleted::Database);
+    }
+    deleted.iter().any(|path| path.extension().is_some_and(|end| end == "wal")).then_some(Deleted::Log)
+}
+
+/// The half of the data that is not there, if the other half is. It may also have been renamed.
+pub(super) fn missing_half(place: &Place) -> Option<Deleted> {
+    let Data::Partial(_) = data(place) else { return None };
+    Some(if place.database().exists() { Deleted::Log } else { Deleted::Database })
 }
 
 /// `/var/snap/etcd/current` is a link: its target is the same place, and so is everything in it. The target's

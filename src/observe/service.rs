@@ -7,13 +7,15 @@ use anyhow::{Context as _, Result};
 
 use super::place;
 use crate::host::{self, Active, Installed, Load, ServiceState};
-use crate::world::{Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
+use crate::world::{Deleted, Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
 use crate::{clock, etcd};
 
 /// A panicking program prints all of its threads.
 const LINES: usize = 400;
 /// If a server has been silent for this many seconds, its log is read.
 const SILENT_S: u64 = 5;
+/// etcd itself deletes old files a moment before it closes them.
+const CLOSING: Duration = Duration::from_secs(1);
 const NO_REASON: &str = "no reason in its log";
 
 /// etcd's service.
@@ -22,6 +24,8 @@ pub(super) struct Found {
     pub(super) lifetime: Lifetime,
     /// Where the server has its data open.
     pub(super) runs_in: Option<Place>,
+    /// What it has open although it was deleted.
+    pub(super) deleted: Option<Deleted>,
     /// What the server has found damaged.
     pub(super) damage: Option<&'static str>,
     /// It says that its cluster has removed it.
@@ -32,11 +36,23 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
     let mut lifetime = Lifetime::default();
     if matches!(snap, Reading::Known(None)) && releases.current.is_none() {
         let service = Service::Missing;
-        return Ok(Found { service, lifetime, runs_in: None, damage: None, is_removed: false });
+        return Ok(Found {
+            service,
+            lifetime,
+            runs_in: None,
+            deleted: None,
+            damage: None,
+            is_removed: false,
+        });
     }
     let service = host::etcd_service();
     let state = service.state().await.context("cannot read the state of etcd's service")?;
     let runs_in = state.main_pid.and_then(runs_in);
+    let mut deleted = state.main_pid.and_then(deleted_files);
+    if deleted.is_some() {
+        tokio::time::sleep(CLOSING).await;
+        deleted = state.main_pid.and_then(deleted_files);
+    }
     let is_up = matches!(state.active, Active::Active | Active::Reloading);
     lifetime.restarts = state.restarts;
     lifetime.is_retried = is_up || state.active == Active::Activating;
@@ -50,7 +66,7 @@ pub(super) async fn look(snap: &Reading<Option<Installed>>, releases: &Releases)
     let service = condition(&state, service.unit(), lifetime.words.as_deref().unwrap_or_default());
     let damage = log.as_deref().and_then(etcd::damage);
     let is_removed = log.as_deref().is_some_and(etcd::was_removed);
-    Ok(Found { service, lifetime, runs_in, damage, is_removed })
+    Ok(Found { service, lifetime, runs_in, deleted, damage, is_removed })
 }
 
 /// `words`: the last log message of its server.
@@ -86,6 +102,11 @@ fn runs_in(pid: u32) -> Option<Place> {
     place::of_open_files(&open.ok()?)
 }
 
+fn deleted_files(pid: u32) -> Option<Deleted> {
+    let deleted = host::deleted_open_files(pid).ok().filter(|all| !all.is_empty())?;
+    place::deleted(&host::open_files(pid).ok()?, &deleted)
+}
+
 /// How long a server may take to read its database. A database that does not exist yet counts as small.
 pub(crate) fn time_to_read(place: &Place) -> Duration {
     etcd::patience(std::fs::metadata(place.database()).map_or(0, |meta| meta.len()))
@@ -94,6 +115,7 @@ pub(crate) fn time_to_read(place: &Place) -> Duration {
 /// Only now is it known whether the server answers. One that does not, and has exited repeatedly, will not.
 pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
     if matches!(etcd.own_server, OwnServer::Answering(_)) {
+        host.disk.deleted = host.disk.deleted.or_else(|| place::missing_half(&host.disk.place));
         return confirm_place(host).await;
     }
     if host.server.service != Service::Running {

@@ -23,7 +23,7 @@ pub mod volume;
 
 pub use daemon::{Daemon, DaemonState};
 pub use files::Written;
-pub use open_files::open_files;
+pub use open_files::{deleted_open_files, open_files};
 pub use refresh_timer::RefreshTimer;
 pub use releases::{Release, Releases};
 pub use rsa_key::rsa_key;

@@ -30,7 +30,7 @@ pub use outcome::{Next, Waiting};
 
 use self::access::{grants, port_trust, users};
 use self::certificates::{ca_rotation, client_certificates};
-use self::data::{inherited, kept, ownership, storage};
+use self::data::{deleted, inherited, kept, ownership, storage};
 use self::disasters::{recovering, restoring};
 use self::members::{etcd_users, healing, leaving, membership, paused, set_back};
 use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
@@ -87,7 +87,7 @@ pub fn needs_old_records(w: &World) -> bool {
 pub fn next(w: &World) -> Next {
     let next = if w.is_outdated() { bring_along(w) } else { manage(w) };
     let next = next.unwrap_or_else(|| status::next(w));
-    let next = paused::postpone(w, &next).unwrap_or(next);
+    let next = deleted::keep_running(w, &next).or_else(|| paused::postpone(w, &next)).unwrap_or(next);
     #[cfg(any(test, feature = "testing"))]
     rig::check::enforce(w, &next);
     next
@@ -132,12 +132,13 @@ fn bring_along(w: &World) -> Option<Next> {
 
 /// First, and on a departing unit too: another owner's data is not touched, nothing else starts etcd, a
 /// server on outdated data stops, the revocation list is there, checks and metrics follow their agents, and the backups
-/// their store.
+/// their store. A deleted database is written again.
 fn guard(w: &World) -> Option<Next> {
     ownership::next(w)
         .or_else(|| inherited::kicker(w))
         .or_else(|| set_back::stop(w))
         .or_else(|| port_trust::update_revocation_list(w))
+        .or_else(|| deleted::next(w))
         .or_else(|| nagios_checks::next(w))
         .or_else(|| monitor::next(w))
         .or_else(|| backups::next(w))

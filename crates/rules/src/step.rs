@@ -226,6 +226,9 @@ pub enum Step {
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
     Defragment,
+    /// Have the running server write its database again, whose file was deleted.
+    #[display("Writing the deleted database again from the running etcd")]
+    RewriteDatabase,
     /// Ask the cluster to add this unit as a learner.
     #[display("Joining the cluster as a learner at {peer_url}")]
     AddLearner {
@@ -401,5 +404,18 @@ impl Step {
     /// Its kind.
     pub fn kind(&self) -> StepKind {
         self.into()
+    }
+
+    /// Whether it restarts a serving member, under the restart lock.
+    pub(crate) fn restarts_in_turn(&self) -> bool {
+        matches!(
+            self,
+            Step::RestartService
+                | Step::UpgradeSnap { .. }
+                | Step::InstallAttached(_)
+                | Step::SwitchRelease(_)
+                | Step::RemoveSnap
+                | Step::MoveData { .. }
+        )
     }
 }

@@ -53,7 +53,7 @@ pub use authority::{Authority, AuthorityReply};
 pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
-pub use data::{Data, DataPlace, Place, SetAside, V2Store};
+pub use data::{Data, DataPlace, Deleted, Place, SetAside, V2Store};
 pub use etcd::{Etcd, Health, Membership, OwnServer};
 pub use heard::Heard;
 pub use host::{Checks, Daemons, Disk, Host, MonitorService, OwnMember, Releases, Server, Software, Tls};

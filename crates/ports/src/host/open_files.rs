@@ -15,22 +15,34 @@ const GENERATIONS: usize = 4;
 /// Paths of the regular files that the process and its children have open, if they are the same files on this
 /// host.
 pub fn open_files(pid: u32) -> Result<BTreeSet<PathBuf>> {
-    let mut found = open_in(pid)?;
+    of_family(pid, |link, path| is_the_same(link, &path).then_some(path))
+}
+
+/// The former paths of the files that they have open, and that were deleted or replaced since.
+pub fn deleted_open_files(pid: u32) -> Result<BTreeSet<PathBuf>> {
+    of_family(pid, |_, path| Some(path.to_str()?.strip_suffix(" (deleted)")?.into()))
+}
+
+/// What to list for a file descriptor's link and its target, if anything.
+type Pick = fn(&Path, PathBuf) -> Option<PathBuf>;
+
+fn of_family(pid: u32, pick: Pick) -> Result<BTreeSet<PathBuf>> {
+    let mut found = open_in(pid, pick)?;
     let mut generation = children(pid);
     for _ in 0..GENERATIONS {
         // A child that has just ended has no open files.
-        generation.iter().for_each(|child| found.extend(open_in(*child).unwrap_or_default()));
+        generation.iter().for_each(|child| found.extend(open_in(*child, pick).unwrap_or_default()));
         generation = generation.into_iter().flat_map(children).collect();
     }
     Ok(found)
 }
 
-fn open_in(pid: u32) -> Result<BTreeSet<PathBuf>> {
+fn open_in(pid: u32, pick: Pick) -> Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(format!("/proc/{pid}/fd"))? {
         let link = entry?.path();
         let path = absent_is_none(fs::read_link(&link))?;
-        found.extend(path.filter(|path| is_the_same(&link, path)));
+        found.extend(path.and_then(|path| pick(&link, path)));
     }
     Ok(found)
 }
@@ -61,6 +73,8 @@ mod tests {
         let found = open_files(std::process::id()).unwrap();
         let here: Vec<&PathBuf> = found.iter().filter(|path| path.starts_with(home.path())).collect();
         assert_eq!(here, [&at("open")]);
+        let deleted = deleted_open_files(std::process::id()).unwrap();
+        assert!(deleted.contains(&at("deleted")) && !deleted.contains(&at("open")));
         assert!(open_files(u32::MAX).is_err());
     }
 }

@@ -6,6 +6,7 @@ use crate::etcd::MemberId;
 use crate::juju::UnitName;
 use crate::paths::{COMMON, DATA, STORAGE};
 use crate::remedy::Advice;
+use crate::world::Deleted;
 
 reasons! {
     /// What is wrong with this unit's data, or with its storage.
@@ -74,6 +75,13 @@ reasons! {
             or this unit's member was already replaced less than a day ago",
         remedy: "keep the disk and follow the status: [a damaged \
             member](../how-to/replace-a-lost-machine.md#a-member-whose-data-is-damaged)";
+
+    Deleted { what: Deleted = "a file of the log (member/wal)", remedy: Advice }
+        Blocked: "Do not restart etcd or this machine: {what} was deleted, and only the running etcd still has it; \
+            {remedy}",
+        meaning: "etcd serves, but would not start again. The charm restarts nothing. It writes a deleted database \
+            again by itself, but cannot do that for the log",
+        remedy: "follow the status: [deleted files](../how-to/replace-a-lost-machine.md#files-that-were-deleted)";
 
     SetBack { sign: String = "it is from before etcd/1 joined", why: Advice }
         Blocked: "This unit's data was set back, {sign}: etcd stays stopped; {why}",

@@ -17,6 +17,17 @@ pub enum Data {
     Unreadable(String),
 }
 
+/// What a running server has open although it is no longer in its place. The server would not start again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub enum Deleted {
+    /// The database, and perhaps the log too.
+    #[display("the database (member/snap/db)")]
+    Database,
+    /// Only the log, or a part of it.
+    #[display("a file of the log (member/wal)")]
+    Log,
+}
+
 /// Where a data directory is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataPlace {

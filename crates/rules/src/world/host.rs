@@ -2,8 +2,9 @@
 
 use super::backups::BackupService;
 use super::{
-    ConfigFile, Credentials, Data, DataPlace, Inherited, InstalledCertificates, Kept, Lifetime, Owner, Place,
-    PortTrust, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready, Volume,
+    ConfigFile, Credentials, Data, DataPlace, Deleted, Inherited, InstalledCertificates, Kept, Lifetime,
+    Owner, Place, PortTrust, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready,
+    Volume,
 };
 use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
 use crate::host::{DaemonState, Installed, Release};
@@ -116,6 +117,8 @@ pub struct Disk {
     pub place: Place,
     /// Where the running server has its files open, if that can be seen.
     pub runs_in: Option<Place>,
+    /// What has been deleted under the running server.
+    pub deleted: Option<Deleted>,
     /// The state of the member's data in `place`.
     pub data: Data,
     /// The state of the member's data on the machine's own disk, wherever the data directory is.
@@ -239,6 +242,12 @@ impl Host {
                 "{what} has not finished on this unit: see its status, and run this action again afterwards"
             )
         })
+    }
+
+    /// Why nothing may stop this unit's server.
+    pub fn why_not_stop(&self) -> Option<String> {
+        let what = self.disk.deleted?;
+        Some(format!("{what} was deleted, so etcd would not start again: see this unit's status"))
     }
 
     /// There is certainly no data here, and no unfinished operation has set any aside.

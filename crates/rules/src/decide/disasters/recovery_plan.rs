@@ -136,7 +136,7 @@ fn why_not_here(world: &World) -> Option<Advice> {
             healing::without_quorum(world)
         ));
     }
-    why_not_this_data(world).map(Advice::from)
+    world.host.why_not_stop().or_else(|| why_not_this_data(world)).map(Advice::from)
 }
 
 fn why_not_this_data(world: &World) -> Option<String> {

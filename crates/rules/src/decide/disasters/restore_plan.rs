@@ -14,7 +14,7 @@ use crate::decide::versions::outdated;
 use crate::etcd::{OnDisk, Permission, quota_bytes};
 use crate::remedy::{Advice, advise};
 use crate::state::restore::{Journal, Phase};
-use crate::world::{ConfigFile, Data, Heard, Peer, World};
+use crate::world::{ConfigFile, Data, Deleted, Heard, Peer, World};
 
 /// Bytes that must be left under the quota: etcd adds a few pages of its own, and clients must be able to write.
 const HEADROOM: u64 = 1 << 20;
@@ -99,8 +99,10 @@ pub(crate) fn refusal(w: &World) -> Option<Advice> {
 fn why_not_on_this_data(w: &World) -> Option<Advice> {
     let place = &w.host.disk.place;
     let why: Advice = match (&w.host.disk.data, loss::who_may_have_data(w)) {
+        // The previous data could not be kept.
+        _ if w.host.disk.deleted == Some(Deleted::Database) => w.host.why_not_stop()?.into(),
         (Data::Unreadable(_), _) => "the data on this unit cannot be read: see its status".into(),
-        (Data::Partial(_), _) if w.members().is_some() || w.own_status().is_some() => {
+        (Data::Partial(_), _) if w.members().is_some() && w.own_status().is_none() => {
             "the data on this unit is damaged: see its status".into()
         }
         (Data::Partial(_), Some((unit, why))) => advise!(

@@ -65,7 +65,7 @@ fn why_not_now(w: &World) -> Option<String> {
         return Some("this unit is being removed; see its status".to_owned());
     }
     let has_none = || (!has_voter(w)).then(|| NO_VOTER.to_owned());
-    w.host.why_half_done().or_else(has_none)
+    w.host.why_half_done().or_else(|| w.host.why_not_stop()).or_else(has_none)
 }
 
 fn why_needed(w: &World) -> Option<String> {

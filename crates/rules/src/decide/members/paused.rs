@@ -59,16 +59,8 @@ pub(crate) fn hold(w: &World) -> Option<Next> {
 /// The status instead of a step that needs every member. Trying it would only hold up each hook until it is refused.
 pub(crate) fn postpone(w: &World, next: &Next) -> Option<Next> {
     let Next::Do(step) = next else { return None };
-    let needs_all = match step {
-        Step::AddLearner { .. } => true,
-        Step::RestartService
-        | Step::UpgradeSnap { .. }
-        | Step::InstallAttached(_)
-        | Step::SwitchRelease(_)
-        | Step::RemoveSnap
-        | Step::MoveData { .. } => w.own_voter().is_some(),
-        _ => false,
-    };
+    let needs_all =
+        matches!(step, Step::AddLearner { .. }) || (step.restarts_in_turn() && w.own_voter().is_some());
     let unit = w.awaited_pause().filter(|_| needs_all && w.members().is_some())?.clone();
     let waits = || {
         PauseReason::AwaitsResume { step: step.to_string(), remedy: advice::about_pause(w, &unit), unit }

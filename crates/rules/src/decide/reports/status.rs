@@ -4,7 +4,7 @@
 
 use super::{monitor, monitoring};
 use crate::decide::certificates::client_certificates;
-use crate::decide::data::{inherited, kept, ownership, storage};
+use crate::decide::data::{deleted, inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
 use crate::decide::members::{healing, leaving, paused};
 use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, service, tuning};
@@ -54,6 +54,10 @@ fn departure(w: &World, leaver: &Member) -> Reason {
 }
 
 fn of(w: &World) -> Reason {
+    if let Some(deleted) = deleted::status(w) {
+        return deleted.after(sick_members(w));
+    }
+
     if let Some(outdated) = outdated::status(w) {
         let urgent = without_quorum(w).or_else(|| sick_members(w)).or_else(|| certificates::not_renewed(w));
         return urgent.unwrap_or(outdated);

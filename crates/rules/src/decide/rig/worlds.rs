@@ -144,6 +144,7 @@ fn bare_machine(unit: &crate::juju::UnitName) -> Host {
         disk: Disk {
             place: Place::whole(DATA),
             runs_in: None,
+            deleted: None,
             data: Data::Empty,
             root_data: Data::Empty,
             usual_is_newer: false,

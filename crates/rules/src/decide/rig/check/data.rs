@@ -14,7 +14,7 @@ use crate::relations::nrpe::is_own_file;
 use crate::state::healed::Healed;
 use crate::state::recovery::{self, Recovery};
 use crate::state::restore::{Journal, Phase};
-use crate::step::StepKind;
+use crate::step::{Step, StepKind};
 use crate::world::{Data, Mounted, OwnServer, Owner, Place, Reading, Service, SetAside, World};
 
 fn check_counted_on(w: &World) -> Verdict {
@@ -122,6 +122,19 @@ fn on_disk(w: &World) -> OnDisk {
 pub(super) fn check_restart(w: &World) -> Verdict {
     demand(!w.event.is_leaving(), "a leaving unit must not restart etcd")?;
     check_whole(w)
+}
+
+/// A server whose files were deleted would not start again.
+pub(super) fn check_deleted(w: &World, step: &Step) -> Verdict {
+    use StepKind::{
+        InstallAttached, MoveData, RemoveSnap, RestartService, RollBackConfig, SwitchRelease, UpgradeSnap,
+    };
+    let restarts =
+        [RestartService, RollBackConfig, UpgradeSnap, InstallAttached, SwitchRelease, RemoveSnap, MoveData];
+    demand(
+        w.host.disk.deleted.is_none() || !restarts.contains(&step.kind()),
+        "only the running server has the data",
+    )
 }
 
 /// etcd stops for this, and must not need the snap any more.

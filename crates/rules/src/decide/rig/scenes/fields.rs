@@ -53,7 +53,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
             credentials, certificates, port_trust, request, draft, trusted, shell_profile,
         }),
         texts!(&w.host.disk => Disk {
-            place, runs_in, data, root_data, usual_is_newer, volume, kept, room, owner,
+            place, runs_in, deleted, data, root_data, usual_is_newer, volume, kept, room, owner,
         }),
         texts!(&w.host.member => OwnMember {
             identity, roster, log_end, is_log_blank, old_records, healed, dispensable, restore, recovery,

@@ -25,8 +25,8 @@ use crate::state::store_check::StoreCheck;
 use crate::step::StepKind;
 use crate::world::backups::BackupService;
 use crate::world::{
-    AuthorityReply, ConfigFile, Data, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place, Reading,
-    SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
+    AuthorityReply, ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place,
+    Reading, SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
 };
 
 #[derive(Clone, Copy)]
@@ -183,7 +183,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 52] = [
+pub(super) const FOUND: [Twist; 54] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -281,6 +281,8 @@ pub(super) const FOUND: [Twist; 52] = [
         }
     }),
     twist("the log has no entry", |w| w.host.member.is_log_blank = true),
+    twist("the database was deleted", |w| w.host.disk.deleted = w.own_status().and(Some(Deleted::Database))),
+    twist("the log was deleted", |w| w.host.disk.deleted = w.own_status().and(Some(Deleted::Log))),
     twist("the data is damaged", |w| w.host.server.damage = Some("its database is corrupt")),
     twist("a member was replaced today", |w| {
         w.host.member.healed = Some(Healed { at_s: w.now_s - 100, member: MemberId(7) });
