@@ -123,6 +123,16 @@ fn holders(w: &World) -> impl Iterator<Item = (&UnitName, &Peer)> {
     members.filter(|(_, peer)| peer.record.cluster == w.peers.cluster.cluster)
 }
 
+/// This unit's database has recorded the removal of the member that this peer still publishes.
+fn is_removed(w: &World, peer: &Peer) -> bool {
+    w.host
+        .member
+        .roster
+        .known()
+        .zip(peer.record.member)
+        .is_some_and(|(roster, id)| roster.removed.contains(&id))
+}
+
 /// No quorum is confirmed or reported, and the members that are alive with their data cannot form one.
 fn check_recovery(w: &World, words: &str) -> Verdict {
     let own_mark = w.own_record().mark;
@@ -138,8 +148,9 @@ fn check_recovery(w: &World, words: &str) -> Verdict {
     let listed = Vec::from_iter(w.last_known().iter().filter(|member| !member.learner));
     let votes =
         |unit: &UnitName| w.last_known().is_empty() || listed.iter().any(|it| it.name == unit.member_name());
-    let others =
-        Vec::from_iter(holders(w).filter(|(unit, peer)| votes(unit) && peer.record.mark == own_mark));
+    let others = Vec::from_iter(
+        holders(w).filter(|(unit, peer)| votes(unit) && peer.record.mark == own_mark && !is_removed(w, peer)),
+    );
     demand(others.iter().all(|(_, peer)| !peer.record.sees_quorum), "another unit reports a quorum")?;
     others.iter().try_for_each(|(unit, _)| check_pause(w, unit, words))?;
     let is_whole = w.host.disk.data == Data::Present && w.host.server.damage.is_none();
