@@ -67,7 +67,6 @@ macro_rules! topics {
             }
 
             /// The parts of the message that are advice.
-            #[cfg(any(test, feature = "testing"))]
             pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
                 match self {
                     Reason::Healthy { warnings, .. } => warnings.iter().flat_map(Warning::advice).collect(),

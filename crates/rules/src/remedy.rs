@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use crate::juju::UnitName;
+use crate::reason::Reason;
 
 /// One thing to do. A unit is a `String` where it may be a member that has none.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
@@ -137,6 +138,13 @@ impl Advice {
 impl From<Remedy> for Advice {
     fn from(remedy: Remedy) -> Advice {
         Advice { text: remedy.to_string(), remedies: vec![remedy] }
+    }
+}
+
+impl From<Reason> for Advice {
+    fn from(reason: Reason) -> Advice {
+        let remedies = reason.advice().into_iter().flat_map(Advice::remedies).cloned().collect();
+        Advice { text: reason.to_string(), remedies }
     }
 }
 

@@ -52,7 +52,9 @@ pub(super) fn has_stopped_to_leave(w: &World, unit: &UnitName) -> bool {
 
 /// What to do about a unit that stands in the way, or whose removal does not end.
 pub(super) fn about_obstacle(w: &World, unit: &UnitName) -> Advice {
-    if may_be_lost(w, &unit.member_name()) {
+    // A unit whose address is unknown was not tried.
+    let is_known = record_of(w, unit).is_some() || w.contact(&unit.member_name()).is_some();
+    if is_known && may_be_lost(w, &unit.member_name()) {
         return Remedy::if_lost(unit, Remedy::remove_by_force(unit)).into();
     }
     about_living(w, unit)
@@ -219,6 +221,15 @@ fn about_restore(w: &World, voters: &Voters) -> Advice {
         Some(unit) => advise!("{unit} may still have the data: {}", about_holder(w, unit)),
         None => advise!("no unit has usable data: {}", restore()),
     }
+}
+
+/// These words of a unit whose own server can do nothing for a quorum, and what to do about each unit that can.
+pub(super) fn with_holders(w: &World, words: impl Into<Advice>) -> Advice {
+    if w.members().is_some() || w.etcd.contacts.known().is_none() {
+        return words.into();
+    }
+    let holders = units_with_voters(w).into_iter().map(|unit| about_holder(w, &unit));
+    Advice::list([words.into()].into_iter().chain(holders))
 }
 
 /// The last resort.

@@ -1,6 +1,7 @@
 //! What a rule can decide: a step, a wait, or the end of the run.
 
 use crate::reason::{MembershipReason, Reason, StartReason};
+use crate::remedy::Advice;
 use crate::step::Step;
 use crate::world::World;
 
@@ -44,7 +45,7 @@ pub enum Waiting {
     /// The cluster cannot be reached right now; with the reason.
     Cluster(MembershipReason),
     /// This unit is leaving, but the others still need its member; with the reason.
-    Leave(String),
+    Leave(Advice),
     /// A unit that is being removed has not removed its member yet; with the status until it has.
     Departure(Reason),
     /// The clients' time for a change of the CA is nearly over; with the status until it is.

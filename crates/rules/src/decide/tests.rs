@@ -337,7 +337,7 @@ fn units_upgrade_in_order_and_the_first_saves_a_snapshot() {
 fn a_failed_channel_is_not_tried_again_until_another_is_set() {
     let mut w = told_to_move(0);
     w.host.software.upgrade_refused = Some(RefusedUpgrade::parse("3.5/stable\nit did not serve\n"));
-    let told = "blocked channel 3.5/stable: it did not serve: set channel=3.4/stable, then try again";
+    let told = "blocked channel 3.5/stable: it did not serve: set channel=3.4/stable, or fix the cause and run juju run etcd/0 retry-change";
     assert_eq!(done(next(&w)).to_string(), told);
     w.options.as_mut().unwrap().channel = WantedChannel::Named("3.4/stable".parse().unwrap());
     assert_eq!(next(&w), Next::Do(Step::ForgetRefusedUpgrade));

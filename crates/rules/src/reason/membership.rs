@@ -74,13 +74,13 @@ reasons! {
         Blocked: "etcd {installed} cannot join: {why}: {remedy}",
         meaning: "a new member must not be older than the others, and at most one minor version newer",
         remedy: "set the channel given in the status";
-    NotAccepted { sick: String }
+    NotAccepted { sick: Advice }
         Blocked: "Joining: the cluster accepts no new member yet: {sick}",
         meaning: "etcd adds no member to a cluster of three while one is down; before 3.5.30 and 3.6.11 not \
             to a larger one either",
         remedy: "start the machine in the status, or [replace it](../how-to/replace-a-lost-machine.md); this \
             unit then joins";
-    Joining { cause: String }
+    Joining { cause: Advice }
         Waiting: "Joining: {cause}",
         meaning: "the cluster does not answer, or does not accept this member yet",
         remedy: "the cause is in the status";
@@ -103,7 +103,7 @@ reasons! {
         Maintenance: "Left the machine unchanged: its etcd does not belong to this unit",
         meaning: "this unit is being removed, and is done",
         remedy: "nothing";
-    StillNeeded { why: String }
+    StillNeeded { why: Advice }
         Waiting: "Leaving: {why}",
         meaning: "the others need this member for quorum, or too few of the remaining units have joined. \
             With `etcd/1 holds the lock`, that unit is restarting or upgrading. This one keeps serving, and \

@@ -30,7 +30,6 @@ macro_rules! reasons {
             }
 
             /// Its fields that are advice.
-            #[cfg(any(test, feature = "testing"))]
             pub fn advice(&self) -> Vec<&crate::remedy::Advice> {
                 let fields: Vec<&dyn std::any::Any> = match self {
                     $(Self::$variant $({ $($field),+ })? => vec![$($($field),+)?],)+

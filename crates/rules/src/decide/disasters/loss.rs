@@ -90,7 +90,7 @@ mod tests {
         assert!(told.message.starts_with(store_first), "{told}");
         assert!(told.message.ends_with("run the action restore on the leader"), "{told}");
         w.leadership = Leadership::Leader;
-        assert!(done(next(&w)).message.ends_with("run the action restore here"));
+        assert!(done(next(&w)).message.contains("restore revision=latest here"));
         assert!(own_file(&w).is_some_and(|file| file.contains("initial-cluster-state: existing")));
     }
 

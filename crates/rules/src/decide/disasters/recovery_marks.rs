@@ -213,7 +213,11 @@ mod tests {
         assert!(predates_recovery(&w));
         assert!(why_down(&w).to_string().contains("bring etcd/0 back"), "Juju still knows it");
         w.peers.expected.as_mut().unwrap().remove(&gone);
-        assert!(why_down(&w).to_string().ends_with("otherwise run the action recover-quorum here"));
+        assert!(
+            why_down(&w)
+                .to_string()
+                .ends_with(&format!("otherwise run the action recover-quorum on {}", w.unit))
+        );
         let second = next_mark(&w);
         assert_eq!(
             second.to_string(),

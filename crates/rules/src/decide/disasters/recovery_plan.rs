@@ -196,7 +196,7 @@ fn why_not_lost(
     // This unit's own member always counts: it is here.
     let (present, voters) = (answering.count() + 1, wording::voters(world.last_known()).count());
     if let Some(rivals) = recovery_marks::rivals(world) {
-        return Some(format!("nothing was changed: {rivals}").into());
+        return Some(advise!("nothing was changed: {}", rivals));
     }
     if let Some((unit, _)) = world.paused_peers().find(|(unit, _)| !without.contains(unit)) {
         let resume = advise!(

@@ -21,13 +21,17 @@ pub fn why_refused(w: &World) -> Option<Reason> {
     if w.etcd.permission == Permission::Granted {
         return None;
     }
-    // If the name cannot be read, the operator has to fill it in.
-    let user = w.host.user().unwrap_or_else(|| "COMMON_NAME".to_owned());
-    let locked_out = Reason::from(HealthReason::LockedOut {
-        user: user.clone(),
-        remedy: Remedy::GrantRoot { user }.into(),
-    });
+    let locked_out = Reason::from(HealthReason::LockedOut { user: user(w), remedy: remedy(w).into() });
     Some(locked_out.after(wording::sick_members(w)))
+}
+
+pub(super) fn remedy(w: &World) -> Remedy {
+    Remedy::GrantRoot { user: user(w) }
+}
+
+/// If the name cannot be read, the operator has to fill it in.
+fn user(w: &World) -> String {
+    w.host.user().unwrap_or_else(|| "COMMON_NAME".to_owned())
 }
 
 #[cfg(test)]

@@ -10,16 +10,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{membership, paused};
+use super::{etcd_users, healing, membership, paused};
 use crate::decide::data::{ownership, storage};
-use crate::decide::disasters::{recovering, recovery_marks};
+use crate::decide::disasters::{recovering, recovery_marks, restoring};
 use crate::decide::server::{fallback, starting};
 use crate::decide::versions::upgrade;
-use crate::decide::{Next, Waiting};
-use crate::etcd::{Member, MemberId};
+use crate::decide::{Next, Waiting, advice};
+use crate::etcd::{Member, MemberId, Permission};
 use crate::event::{Event, LeavingHook};
 use crate::juju::UnitName;
 use crate::reason::MembershipReason;
+use crate::remedy::{Advice, Remedy, advise};
 use crate::state::recovery::Recovery;
 use crate::step::{Removal, Step, StepKind};
 use crate::world::{Data, Membership, OwnServer, Service, World, history, quorum};
@@ -75,7 +76,7 @@ fn leave_cluster(w: &World) -> Option<Next> {
         return None;
     }
     if let Some(refusal) = w.attempts.failed(StepKind::RemoveMember) {
-        return Some(Next::Done(Waiting::Leave(refusal.to_owned()).reason()));
+        return Some(Next::Done(Waiting::Leave(refusal.into()).reason()));
     }
     let remove = Next::Do(Step::RemoveMember { member: own, reason: Removal::Leaving });
     Some(hand_off_leadership(w, own, members).unwrap_or(remove))
@@ -224,13 +225,11 @@ fn why_too_few_stay(w: &World, staying: &BTreeSet<&UnitName>, members: &[Member]
         let mut voters = members.iter().filter(|one| !one.learner && w.is_healthy(one.id));
         voters.any(|one| one.name == unit.member_name())
     };
-    let not_yet: Vec<String> = staying.iter().filter(|unit| !works(unit)).map(ToString::to_string).collect();
+    let ready = staying.iter().filter(|unit| works(unit)).count();
     let (all, needed) = (staying.len(), quorum::quorum(staying.len()));
-    let (ready, others) = (all - not_yet.len(), not_yet.join(", "));
+
     (all > 0 && ready < needed).then(|| {
-        format!(
-            "the remaining units have too few healthy members ({ready} of {all}, needed: {needed}): see the status of {others}"
-        )
+        format!("the remaining units have too few healthy members ({ready} of {all}, needed: {needed})")
     })
 }
 
@@ -259,15 +258,50 @@ fn stay(w: &World, why: &str) -> Option<Next> {
     if nobody_stays(w) && storage::keeps(w) && w.attempts.run_age_s >= LAST_S {
         return None;
     }
-    let mut why = why.to_owned();
+    let mut why = Advice::list([why.into()].into_iter().chain(way_on(w)));
     // Juju discards what a failing hook has published, so after the last one only an action can tell the others.
     let is_last = w.event == Event::Leaving(LeavingHook::Stop);
     if is_last && w.peers.relation.is_some() && recovery_marks::is_unpublished(w) {
-        why += &format!("; to tell the other units of its recovery: juju run {} recover-quorum", w.unit);
+        why = advise!(
+            "{}; to tell the other units of its recovery, {}",
+            why,
+            Remedy::RecoverThere(w.unit.clone())
+        );
     }
     let waiting = Waiting::Leave(why);
     let is_worth_it = nobody_stays(w) || ends_membership(w) || storage::keeps(w);
     Some(if is_worth_it { Next::Wait(waiting) } else { Next::Done(waiting.reason()) })
+}
+
+/// What the operator can do for a member that has to stay. No other rule speaks for a departing unit.
+fn way_on(w: &World) -> Vec<Advice> {
+    let mut all = Vec::new();
+    if nobody_stays(w) {
+        return all;
+    }
+    if w.etcd.permission != Permission::Granted {
+        all.push(etcd_users::remedy(w).into());
+    }
+    if let Some(damage) = healing::damage(w) {
+        all.push(format!("this unit's data is damaged, {damage}").into());
+    } else if restoring::is_replaced(w) || history::why_set_back(w, &w.host).is_some() {
+        all.push("this unit's data is outdated".into());
+    } else if let Service::Failing(words) = &w.host.server.service {
+        all.push(advise!("etcd does not start: {words}; {}", advice::see_log(w)));
+    }
+    let Some(members) = w.members() else {
+        // A server that runs reports the lost quorum itself.
+        if w.host.server.service != Service::Running {
+            all.extend(stayers(w).into_iter().map(|unit| advice::about_obstacle(w, unit)));
+        }
+        return all;
+    };
+    let others = w.peers.expected.iter().flatten().filter(|unit| **unit != w.unit);
+    let missing = others.filter(|unit| {
+        !members.iter().any(|it| it.name == unit.member_name() && !it.learner && w.is_healthy(it.id))
+    });
+    all.extend(missing.map(|unit| advice::about_obstacle(w, unit)));
+    all
 }
 
 /// The machine may stay, and then its other programs must not go on trusting an authority because of a unit

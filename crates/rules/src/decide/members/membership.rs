@@ -108,7 +108,7 @@ fn make_way_for_a_new_member(w: &World) -> Next {
 /// etcd itself refuses the promotion until the learner has caught up; the step is then retried.
 fn promote(w: &World, member: MemberId) -> Next {
     match w.attempts.failed(StepKind::Promote) {
-        Some(refusal) => Next::done(MembershipReason::Joining { cause: refusal.to_owned() }),
+        Some(refusal) => Next::done(MembershipReason::Joining { cause: advice::with_holders(w, refusal) }),
         None if w.members().is_none() && awaits_successor(w) => Next::done(MembershipReason::NobodyToJoin),
         None => Next::Do(Step::Promote(member)),
     }
@@ -169,7 +169,9 @@ fn join(w: &World) -> Next {
         Membership::Confirmed(members) => members,
         Membership::NobodyToAsk => return Next::done(MembershipReason::NobodyToJoin),
         Membership::Unconfirmed { cause, .. } => {
-            let reason = MembershipReason::Joining { cause: wording::with_closed_ports(w, cause) };
+            let reason = MembershipReason::Joining {
+                cause: advice::with_holders(w, wording::with_closed_ports(w, cause)),
+            };
             return if awaits_successor(w) {
                 Next::done(reason)
             } else {
@@ -206,7 +208,7 @@ fn apply(w: &World, members: &[Member], peer_url: String) -> Next {
     }
     // Many versions of etcd add no member while a voter is down.
     let refused = || {
-        let sick = w.attempts.failed(StepKind::AddLearner).and(wording::sick_members(w))?.to_string();
+        let sick = w.attempts.failed(StepKind::AddLearner).and(wording::sick_members(w))?.into();
         Some(Next::done(MembershipReason::NotAccepted { sick }))
     };
     with_another_etcd(w).or_else(refused).unwrap_or(Next::Do(Step::AddLearner { peer_url }))

@@ -6,8 +6,8 @@
 //! never heard of.
 
 use super::healing;
-use crate::decide::Next;
 use crate::decide::server::starting;
+use crate::decide::{Next, advice};
 use crate::reason::DataReason;
 use crate::remedy::{Advice, Remedy, advise};
 use crate::step::Step;
@@ -48,10 +48,8 @@ fn why_kept(w: &World) -> Option<Advice> {
     if !w.peers.all().any(|peer| peer.may_be_member() && !peer.record.lacks_usable_data()) {
         return Some(advise!("no other unit has the data: {}", Remedy::Restore));
     }
-    Some(advise!(
-        "it joins again once the other members have a quorum: {}",
-        Remedy::SeeStatus("their units".to_owned())
-    ))
+    let waits = advise!("it joins again once the other members have a quorum: {}", advice::see_others());
+    Some(advice::with_holders(w, waits))
 }
 
 #[cfg(test)]

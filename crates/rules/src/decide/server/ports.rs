@@ -327,6 +327,7 @@ mod tests {
         );
         let mut w = told(2379, 3380);
         follow(&mut w);
+        report(&mut w, "https://10.0.0.1:3380", true);
         w.attempts.failed.insert(StepKind::MovePeerUrl, "another member has it".into());
         let said = done(next(&w)).to_string();
         assert!(

@@ -82,7 +82,7 @@ mod tests {
                 Some(RefusedUpgrade::parse("the attached snap (etcd 3.5.33)\nit did not serve\n"));
             w
         };
-        let told = "blocked the attached snap (etcd 3.5.33): it did not serve: run the action upgrade on the leader to try again";
+        let told = "blocked the attached snap (etcd 3.5.33): it did not serve: fix the cause and run juju run etcd/0 retry-change, or run the action upgrade on the leader to try again";
         assert_eq!(done(next(&refused(1))).to_string(), told);
         assert_eq!(next(&refused(2)), Next::Do(Step::ForgetRefusedUpgrade));
     }

@@ -23,11 +23,12 @@ fn leaver(members: &[Member], stay: &[&str]) -> World {
     w
 }
 
+/// The cause, without the remedies, which the sequences follow.
 fn waits_for(w: &World) -> String {
     let Next::Wait(waiting) = next(w) else { panic!("{:?}", next(w)) };
     let why = why_hook_fails(w, &waiting.reason()).expect("Juju would take the machine");
     assert!(why.ends_with("juju resolved --no-retry etcd/0"), "{why}");
-    waiting.to_string()
+    waiting.to_string().split("; ").next().unwrap().to_owned()
 }
 
 #[test]
@@ -38,7 +39,7 @@ fn the_last_voter_stays_until_new_members_vote() {
     assert_eq!(waits_for(&w), "Leaving: it is the last voter", "a learner has not caught up");
     let voters = [member(0, false), member(1, false)];
     let mut w = leaver(&voters, &["etcd/1", "etcd/2", "etcd/3"]);
-    let why = "Leaving: the remaining units have too few healthy members (1 of 3, needed: 2): see the status of etcd/2, etcd/3";
+    let why = "Leaving: the remaining units have too few healthy members (1 of 3, needed: 2)";
     assert_eq!(waits_for(&w), why);
     w.juju.peers.expected = leaver(&voters, &["etcd/1"]).juju.peers.expected;
     assert!(matches!(next(&w), Next::Do(_)), "all remaining units vote");
@@ -266,7 +267,7 @@ fn a_departing_unit_reports_an_alarm_first_while_its_member_is_needed() {
     w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::NoSpace }]);
     let told = shown(&w);
     assert!(told.starts_with("blocked NOSPACE alarm: "), "{told}");
-    assert!(told.ends_with("; Leaving: it is the last voter"), "{told}");
+    assert!(told.ends_with("; Leaving: it is the last voter; see the status of etcd/1"), "{told}");
     w.etcd.membership = Membership::Confirmed(vec![member(1, false)]);
     assert_eq!(alarm_first(&w, MembershipReason::Left.into()).to_string(), "Left the cluster");
 }

@@ -3,9 +3,9 @@
 use super::*;
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::reports::status::alarm_first;
-use crate::decide::rig::worlds::{done, free, member, settled, three};
+use crate::decide::rig::worlds::{answer_ports, done, free, member, settled, three};
 use crate::decide::{next, why_hook_fails};
-use crate::etcd::Member;
+use crate::etcd::{Member, PortAnswer};
 use crate::event::{Event, LeavingHook};
 use crate::step::Removal;
 use crate::world::{Health, Heard, Leadership, Membership, OwnServer, RestartDue};
@@ -27,6 +27,7 @@ fn beside_a_pause(voters: u32) -> World {
     let mut w = cluster(voters);
     take_down(&mut w, 1);
     w.peers.units.get_mut(&"etcd/1".parse().unwrap()).unwrap().record.is_paused = true;
+    answer_ports(&mut w, PortAnswer::Refused, PortAnswer::Refused);
     w
 }
 
