@@ -51,12 +51,12 @@ pub(crate) fn verdict(w: &World, next: &Next) -> Verdict {
             check_patience(waiting)?;
             members::check_end_of_hook(w, &waiting.reason())?;
             advice::check(w, &waiting.to_string())?;
-            words::check(&waiting.reason().status())
+            words::check_reason(&waiting.reason())
         }
         Next::Done(reason) => {
             members::check_end_of_hook(w, reason)?;
             advice::check(w, &reason.to_string())?;
-            words::check(&reason.status())
+            words::check_reason(reason)
         }
     }
 }

@@ -10,8 +10,7 @@
 //! - a pause leaves a quorum unless it is forced, and its member stays down until it is resumed (`pauses`);
 //! - no status has advised giving up a member that shows a sign of life (`barriers`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
-//! - this takes a bounded number of hooks after the last fault, during which the operator does only what the
-//!   statuses say.
+//! - the operator gets there by the printed remedies alone, with the most data that can be had (`settling`).
 
 mod acting;
 mod barriers;
@@ -19,6 +18,8 @@ mod clients;
 mod deed;
 mod disasters;
 mod disk;
+mod excuses;
+mod following;
 mod hooks;
 mod model;
 mod observing;
@@ -30,24 +31,26 @@ mod rejection;
 mod restore;
 mod scripts;
 mod set_back;
+mod settling;
+mod troubles;
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use proptest::prelude::*;
 
 use self::barriers::Barrier;
 use self::deed::{Deed, Pausing};
+use self::disk::Damage;
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
+use self::rejection::Flaw;
 use self::set_back::Extent;
-use crate::reason::Reason;
+use self::settling::settle;
+use self::troubles::{NEW_PEER_PORT, Share};
+use crate::reason::{PauseReason, Reason, Warning};
 use crate::relations::cluster::ClusterRecord;
 use crate::world::Reading;
-
-/// How many hooks each unit gets after the last fault.
-const HOOKS_MAX: usize = 12;
-/// After this many hooks on each unit, the operator starts to do what the statuses say.
-const PATIENCE: usize = 4;
 
 /// One event of a sequence. A unit is given by its position among those that exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +84,18 @@ pub(crate) enum Op {
     SetBack(usize, Extent),
     ChangeOption,
     /// The option gets a value that only etcd's start rejects, or a good one again.
-    SpoilOption(bool),
+    SpoilOption(Option<Flaw>),
+    /// `management_port` gets its other value.
+    MovePeerPort {
+        is_filtered: bool,
+    },
+    /// The data of these members is damaged, beginning with this one.
+    Damage(usize, Share, Damage),
+    PrepareUpgrade(usize),
+    /// The patch does not start until the operator has fixed the cause.
+    RollOutBroken,
+    /// The operator follows the remedies until all is green.
+    Settle,
     SaveSnapshot,
     Restore(usize),
     RecoverQuorum(usize),
@@ -127,6 +141,11 @@ pub(crate) fn ops() -> impl Strategy<Value = Op> {
 
 /// A settled application of this many units, with a snapshot that has the first of two writes.
 fn deployed(units: usize) -> Model {
+    static BY_SIZE: [OnceLock<Model>; 6] = [const { OnceLock::new() }; 6];
+    BY_SIZE[units].get_or_init(|| deploy(units)).clone()
+}
+
+fn deploy(units: usize) -> Model {
     let mut model = Model::new();
     for _ in 0..units {
         model.add_unit();
@@ -149,7 +168,18 @@ fn happen(model: &mut Model, op: Op) {
         Op::AddUnit if all.len() < 6 => model.add_unit(),
         Op::AddUnit => {}
         Op::ChangeOption => model.heartbeat_ms += 10,
-        Op::SpoilOption(is_spoiled) => model.spoil_option(is_spoiled),
+        Op::SpoilOption(flaw) => model.spoil_option(flaw),
+        Op::MovePeerPort { is_filtered } => {
+            model.peer_port = if model.peer_port == NEW_PEER_PORT { 2380 } else { NEW_PEER_PORT };
+            model.is_new_port_filtered = is_filtered && model.peer_port == NEW_PEER_PORT;
+        }
+        Op::Damage(place, share, damage) => model.damage(place, share, damage),
+        Op::PrepareUpgrade(place) => pick(place).into_iter().for_each(|unit| model.prepare_upgrade(unit)),
+        Op::RollOutBroken => {
+            model.roll_out();
+            model.broken_revision = Some(model.store.revision.clone());
+        }
+        Op::Settle => settle(model),
         Op::SaveSnapshot => model.save_snapshot(),
         Op::RollOut => model.roll_out(),
         Op::Pass(seconds) => model.now_s += seconds,
@@ -159,7 +189,7 @@ fn happen(model: &mut Model, op: Op) {
         Op::Hook(place) => pick(place).into_iter().for_each(|unit| model.hook(unit)),
         // The whole application must not be removed.
         Op::RemoveUnit(_) if staying(model) < 2 => {}
-        // Machines are lost only while all is well: otherwise one might have the only copy of a write.
+        // Machines are lost only while all is well or paused: otherwise one might have the only copy of a write.
         Op::LoseMachine(_) | Op::LoseTheOthers(_) if all.len() < 2 || !has_no_alarms(model) => {}
         Op::RemoveUnit(place) => pick(place).into_iter().for_each(|unit| model.remove_unit(unit)),
         Op::Lead(place) => pick(place).into_iter().for_each(|unit| model.lead(unit)),
@@ -203,60 +233,35 @@ fn happen(model: &mut Model, op: Op) {
     model.watch_pauses();
 }
 
-/// Ends all faults, removes the units of lost machines as an operator would, and then runs hooks until every
-/// unit has settled or its hooks are used up.
-fn settle(model: &mut Model) {
-    let lost: Vec<Machine> =
-        model.units.values().filter(|unit| unit.is_lost).map(|unit| unit.number).collect();
-    lost.into_iter().for_each(|unit| model.forget(unit));
-    let all: Vec<Machine> = model.units.keys().copied().collect();
-    for unit in all {
-        model.set_barrier(unit, None);
-        model.hurry(unit);
-        model.free_disk(unit);
-        if !model.units[&unit].is_up() {
-            model.switch_on(unit);
-        }
-    }
-    model.bear_spoiled_option();
-    for round in 0..HOOKS_MAX {
-        model.resume_all();
-        if round >= PATIENCE && model.follow_advice() {
-            continue;
-        }
-        let all: Vec<Machine> = model.units.keys().copied().collect();
-        // A refused action, or a hook that is already under way, leaves a status from before the latest events.
-        let is_stale = model.units.values().any(|unit| unit.deed.is_some() || unit.run.is_some());
-        for unit in all {
-            model.hook(unit);
-            model.now_s += 5;
-        }
-        if !is_stale && is_settled(model) {
-            return;
-        }
-    }
-}
-
 fn staying(model: &Model) -> usize {
     model.units.values().filter(|unit| unit.life == Life::Stays && unit.is_up()).count()
 }
 
 fn is_settled(model: &Model) -> bool {
-    let healthy = healthy(model);
-    model.units.values().all(|unit| unit.life == Life::Stays && unit.told.as_ref() == Some(&healthy))
+    model.units.values().all(|unit| match &unit.told {
+        Some(Reason::Healthy { voters, warnings }) => {
+            unit.life == Life::Stays
+                && *voters == model.units.len()
+                && warnings.iter().all(|it| matches!(it, Warning::Healed { .. }))
+        }
+        _ => false,
+    })
 }
 
-/// Every unit has settled, with its machine up, space on its disk and no action in progress.
+/// Every unit is healthy or paused, with its machine up, space on its disk and no action in progress.
 fn has_no_alarms(model: &Model) -> bool {
-    is_settled(model)
-        && model
-            .units
-            .values()
-            .all(|unit| unit.is_up() && !unit.is_full && unit.barrier.is_none() && unit.deed.is_none())
-}
-
-fn healthy(model: &Model) -> Reason {
-    super::worlds::healthy(model.units.len())
+    model.units.values().all(|unit| {
+        let is_calm = match &unit.told {
+            Some(Reason::Healthy { voters, .. }) => *voters == model.units.len(),
+            other => matches!(other, Some(Reason::Pause(PauseReason::Paused { .. }))),
+        };
+        is_calm
+            && unit.life == Life::Stays
+            && unit.is_up()
+            && !unit.is_full
+            && unit.barrier.is_none()
+            && unit.deed.is_none()
+    })
 }
 
 /// The first promise that was broken, if any.
@@ -264,7 +269,7 @@ fn verdict(model: &Model) -> Result<(), String> {
     if let Some(fault) = &model.clients.fault {
         return Err(fault.clone());
     }
-    if let Some(fault) = &model.trials.fault {
+    if let Some(fault) = &model.fault {
         return Err(fault.clone());
     }
     if model.units.is_empty() {
@@ -311,6 +316,15 @@ fn verdict(model: &Model) -> Result<(), String> {
 }
 
 fn told(unit: &model::Unit) -> String {
+    if !unit.is_up() {
+        return format!(
+            "etcd/{} {:?}: {}",
+            unit.number,
+            unit.life,
+            if unit.is_lost { "lost" } else { "off" }
+        );
+    }
+
     let status = unit.told.as_ref().map_or("no status".to_owned(), |told| told.status().to_string());
     format!("etcd/{} {:?}: {status}", unit.number, unit.life)
 }
@@ -329,14 +343,15 @@ pub(crate) fn config(cases: u32) -> ProptestConfig {
     ProptestConfig { cases, failure_persistence: None, max_shrink_iters: 4000, ..ProptestConfig::default() }
 }
 
-proptest! {
-    #![proptest_config(config(60))]
+/// Plays generated sequences, and prints how often each excuse has applied.
+fn explore(cases: u32, units: impl Strategy<Value = usize>, ops: impl Strategy<Value = Vec<Op>>) {
+    proptest!(config(cases), |(units in units, ops in ops)| {
+        prop_assert_eq!(play(units, &ops), Ok(()), "{} units, {:?}", units, ops);
+    });
+    excuses::print_count();
+}
 
-    #[test]
-    fn nothing_is_lost_and_every_unit_settles(
-        units in 1..4usize,
-        ops in prop::collection::vec(ops(), 0..60),
-    ) {
-        prop_assert_eq!(play(units, &ops), Ok(()));
-    }
+#[test]
+fn nothing_is_lost_and_every_unit_settles() {
+    explore(60, 1..4usize, prop::collection::vec(ops(), 0..60));
 }

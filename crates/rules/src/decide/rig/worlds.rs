@@ -1,6 +1,7 @@
 //! Worlds for tests of the runbook: a unit in its first hook, one that is ready, one in a settled cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use crate::decide::*;
 use crate::etcd::{ClusterId, Member, MemberId, MemberStatus, PortAnswer};
@@ -205,7 +206,8 @@ pub fn credentials() -> Credentials {
 
 /// What everybody trusts and needs.
 pub fn authority() -> Bundle {
-    Bundle::parse(&credentials().ca).unwrap()
+    static PARSED: LazyLock<Bundle> = LazyLock::new(|| Bundle::parse(&credentials().ca).unwrap());
+    PARSED.clone()
 }
 
 /// Installed, with certificates, service stopped.

@@ -2,12 +2,13 @@
 
 use super::verdict::{Verdict, demand};
 use crate::juju::{Status, StatusKind};
+use crate::reason::Reason;
 
 /// Longer messages are useless in `juju status`.
 const CHARACTERS_MAX: usize = 1000;
 
-/// Ways in which a message says what to do: a command, an action, an option, or where to look.
-const REMEDIES: [&str; 27] = [
+/// Ways in which a message without typed remedies says what to do: a command, an action, an option, or where to look.
+const REMEDIES: [&str; 25] = [
     "correct ",
     "fix the cause",
     "check ",
@@ -17,12 +18,10 @@ const REMEDIES: [&str; 27] = [
     "accepted: ",
     "attach",
     "detach",
-    "keep the disk",
     "reset ",
     "relate ",
     "reinstall",
     "compact",
-    "see the ",
     "see snap ",
     "the next hook will retry",
     "upgrade all units",
@@ -48,13 +47,27 @@ const AWAITED: [&str; 7] = [
     "giving clients time",
 ];
 
-pub(super) fn check(status: &Status) -> Verdict {
-    let words = &status.message;
+/// Where a reason has advice, that must hold a remedy. The sequences find out whether it helps.
+pub(super) fn check_reason(reason: &Reason) -> Verdict {
+    let advice = reason.advice();
+    if advice.is_empty() || reason.kind() != StatusKind::Blocked {
+        return check(&reason.status());
+    }
+    check_line(&reason.to_string())?;
+    demand(advice.iter().any(|it| !it.remedies().is_empty()), &format!("blocked without a remedy: {reason}"))
+}
+
+fn check_line(words: &str) -> Verdict {
     let is_one_line = !words.trim().is_empty() && !words.contains(['\n', '\r']) && words.trim() == words;
     demand(is_one_line, "the message is not one line")?;
     demand(words.chars().count() <= CHARACTERS_MAX, "the message is too long")?;
     let is_raw = ["Some(", "None", "Err(", "Ok("].iter().any(|raw| words.contains(raw));
-    demand(!is_raw, "the message shows debug output")?;
+    demand(!is_raw, "the message shows debug output")
+}
+
+pub(super) fn check(status: &Status) -> Verdict {
+    let words = &status.message;
+    check_line(words)?;
     match status.kind {
         StatusKind::Blocked => {
             let helps = REMEDIES.iter().any(|remedy| words.contains(remedy));

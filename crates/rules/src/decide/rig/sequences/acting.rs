@@ -3,19 +3,21 @@
 use super::model::Model;
 use super::observing::{another_voter, peers};
 use super::raft::{Entry, Machine};
-use super::rejection::REJECTED;
+use super::rejection::{Flaw, REJECTED};
 use crate::decide::rig::worlds::written;
 use crate::etcd::{MemberId, read_config};
 use crate::state::config_change::ConfigChange;
+use crate::state::healed::Healed;
 use crate::state::installation::Installation;
 use crate::state::restore::{Journal, Phase};
-use crate::state::upgrade::PendingUpgrade;
+use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::step::{Removal, Step};
 use crate::world::changes::{begun_by, tries_config};
 use crate::world::orphans::may_retire;
 use crate::world::restart_safety::{
     Dependents, RestartKind, dependents, has_waited_for_quorum, why_not_restart,
 };
+use crate::world::trial::{Start, Trial, Tried, Verdict};
 use crate::world::{ConfigFile, Host, OwnServer, Reading, RestartDue, World};
 
 /// Why a step was not done.
@@ -44,6 +46,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             Ok(())
         }
         Step::RollBackConfig { settings, version } => {
+            model.servers.stop(number);
             model.set_config(number, |_| Some(settings.render(version)));
             start(model, number).inspect_err(|_| {
                 let postponed = w.host.server.change.as_ref().map(ConfigChange::postponed);
@@ -75,22 +78,23 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             check_turn(model, number, w)?;
             model.watch_restart(number);
             model.servers.stop(number);
-            start(model, number).inspect_err(|_| model.left_lock = Some(number))
+            start(model, number)
+                .and_then(|()| await_service(model, number))
+                .inspect_err(|_| model.left_lock = Some(number))
         }
-        Step::MoveDataAside { .. } => {
-            let server = model.servers.all.entry(number).or_default();
-            (server.disk, server.was_removed) = (None, false);
-            Ok(())
+        Step::MoveDataAside { .. } => set_aside(model, number),
+        Step::ReplaceDamaged { member, .. } => {
+            model.units.get_mut(&number).ok_or_else(gone)?.host.member.healed =
+                Some(Healed { at_s: w.now_s, member: *member });
+            model.servers.disable(number);
+            set_aside(model, number)
         }
         Step::UpgradeSnap { target, .. } => {
             check_others(w, RestartKind::Change)?;
             assert_eq!(model.servers.down_beside(number), 0, "two members are replaced at once");
             move_snap(model, number, target)
         }
-        Step::ResumeUpgrade(_) => {
-            model.units.get_mut(&number).ok_or_else(gone)?.host.software.pending_upgrade = None;
-            start(model, number)
-        }
+        Step::ResumeUpgrade(pending) => try_version(model, number, pending, w),
         Step::AddLearner { peer_url } => {
             let through = cluster(model, number, w)?;
             model.servers.add_learner(through, peer_url).map_err(StepError::Retry)
@@ -102,6 +106,11 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         Step::Promote(member) => promote(model, *member, w),
         Step::MovePeerUrl { member, peer_url } => {
             let through = cluster(model, number, w)?;
+            if model.is_filtered(peer_url)
+                && model.servers.disk(number).is_some_and(|it| it.roster().voters.len() > 1)
+            {
+                model.fault.get_or_insert(format!("an option cuts etcd/{number} off"));
+            }
             let moved = Entry::Moved { member: *member, peer_url: peer_url.clone() };
             model.servers.append(through, moved).map_err(StepError::Retry)
         }
@@ -125,6 +134,36 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         _ => on_machine(model, number, step, w),
     }
+}
+
+fn set_aside(model: &mut Model, number: Machine) -> Outcome {
+    model.units.get_mut(&number).ok_or_else(gone)?.host.member.is_log_blank = false;
+    let server = model.servers.all.entry(number).or_default();
+    (server.disk, server.was_removed) = (None, false);
+    Ok(())
+}
+
+/// A restart waits in vain for a server that its file isolates.
+fn await_service(model: &mut Model, number: Machine) -> Outcome {
+    if !model.units[&number].is_stalled {
+        return Ok(());
+    }
+    model.now_s += 60;
+    Err(StepError::Failed("etcd did not become healthy after its restart".into()))
+}
+
+/// Starts the new snap, and puts the old one back if that is the verdict.
+fn try_version(model: &mut Model, number: Machine, pending: &PendingUpgrade, w: &World) -> Outcome {
+    let start = if start(model, number).is_ok() { Start::Serves } else { Start::Exits };
+    let software = &mut model.units.get_mut(&number).ok_or_else(gone)?.host.software;
+    software.pending_upgrade = None;
+    if (Trial { start, ..Trial::of(w, Tried::Version) }).verdict() == Verdict::Reject {
+        software.upgrade_refused =
+            Some(RefusedUpgrade { target: pending.target.clone(), why: "it exits".into() });
+        software.snap = Reading::Known(Some(pending.old.clone()));
+        model.bring_up(number);
+    }
+    Ok(())
 }
 
 fn remove(model: &mut Model, number: Machine, member: MemberId, w: &World) -> Outcome {
@@ -208,14 +247,20 @@ fn start(model: &mut Model, number: Machine) -> Outcome {
     if is_full {
         return Err(StepError::Failed("no space left on device".into()));
     }
-    if model.units[&number].is_misconfigured() {
+    let is_founder = text.contains("initial-cluster-state: new");
+    let unit = model.units.get_mut(&number).ok_or_else(gone)?;
+    if unit.is_misconfigured() || unit.has_flaw(Flaw::Isolates) {
+        unit.host.member.is_log_blank |= is_founder;
         return Err(StepError::Failed(REJECTED.into()));
+    }
+    if model.servers.disk(number).is_some() {
+        return Err(StepError::Failed("it exits".into()));
     }
     let file = read_config(&text).map_err(|error| StepError::Failed(error.to_string()))?;
     let first = |urls: Vec<String>| urls.into_iter().next().unwrap_or_default();
     let name = file.name.unwrap_or_default();
     let (peer, client) = (first(file.initial_advertise_peer_urls), first(file.advertise_client_urls));
-    if text.contains("initial-cluster-state: new") {
+    if is_founder {
         model.servers.begin(number, (&name, &peer, &client));
         return Ok(());
     }

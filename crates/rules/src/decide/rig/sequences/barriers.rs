@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use super::excuses::Excuse;
 use super::model::{Life, Model, Unit};
 use super::observing::machine_at;
 use super::raft::Machine;
-use super::{Op, config, ops, play};
+use super::{Op, explore, ops};
 use crate::decide::rig::check::advice::arguments_of;
 use crate::etcd::PortAnswer;
 use crate::juju::UnitName;
@@ -48,6 +49,7 @@ impl Model {
         let server = machine.and_then(|number| self.servers.all.get(&number));
         let usual = match server.filter(|server| server.runs && !server.is_alone) {
             None if machine.is_none() => PortAnswer::Silent,
+            None if server.is_some_and(|server| server.is_starting) => PortAnswer::Mute,
             None => PortAnswer::Refused,
             Some(_) if theirs == Some(Barrier::Certificates) => PortAnswer::Untrusted("has expired"),
             Some(_) => PortAnswer::Open,
@@ -58,7 +60,11 @@ impl Model {
             (Some(Barrier::Certificates), _) if usual == PortAnswer::Open => PortAnswer::Rejects,
             _ => usual,
         };
-        Contact { target, client, peer, next_peer: None, answers_elsewhere: false }
+        let next_peer = target
+            .next_peer
+            .as_ref()
+            .map(|url| if self.is_filtered(url) { PortAnswer::Silent } else { peer });
+        Contact { target, client, peer, next_peer, answers_elsewhere: false }
     }
 
     /// Fails the test if this status gives up a machine that its unit could have heard from.
@@ -67,14 +73,23 @@ impl Model {
         let is_audible = |unit: &Unit| {
             let is_hidden =
                 own.barrier == Some(Barrier::PeerPort) && unit.barrier == Some(Barrier::ClientPort);
+            if is_hidden {
+                Excuse::HiddenMachine.grant();
+            }
             let is_known = w.peers.visible().any(|(other, _)| other.number() == unit.number);
             unit.number == own.number || (unit.is_up() && is_known && !is_hidden)
         };
         if status.contains("each serve as a separate cluster") {
-            return;
+            return Excuse::Rivals.grant();
         }
         for unit in arguments_of("juju remove-unit", status).flatten().flat_map(str::parse::<UnitName>) {
-            assert!(!self.units.get(&unit.number()).is_some_and(is_audible), "{unit} is up: {status}");
+            // A departing unit cannot publish that its data is of no use, so the operator is asked.
+            let is_asked = w.peers.leaving.contains(&unit)
+                && status.contains(&format!("to give up data that only {unit} has"));
+            assert!(
+                is_asked || !self.units.get(&unit.number()).is_some_and(is_audible),
+                "{unit} is up: {status}"
+            );
         }
         let Some(disk) = self.servers.disk(own.number) else { return };
         let voters = disk.roster().voters;
@@ -82,7 +97,7 @@ impl Model {
             let has_data = self
                 .servers
                 .disk(unit.number)
-                .is_some_and(|it| it.line == disk.line && voters.contains(&it.member));
+                .is_some_and(|it| it.line == disk.line && it.damage.is_none() && voters.contains(&it.member));
             let member = self.servers.disk(unit.number).map(|it| it.member);
             let is_published =
                 unit.number == own.number || w.peers.all().any(|peer| peer.record.member == member);
@@ -90,7 +105,9 @@ impl Model {
         };
         let is_needless = self.units.values().filter(can_vote).count() * 2 > voters.len();
         assert!(
-            !(is_needless && status.contains("recover-quorum on the best")),
+            !(is_needless
+                && status.contains("run the action recover-quorum on")
+                && !status.contains("predates the recovery")),
             "most voters are up: {status}"
         );
     }
@@ -101,16 +118,10 @@ fn barriers() -> impl Strategy<Value = Op> {
     (0..6usize, prop::sample::select(all)).prop_map(|(place, barrier)| Op::Obstruct(place, barrier))
 }
 
-proptest! {
-    #![proptest_config(config(20))]
-
-    #[test]
-    fn no_status_gives_up_a_member_behind_a_barrier(
-        units in 2..5usize,
-        ops in prop::collection::vec(prop_oneof![1 => barriers(), 1 => (0..6usize).prop_map(Op::Hook), 4 => ops()], 0..40),
-    ) {
-        prop_assert_eq!(play(units, &ops), Ok(()));
-    }
+#[test]
+fn no_status_gives_up_a_member_behind_a_barrier() {
+    let op = prop_oneof![1 => barriers(), 1 => (0..6usize).prop_map(Op::Hook), 4 => ops()];
+    explore(20, 2..5usize, prop::collection::vec(op, 0..40));
 }
 
 #[test]

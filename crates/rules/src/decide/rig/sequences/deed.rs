@@ -39,8 +39,8 @@ pub(super) enum Restore {
 
 #[derive(Debug, Clone)]
 pub(super) enum Recover {
-    /// The first look, giving up these units.
-    Plan(BTreeSet<UnitName>),
+    /// The first look.
+    Plan(recovery_plan::Consent),
     Stop(Agreed),
     Keep(Agreed),
     ServeAlone(Agreed),

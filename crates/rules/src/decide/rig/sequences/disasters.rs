@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 
-use super::{Op, config, ops, play};
+use super::{Op, explore, ops};
 
 /// Enough stages and decisions for an action that nothing disturbs.
 const STAGES: usize = 14;
@@ -51,15 +51,9 @@ fn disaster() -> impl Strategy<Value = Vec<Op>> {
     ]
 }
 
-proptest! {
-    #![proptest_config(config(60))]
-
-    #[test]
-    fn one_history_serves_whatever_happens_during_a_disaster(
-        units in prop_oneof![1 => 1..3usize, 5 => Just(3), 1 => Just(4)],
-        disasters in prop::collection::vec((trouble(), disaster()), 1..4),
-    ) {
-        let ops: Vec<Op> = disasters.into_iter().flat_map(|(before, disaster)| [before, disaster].concat()).collect();
-        prop_assert_eq!(play(units, &ops), Ok(()), "{:?}", ops);
-    }
+#[test]
+fn one_history_serves_whatever_happens_during_a_disaster() {
+    let units = prop_oneof![1 => 1..3usize, 5 => Just(3), 1 => Just(4)];
+    let episode = (trouble(), disaster()).prop_map(|(before, disaster)| [before, disaster].concat());
+    explore(60, units, prop::collection::vec(episode, 1..4).prop_map(|episodes| episodes.concat()));
 }

@@ -48,6 +48,16 @@ pub(super) struct Disk {
     pub line: Line,
     pub member: MemberId,
     pub log: Vec<Entry>,
+    pub damage: Option<Damage>,
+}
+
+/// Why no server starts on some data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Damage {
+    /// Only etcd's last words show it.
+    Database,
+    /// Its files are gone.
+    Log,
 }
 
 impl Disk {

@@ -28,7 +28,7 @@ pub(super) enum Pace {
 
 impl Model {
     pub fn begin(&self, number: Machine, is_of_action: bool) -> Option<Run> {
-        let unit = self.units.get(&number).filter(|unit| unit.is_up())?;
+        let unit = self.units.get(&number).filter(|unit| unit.is_up() && !unit.is_held)?;
         Some(Run {
             event: match unit.life {
                 Life::Stays => Event::Look("config-changed".into()),
@@ -39,6 +39,7 @@ impl Model {
             leadership: self.leadership(number),
             peers: peers(self, unit),
             heartbeat_ms: self.heartbeat_ms,
+            peer_port: self.peer_port,
             attempts: Attempts::default(),
             begun_s: self.now_s,
             is_of_action,
@@ -132,7 +133,7 @@ impl Model {
             match self.advance(number) {
                 Pace::Over if self.units.get(&number).is_none_or(|unit| unit.deed.is_none()) => return,
                 Pace::Over => {}
-                Pace::Waits => self.now_s += 5,
+                Pace::Waits => self.now_s += 20,
                 Pace::Goes => {}
             }
         }

@@ -6,8 +6,10 @@ use super::barriers::Barrier;
 use super::clients::Clients;
 use super::deed::Deed;
 use super::disk::Disk;
+use super::following::Answer;
 use super::raft::{Line, Machine, Servers};
-use super::rejection::Trials;
+use super::rejection::{Flaw, Trials};
+use crate::decide::disasters::recovery_plan::Consent;
 use crate::decide::reports::publication::Publication;
 use crate::decide::rig::worlds::{HEARTBEAT_MS, ready};
 use crate::event::Event;
@@ -15,6 +17,7 @@ use crate::host::Installed;
 use crate::juju::{Databag, UnitName};
 use crate::reason::Reason;
 use crate::relations::Changes;
+use crate::remedy::Remedy;
 use crate::world::{Attempts, Host, Leadership, Peers, Reading};
 
 /// How far the removal of a unit has progressed.
@@ -41,6 +44,12 @@ pub(super) struct Unit {
     pub is_full: bool,
     /// Its server does not get past reading its database.
     pub is_slow: bool,
+    /// Its server was started on something with which it never finds its quorum.
+    pub is_stalled: bool,
+    /// When its server was last started.
+    pub started_s: u64,
+    /// Its agent runs nothing until the upgrade of Ubuntu is complete.
+    pub is_held: bool,
     /// A pause has stopped its server, and the operator has not resumed it.
     pub must_stay_down: bool,
     pub barrier: Option<Barrier>,
@@ -96,6 +105,19 @@ pub(super) struct Model {
     /// The unit whose warning of a rejected configuration is in etcd.
     pub warner: Option<Machine>,
     pub trials: Trials,
+    /// The option `management_port`.
+    pub peer_port: u16,
+    pub is_new_port_filtered: bool,
+    /// The revision of the snap whose etcd exits after an upgrade.
+    pub broken_revision: Option<String>,
+    /// The last action's answer, until the operator has followed a remedy.
+    pub answer: Option<Answer>,
+    /// The parameters that the operator last gave to `recover-quorum`.
+    pub typed: Consent,
+    /// Plants a defect in what the charm prints.
+    pub misprint: fn(Remedy) -> Remedy,
+    /// The first promise about changes or remedies that was broken.
+    pub fault: Option<String>,
     added: Machine,
 }
 
@@ -118,7 +140,25 @@ impl Model {
             left_lock: None,
             warner: None,
             trials: Trials::default(),
+            peer_port: 2380,
+            is_new_port_filtered: false,
+            broken_revision: None,
+            answer: None,
+            typed: Consent::default(),
+            misprint: |remedy| remedy,
+            fault: None,
             added: 0,
+        }
+    }
+
+    pub fn numbers(&self) -> Vec<Machine> {
+        self.units.keys().copied().collect()
+    }
+
+    /// Juju replaces a leader that is gone or whose agent is lost.
+    pub fn elect(&mut self) {
+        if !self.leader.and_then(|leader| self.units.get(&leader)).is_some_and(Unit::is_up) {
+            self.leader = self.units.values().find(|unit| unit.is_up()).map(|unit| unit.number);
         }
     }
 
@@ -134,6 +174,9 @@ impl Model {
             is_off: false,
             is_full: false,
             is_slow: false,
+            is_stalled: false,
+            started_s: 0,
+            is_held: false,
             must_stay_down: false,
             barrier: None,
             has_entered: false,
@@ -236,15 +279,21 @@ impl Model {
         }
         if self.servers.all.get(&number).is_none_or(|server| !server.runs && !server.is_starting) {
             unit.host.server.lifetime.started_us += 1;
+            unit.started_s = self.now_s;
+            unit.is_stalled = unit.has_flaw(Flaw::Isolates) || unit.host.member.is_log_blank;
         }
         let config = unit.host.config_text().unwrap_or_default();
         let server = self.servers.all.entry(number).or_default();
         server.is_alone = config.contains("force-new-cluster: true");
         server.is_enabled = true;
-        if !server.runs && unit.is_misconfigured() {
+        let is_broken = unit.host.software.pending_upgrade.is_some()
+            && unit.host.installed_snap().map(|snap| &snap.revision) == self.broken_revision.as_ref();
+        let is_damaged = server.disk.as_ref().is_some_and(|disk| disk.damage.is_some());
+        if !server.runs && (unit.is_misconfigured() || is_broken || is_damaged) {
             return false;
         }
-        if unit.is_slow && !unit.is_full && !server.runs && server.disk.is_some() {
+        let has_files = server.disk.is_some() || unit.host.member.is_log_blank;
+        if (unit.is_slow || unit.is_stalled) && !unit.is_full && !server.runs && has_files {
             (server.is_starting, server.was_removed) = (true, false);
             return true;
         }
@@ -262,7 +311,9 @@ impl Model {
 
     pub fn hurry(&mut self, number: Machine) {
         self.units.entry(number).and_modify(|unit| unit.is_slow = false);
-        if self.servers.all.get(&number).is_some_and(|server| server.is_starting) {
+        if self.servers.all.get(&number).is_some_and(|server| server.is_starting)
+            && !self.units[&number].is_stalled
+        {
             self.servers.start(number);
         }
     }
@@ -337,8 +388,9 @@ pub(super) struct Run {
     pub event: Event,
     pub leadership: Leadership,
     pub peers: Peers,
-    /// The option as it was when the hook began.
+    /// The options as they were when the hook began.
     pub heartbeat_ms: u64,
+    pub peer_port: u16,
     pub attempts: Attempts,
     pub begun_s: u64,
     /// Whether an action observes the world here, in the same way as a hook.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::disk::Damage;
 use super::model::{Life, Model, Run, Unit, name};
 use super::raft::{Disk, Machine, Server};
 use super::rejection::REJECTED;
@@ -19,6 +20,7 @@ use crate::world::{
 };
 
 const CHANNEL: &str = "3.4/stable";
+const DAMAGED: &str = "the database is invalid";
 
 /// What Juju tells this unit when a hook starts. In its last hook a unit no longer sees any other.
 pub(super) fn peers(model: &Model, unit: &Unit) -> Peers {
@@ -62,6 +64,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     w.now_s = model.now_s;
     if let Ok(options) = &mut w.options {
         options.heartbeat_interval_ms = run.heartbeat_ms;
+        options.management_port = run.peer_port;
         options.channel = WantedChannel::Named(CHANNEL.parse().expect("a channel"));
     }
     w.addresses = Addresses {
@@ -79,29 +82,50 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     {
         w.host.member.log_end = Reading::Known(LogEnd { term: 1, index: length(disk) });
     }
-    if !w.etcd.is_all_well() {
-        w.etcd.contacts = Reading::Known(model.contacts(&w));
-    }
+    w.etcd.contacts = if w.needs_contacts() {
+        Reading::Known(model.contacts(&w))
+    } else {
+        Reading::Unknown("they were not tried".into())
+    };
     w.host.software.tracked_channel = tracked_channel(model, &w);
     w
 }
 
 fn host(model: &Model, unit: &Unit) -> Host {
     let server = model.servers.all.get(&unit.number);
-    let data = if server.is_some_and(|one| one.disk.is_some()) { Data::Present } else { Data::Empty };
+    let disk = server.and_then(|one| one.disk.as_ref());
+    let damage = disk.and_then(|disk| disk.damage);
+    let data = match damage {
+        Some(Damage::Log) => Data::Partial("the log (member/wal)"),
+        _ if disk.is_some() || unit.host.member.is_log_blank => Data::Present,
+        _ => Data::Empty,
+    };
     let service = match server {
         Some(one) if one.runs || one.is_starting => Service::Running,
         Some(one) if one.was_removed => Service::Failing("the member has been permanently removed".into()),
         Some(one) if one.is_enabled && unit.is_full => Service::Failing("no space left on device".into()),
         Some(one) if one.is_enabled && unit.is_misconfigured() => Service::Failing(REJECTED.into()),
+        Some(one) if one.is_enabled && damage.is_some() => Service::Failing(DAMAGED.into()),
         _ => Service::Stopped,
     };
-    let disk = server.and_then(|one| one.disk.as_ref());
     let identity = disk.map(|disk| Identity { member: disk.member, cluster: disk.line.cluster });
     let is_removed = server.is_some_and(|one| one.was_removed);
     let roster = disk.map_or(unit.host.member.roster.clone(), |disk| Reading::Known(disk.roster()));
     let mut host = unit.host.clone();
     (host.member.roster, host.member.identity) = (roster, identity);
+    match damage {
+        Some(Damage::Log) => host.member.identity = None,
+        Some(Damage::Database) => {
+            host.member.roster = Reading::Unknown(DAMAGED.into());
+            host.server.damage = (service == Service::Failing(DAMAGED.into())).then_some(DAMAGED);
+        }
+        None => {}
+    }
+    host.server.lifetime.reading_s = 60;
+    if service == Service::Running {
+        host.server.lifetime.up_s = model.now_s - unit.started_s;
+        host.server.lifetime.is_loading = unit.is_slow;
+    }
     (host.server.service, host.server.is_removed) = (service, is_removed);
     // systemd keeps restarting a server that exits because it was removed.
     host.server.lifetime.is_retried = is_removed && server.is_some_and(|one| one.is_enabled);

@@ -7,7 +7,7 @@ use super::acting::{cluster, perform};
 use super::deed::{Deed, Pausing};
 use super::model::{Model, Unit};
 use super::raft::Machine;
-use super::{Op, config, deployed, happen, ops, play};
+use super::{Op, deployed, explore, happen, ops};
 use crate::decide::members::pause_plan::{self, Return};
 
 impl Model {
@@ -23,6 +23,7 @@ impl Model {
                 let unit = self.units.get_mut(&number)?;
                 unit.host.server.is_paused = false;
                 unit.must_stay_down = false;
+                unit.host.server.upgraded_machine = None;
             }
             Pausing::Restart => {
                 let w = self.look(number)?;
@@ -56,13 +57,6 @@ impl Model {
     /// Whether a unit holds the restart lock until its server is down.
     pub fn is_locked_for_pause(&self) -> bool {
         self.units.values().any(|unit| matches!(unit.deed, Some(Deed::Pausing(Pausing::Stop))))
-    }
-
-    /// The operator has finished the work on the machines.
-    pub fn resume_all(&mut self) {
-        for number in self.paused() {
-            self.ask_for(number, Deed::Pausing(Pausing::Resume));
-        }
     }
 
     fn paused(&self) -> Vec<Machine> {
@@ -108,21 +102,14 @@ fn a_member_that_was_paused_during_a_restore_votes_when_it_is_resumed() {
     let restore = [Op::Restore(0), Op::Hook(0), Op::Hook(0), Op::Hook(1), Op::Reboot(2), Op::Hook(2)];
     let mut model = after(&[&pause[..], &restore].concat());
     assert!(model.word.is_some() && model.paused() == [2]);
-    model.resume_all();
-    model.hook(2);
+    model.run(2, Deed::Pausing(Pausing::Resume));
     assert_eq!(pause_plan::progress(&model.look(2).unwrap()), Return::Votes);
 }
 
-proptest! {
-    #![proptest_config(config(20))]
-
-    #[test]
-    fn nothing_is_lost_whatever_happens_during_a_pause(
-        units in 3..6usize,
-        first in 0..3usize,
-        rest in prop::collection::vec(prop_oneof![6 => ops(), 1 => actions()], 0..50),
-    ) {
-        let ops = [vec![Op::Ask(first, PAUSE), Op::Hook(first)], rest].concat();
-        prop_assert_eq!(play(units, &ops), Ok(()));
-    }
+#[test]
+fn nothing_is_lost_whatever_happens_during_a_pause() {
+    let rest = prop::collection::vec(prop_oneof![6 => ops(), 1 => actions()], 0..50);
+    let ops = (0..3usize, rest)
+        .prop_map(|(first, rest)| [vec![Op::Ask(first, PAUSE), Op::Hook(first)], rest].concat());
+    explore(20, 3..6usize, ops);
 }

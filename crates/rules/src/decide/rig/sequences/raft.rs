@@ -66,9 +66,10 @@ impl Servers {
         }
     }
 
-    /// The only member of a cluster has nobody to be cut off from.
+    /// The only voter of a cluster has nobody to be cut off from.
     pub fn is_cut_off(&self, machine: Machine) -> bool {
-        self.cut.contains(&machine) && self.disk(machine).is_none_or(|disk| disk.members().len() > 1)
+        self.cut.contains(&machine)
+            && self.disk(machine).is_none_or(|disk| disk.roster().voters != [disk.member].into())
     }
 
     fn running(&self, line: Line) -> impl Iterator<Item = (Machine, &Disk)> {
@@ -186,7 +187,10 @@ impl Servers {
 
     /// Starts the server on its existing data; `None` if there is none.
     pub fn start(&mut self, machine: Machine) -> Option<()> {
-        let server = self.all.get_mut(&machine).filter(|server| server.disk.is_some())?;
+        let server = self
+            .all
+            .get_mut(&machine)
+            .filter(|server| server.disk.as_ref().is_some_and(|it| it.damage.is_none()))?;
         (server.runs, server.is_enabled, server.is_starting, server.was_removed) = (true, true, false, false);
         self.settle();
         Some(())
@@ -217,7 +221,12 @@ impl Servers {
             Entry::Named { member, name: name.to_owned(), client_url: client_url.to_owned() },
         ];
         self.owed.insert(line, writes.clone());
-        Disk { line, member, log: own.into_iter().chain(writes.iter().copied().map(Entry::Put)).collect() }
+        Disk {
+            line,
+            member,
+            damage: None,
+            log: own.into_iter().chain(writes.iter().copied().map(Entry::Put)).collect(),
+        }
     }
 
     /// Replaces the data of this machine and starts a server on it.
@@ -279,8 +288,8 @@ impl Servers {
         let mut disk = self.founded(writes, member);
         disk.log.push(Entry::Raised(revision));
         let server = self.all.entry(machine).or_default();
-        if let Some(before) = server.kept.get(kept) {
-            self.parents.insert(disk.line, before.line);
+        if let Some(before) = server.kept.get(kept).map(|it| it.line).or(self.owed.keys().next().copied()) {
+            self.parents.insert(disk.line, before);
         }
         server.disk = Some(disk);
     }
@@ -315,7 +324,7 @@ impl Servers {
             Some((*other, Disk { member: member.id, ..disk.clone() }))
         });
         let Some((other, disk)) = awaited else { return Err("no cluster expects it".into()) };
-        if self.is_cut_off(machine) {
+        if self.cut.contains(&machine) || self.cut.contains(&other) {
             return Err("cannot fetch cluster info from peer urls".into());
         }
         let named =

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::deed::{Agreed, Deed, Recover};
+use super::excuses::Excuse;
+use super::following::Answer;
 use super::model::{Model, name};
 use super::observing::heard;
 use super::raft::Machine;
 use crate::decide::disasters::recovery_plan::{self, Consent};
 use crate::decide::reports::publication::{Publication, own_inquiry};
 use crate::etcd::{replaced_by_start_alone, start_alone};
-use crate::juju::UnitName;
 use crate::relations::cluster::{INQUIRY, LOG};
 use crate::state::recovery::{Phase, Recovery};
 use crate::world::World;
@@ -19,7 +20,7 @@ impl Model {
     /// Returns the next stage, or `None` if the action fails here.
     pub fn recover(&mut self, number: Machine, stage: Recover) -> Option<Deed> {
         Some(Deed::Recover(match stage {
-            Recover::Plan(without) => Recover::Stop(self.begin_to_recover(number, without)?),
+            Recover::Plan(consent) => Recover::Stop(self.begin_to_recover(number, consent)?),
             Recover::Stop(agreed) => {
                 self.servers.disable(number);
                 Recover::Keep(agreed)
@@ -44,17 +45,24 @@ impl Model {
                     agreed.without.contains(&name(other))
                         || model.units.get(&other).is_none_or(|it| !it.is_up())
                 });
+                self.answer = Some(Answer { unit: number, advice: recovery_plan::afterwards(&w) });
                 return Some(Deed::Tell);
             }
         }))
     }
 
-    fn begin_to_recover(&mut self, number: Machine, without: BTreeSet<UnitName>) -> Option<Agreed> {
-        let w = self.look(number).filter(|w| recovery_plan::why_not(w).is_none())?;
-        let (heard, consent) = (heard(self, &w), Consent { is_confirmed: true, without });
-        let Ok(plan) = recovery_plan::plan(&w, &heard, &consent) else {
-            self.units.get_mut(&number)?.untold.push(inquiry(&w)?);
-            return None;
+    fn begin_to_recover(&mut self, number: Machine, consent: Consent) -> Option<Agreed> {
+        let w = self.look(number)?;
+        let heard = heard(self, &w);
+        let plan = match recovery_plan::plan(&w, &heard, &consent) {
+            Ok(plan) => plan,
+            Err(advice) => {
+                self.answer = Some(Answer { unit: number, advice });
+                if recovery_plan::why_not(&w).is_none() {
+                    self.units.get_mut(&number)?.untold.push(inquiry(&w)?);
+                }
+                return None;
+            }
         };
         let kept = PathBuf::from(format!("{}/member.before-recovery-{}", w.host.disk.place.data, self.now_s));
         self.units.get_mut(&number)?.host.member.recovery =
@@ -99,6 +107,9 @@ impl Model {
         let lines: BTreeSet<_> = others.clone().filter_map(|(_, it)| Some(it.disk.as_ref()?.line)).collect();
         let down = others.filter(|(other, server)| !server.runs && may_return(self, **other));
         let down: Vec<Machine> = down.map(|(other, _)| *other).collect();
+        if !down.is_empty() {
+            Excuse::MayReturnAfterRecovery.grant();
+        }
         lines.into_iter().for_each(|line| self.clients.excuse(line, down.clone()));
         self.clients.opens(&self.servers, number);
         self.reach(number, Phase::Recovered);

@@ -1,19 +1,29 @@
-//! An option with a value that passes the charm's checks, and on which etcd exits. The oracle here knows only what an
-//! operator can see: which servers were restarted on that value, and which serve in the end.
+//! An option with a value that passes the charm's checks, and on which etcd does not serve. The oracle here knows only
+//! what an operator can see: which servers were restarted on that value, and which serve in the end.
 
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::excuses::Excuse;
 use super::model::{Life, Model, Unit};
 use super::raft::Machine;
-use super::{Op, config, play};
+use super::{Op, explore, play};
+use crate::decide::server::retry;
+use crate::state::config_change::Outcome;
+use crate::world::trial::Tried;
 use crate::world::{Service, World};
 
 /// etcd's last words on such a value.
 pub(super) const REJECTED: &str = "heartbeat-interval must be even";
-/// After this many hooks on each unit, every member serves again.
-const HOOKS_MAX: usize = 4;
+
+/// What etcd does on a bad value, whose last digit says so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flaw {
+    Exits = 1,
+    /// It runs, and never finds its quorum.
+    Isolates = 2,
+}
 
 /// What the oracle has seen.
 #[derive(Debug, Clone, Default)]
@@ -22,12 +32,10 @@ pub(super) struct Trials {
     first: Option<(Machine, u64)>,
     /// The units that got a bad value while they had no working configuration to return to.
     excused: BTreeSet<Machine>,
-    /// The first promise that was broken.
-    pub fault: Option<String>,
 }
 
 fn is_bad(heartbeat_ms: u64) -> bool {
-    heartbeat_ms % 2 == 1
+    !heartbeat_ms.is_multiple_of(10)
 }
 
 impl Unit {
@@ -38,14 +46,41 @@ impl Unit {
 
     /// Whether etcd exits on this unit's file.
     pub fn is_misconfigured(&self) -> bool {
-        self.heartbeat_ms().is_some_and(is_bad)
+        self.has_flaw(Flaw::Exits)
+    }
+
+    pub fn has_flaw(&self, flaw: Flaw) -> bool {
+        self.heartbeat_ms().is_some_and(|value| value % 10 == flaw as u64)
     }
 }
 
 impl Model {
-    pub fn spoil_option(&mut self, is_spoiled: bool) {
-        self.heartbeat_ms = self.heartbeat_ms / 2 * 2 + u64::from(is_spoiled);
+    pub fn spoil_option(&mut self, flaw: Option<Flaw>) {
+        self.heartbeat_ms = self.heartbeat_ms / 10 * 10 + flaw.map_or(0, |flaw| flaw as u64);
         self.trials.first = None;
+    }
+
+    /// Returns whether it was wrong.
+    pub fn correct_option(&mut self) -> bool {
+        let was_bad = is_bad(self.heartbeat_ms);
+        self.spoil_option(None);
+        was_bad
+    }
+
+    /// Fixes what keeps a patch from starting, and runs the action `retry-change`.
+    pub fn retry_change(&mut self, number: Machine) -> bool {
+        let Some(rejected) = self.look(number).and_then(|w| retry::plan(&w).ok()) else { return false };
+        let Some(host) = self.units.get_mut(&number).map(|unit| &mut unit.host) else { return false };
+        match rejected.tried {
+            Tried::Configuration => {
+                host.server.change = host.server.change.as_ref().map(|it| it.with(Outcome::Open))
+            }
+            Tried::Version => {
+                host.software.upgrade_refused = None;
+                self.broken_revision = None;
+            }
+        }
+        true
     }
 
     /// Sees that the charm is about to write this unit's configuration.
@@ -53,7 +88,8 @@ impl Model {
         let is_failing = matches!(w.host.server.service, Service::Failing(_));
         let has_served = w.own_status().is_some() || (w.own_record().was_member() && !is_failing);
         let is_spoiled = w.options.as_ref().is_ok_and(|options| is_bad(options.heartbeat_interval_ms));
-        if is_spoiled && !has_served && !self.units[&number].is_misconfigured() {
+        if is_spoiled && !has_served && !self.units[&number].heartbeat_ms().is_some_and(is_bad) {
+            Excuse::NoWorkingFile.grant();
             self.trials.excused.insert(number);
         }
     }
@@ -66,30 +102,27 @@ impl Model {
             stays && *tried == value && value == self.heartbeat_ms
         };
         if let Some((first, _)) = self.trials.first.filter(counts) {
-            self.trials.fault = Some(format!("etcd/{number} is restarted on what etcd/{first} has rejected"));
+            self.fault = Some(format!("etcd/{number} is restarted on what etcd/{first} has rejected"));
         }
         self.trials.first = Some((number, value));
     }
 
-    /// Runs hooks while the option is bad, looks who serves, and then corrects the option.
-    pub fn bear_spoiled_option(&mut self) {
-        if !is_bad(self.heartbeat_ms) {
-            return;
-        }
-        for _ in 0..HOOKS_MAX {
-            for unit in Vec::from_iter(self.units.keys().copied()) {
-                self.hook(unit);
-            }
-        }
-        for unit in self.units.values().filter(|unit| unit.life == Life::Stays) {
+    /// Once hooks have done what they can, no member is down for a bad option, unless it waits for a machine too.
+    pub fn watch_spoiled_option(&mut self) {
+        let are_all_there =
+            self.units.values().all(|unit| unit.is_up() && !unit.is_full && !unit.must_stay_down);
+        for unit in self.units.values().filter(|unit| unit.life == Life::Stays && are_all_there) {
             let is_owed =
-                self.servers.disk(unit.number).is_some() && !self.trials.excused.contains(&unit.number);
-            if is_owed && !self.servers.all[&unit.number].runs {
-                self.trials.fault = Some(format!("etcd/{} stays down on a bad option", unit.number));
+                self.usable_disk(unit.number).is_some() && !self.trials.excused.contains(&unit.number);
+            if is_owed && unit.heartbeat_ms().is_some_and(is_bad) && !self.servers.all[&unit.number].runs {
+                self.fault = Some(format!("etcd/{} stays down on a bad option", unit.number));
             }
         }
-        self.spoil_option(false);
     }
+}
+
+fn spoiling() -> impl Strategy<Value = Op> {
+    prop::sample::select(vec![Some(Flaw::Exits), Some(Flaw::Isolates)]).prop_map(Op::SpoilOption)
 }
 
 fn ops() -> impl Strategy<Value = Op> {
@@ -98,8 +131,8 @@ fn ops() -> impl Strategy<Value = Op> {
         30 => place().prop_map(Op::Advance),
         6 => place().prop_map(Op::Hook),
         2 => Just(Op::Write),
-        2 => Just(Op::SpoilOption(true)),
-        1 => Just(Op::SpoilOption(false)),
+        2 => spoiling(),
+        1 => Just(Op::SpoilOption(None)),
         2 => Just(Op::ChangeOption),
         3 => place().prop_map(Op::KillHook),
         2 => place().prop_map(Op::Reboot),
@@ -113,22 +146,17 @@ fn ops() -> impl Strategy<Value = Op> {
     ]
 }
 
-proptest! {
-    #![proptest_config(config(40))]
-
-    #[test]
-    fn a_rejected_configuration_restarts_one_member_and_takes_none_down(
-        units in 1..4usize,
-        ops in prop::collection::vec(ops(), 0..50),
-    ) {
-        prop_assert_eq!(play(units, &[vec![Op::SpoilOption(true)], ops].concat()), Ok(()));
-    }
+#[test]
+fn a_rejected_configuration_restarts_one_member_and_takes_none_down() {
+    let ops = (spoiling(), prop::collection::vec(ops(), 0..50))
+        .prop_map(|(first, rest)| [vec![first], rest].concat());
+    explore(40, 1..4usize, ops);
 }
 
 #[test]
 fn the_hook_that_meets_a_rejection_may_be_killed_anywhere() {
     for (units, steps) in [1, 2, 3].into_iter().flat_map(|units| (0..7).map(move |steps| (units, steps))) {
-        let all_write = vec![Op::SpoilOption(true), Op::Advance(1), Op::Advance(2)];
+        let all_write = vec![Op::SpoilOption(Some(Flaw::Exits)), Op::Advance(1), Op::Advance(2)];
         let then = vec![Op::KillHook(0), Op::Hook(1), Op::Hook(2), Op::Write];
         let ops = [all_write, vec![Op::Advance(0); steps], then].concat();
         assert_eq!(play(units, &ops), Ok(()), "killed after {steps} steps, {units} units");
@@ -138,13 +166,16 @@ fn the_hook_that_meets_a_rejection_may_be_killed_anywhere() {
 #[test]
 fn a_departing_member_that_is_needed_gets_its_earlier_configuration_back() {
     use Op::*;
-    assert_eq!(play(2, &[SpoilOption(true), Advance(0), Advance(0), RemoveUnit(0), KillHook(0)]), Ok(()));
+    assert_eq!(
+        play(2, &[SpoilOption(Some(Flaw::Exits)), Advance(0), Advance(0), RemoveUnit(0), KillHook(0)]),
+        Ok(())
+    );
 }
 
 #[test]
 fn the_warning_of_a_unit_that_has_left_gives_way_to_the_next() {
     use Op::*;
-    let left = [SpoilOption(true), Hook(2), RemoveUnit(2), Hook(2)];
+    let left = [SpoilOption(Some(Flaw::Exits)), Hook(2), RemoveUnit(2), Hook(2)];
     let both_try = [Advance(0), Advance(1), Advance(2), Hook(2), Advance(2)];
     assert_eq!(play(3, &[&left[..], &both_try].concat()), Ok(()));
 }
@@ -152,7 +183,7 @@ fn the_warning_of_a_unit_that_has_left_gives_way_to_the_next() {
 #[test]
 fn the_option_may_change_again_during_the_hook_that_warns() {
     use Op::*;
-    let rejected = [SpoilOption(true), Advance(0), Advance(0), Advance(0), Reboot(0)];
+    let rejected = [SpoilOption(Some(Flaw::Exits)), Advance(0), Advance(0), Advance(0), Reboot(0)];
     let warned = [Advance(0), Advance(0), Advance(1), ChangeOption];
     assert_eq!(play(3, &[&rejected[..], &warned].concat()), Ok(()));
 }
@@ -160,8 +191,16 @@ fn the_option_may_change_again_during_the_hook_that_warns() {
 #[test]
 fn a_second_rejection_in_the_same_words_warns_the_others_again() {
     use Op::*;
-    let ops =
-        [SpoilOption(true), Advance(2), ChangeOption, Advance(2), Advance(0), Hook(2), Hook(2), Advance(0)];
+    let ops = [
+        SpoilOption(Some(Flaw::Exits)),
+        Advance(2),
+        ChangeOption,
+        Advance(2),
+        Advance(0),
+        Hook(2),
+        Hook(2),
+        Advance(0),
+    ];
     assert_eq!(play(3, &ops), Ok(()));
 }
 

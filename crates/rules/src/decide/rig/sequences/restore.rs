@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::acting::cluster;
 use super::deed::{Deed, Restore};
+use super::following::Answer;
 use super::model::Model;
 use super::observing::heard;
 use super::raft::{Entry, Machine};
@@ -18,6 +19,7 @@ impl Model {
             Restore::Plan => {
                 let (w, snapshot) =
                     (self.look(number)?, Snapshot { bytes: 1 << 20, revision: self.snapshot.1 });
+                self.answer = restore_plan::refusal(&w).map(|advice| Answer { unit: number, advice });
                 Restore::Swap(restore_plan::plan(&w, &heard(self, &w), snapshot).ok()?)
             }
             Restore::Swap(plan) => {
@@ -56,7 +58,7 @@ impl Model {
             }
             Restore::Start => {
                 self.hurry(number);
-                if !self.bring_up(number) {
+                if !self.bring_up(number) || self.units[&number].is_stalled {
                     self.go_back(number);
                     self.look_as_a_hook(number);
                     return None;

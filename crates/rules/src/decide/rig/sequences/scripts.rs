@@ -301,8 +301,16 @@ fn a_hook_ends_although_its_server_exits_during_a_recovery() {
 #[test]
 fn a_lone_member_that_starts_slowly_is_not_told_to_recover_the_quorum() {
     use Op::{Advance, Hook, RemoveUnit, SlowDown, SpoilOption};
-    let ops =
-        [SpoilOption(true), Advance(1), RemoveUnit(0), SlowDown(1), Hook(0), Advance(0), Advance(0), Hook(0)];
+    let ops = [
+        SpoilOption(Some(Flaw::Exits)),
+        Advance(1),
+        RemoveUnit(0),
+        SlowDown(1),
+        Hook(0),
+        Advance(0),
+        Advance(0),
+        Hook(0),
+    ];
     assert_eq!(play(2, &ops), Ok(()));
 }
 

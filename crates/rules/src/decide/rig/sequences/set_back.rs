@@ -2,6 +2,7 @@
 //! it is in Juju.
 
 use super::disk::{Disk, Entry};
+use super::excuses::Excuse;
 use super::model::{Image, Model};
 use super::raft::Machine;
 use crate::etcd::{Member, MemberId, Roster};
@@ -33,7 +34,7 @@ impl Model {
     pub fn copy_machine(&mut self, number: Machine) {
         let (Some(unit), Some(disk)) = (self.units.get(&number), self.servers.disk(number)) else { return };
         let is_joining = disk.members().iter().any(|member| member.learner);
-        if unit.host.half_done().is_none() && unit.deed.is_none() && !is_joining {
+        if unit.host.half_done().is_none() && unit.deed.is_none() && !is_joining && disk.damage.is_none() {
             self.images.insert(number, Image { host: unit.host.clone(), disk: disk.clone() });
         }
     }
@@ -50,6 +51,7 @@ impl Model {
             disk.line = self.servers.branch(disk.line);
             self.branches.insert(disk.line);
             self.clients.unnoticed.insert(disk.line);
+            Excuse::SetBackUnnoticed.grant();
         } else if disk.member == current.member && current.log.starts_with(&disk.log) {
             // Raft brings it up to date, even if the quorum was recovered from it since.
             disk.line = current.line;

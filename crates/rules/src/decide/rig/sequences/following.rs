@@ -1,0 +1,243 @@
+//! An operator who knows only what was printed. The truth answers nothing but what a person would find by following a
+//! remedy: whether a machine comes back, what its firewall blocks, and what its log complains of.
+
+use std::collections::BTreeSet;
+
+use super::barriers::Barrier;
+use super::deed::{Deed, Pausing, Recover, Restore};
+use super::model::{Life, Model};
+use super::raft::{Disk, Entry, Machine};
+use super::troubles::NEW_PEER_PORT;
+use crate::decide::disasters::recovery_plan::Consent;
+use crate::juju::UnitName;
+use crate::reason::Reason;
+use crate::relations::cluster::ClusterRecord;
+use crate::remedy::{Advice, Remedy};
+
+/// What an action has answered.
+#[derive(Debug, Clone)]
+pub(super) struct Answer {
+    pub unit: Machine,
+    pub advice: Advice,
+}
+
+/// A remedy, and the unit that shows it.
+pub(super) struct Printed {
+    pub on: Machine,
+    pub remedy: Remedy,
+}
+
+/// What the operator is prepared to lose. All that costs less is tried first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stake {
+    Nothing,
+    Data,
+}
+
+impl Model {
+    /// The remedies in the last answer, and in the statuses of the units whose agents run.
+    pub fn printed(&self) -> Vec<Printed> {
+        let mut all = Vec::from_iter(self.answer.iter().map(|answer| (answer.unit, &answer.advice)));
+        for unit in self.units.values().filter(|unit| unit.is_up()) {
+            all.extend(unit.told.iter().flat_map(Reason::advice).map(|advice| (unit.number, advice)));
+        }
+        let mut printed = Vec::new();
+        for (on, advice) in all {
+            printed.extend(
+                advice
+                    .remedies()
+                    .iter()
+                    .map(|remedy| Printed { on, remedy: (self.misprint)(remedy.clone()) }),
+            );
+        }
+        printed
+    }
+
+    /// Follows the first remedy that leaves something to do, and returns it.
+    pub fn follow_a_remedy(&mut self) -> Option<Remedy> {
+        let mut printed = self.printed();
+        // Nobody asks a unit whose own status says that its data is of no use.
+        printed.sort_by_key(|it| {
+            !(matches!(it.remedy, Remedy::GivingUp { .. })
+                && self.answer.as_ref().is_some_and(|answer| answer.unit == it.on))
+        });
+        self.answer = None;
+        [Stake::Nothing, Stake::Data].into_iter().find_map(|stake| {
+            printed.iter().find(|it| self.follow(it.on, &it.remedy, stake)).map(|it| it.remedy.clone())
+        })
+    }
+
+    fn follow_any(&mut self, on: Machine, advice: &Advice, stake: Stake) -> bool {
+        advice.remedies().iter().any(|remedy| self.follow(on, remedy, stake))
+    }
+
+    /// Returns whether there was anything to do.
+    fn follow(&mut self, on: Machine, remedy: &Remedy, stake: Stake) -> bool {
+        match remedy {
+            // The operator reads every status anyway. That of a machine that is off says that its agent is lost.
+            Remedy::SeeStatus(unit) => self.named(unit).is_some_and(|unit| self.start_machine(unit)),
+            Remedy::StartMachine(unit) => self.start_machine(unit.number()),
+            Remedy::SeeLog { unit, .. } => self.fix_logged_cause(unit.number()),
+            Remedy::CheckFirewall(unit) => self.named(unit).is_some_and(|unit| self.open_firewall(unit)),
+            Remedy::OpenPorts(ports) => ports.iter().any(|port| self.open_port(*port)),
+            Remedy::CheckCertificates => self.lift(Barrier::Certificates),
+            Remedy::Resume(unit) => self.run(unit.number(), Deed::Pausing(Pausing::Resume)),
+            Remedy::CompleteUpgrade { machine } => self.complete_upgrade(machine.parse().expect("a number")),
+            Remedy::CorrectOption => self.correct_option(),
+            Remedy::RetryChange(unit) => self.retry_change(unit.number()),
+            Remedy::GrantRoot { .. } => {
+                self.lock_out(false);
+                true
+            }
+            Remedy::IfLost { units, then, .. } => {
+                let units = Vec::from_iter(units.iter().filter_map(|unit| self.named(unit)));
+                units.iter().any(|unit| self.start_machine(*unit) || self.open_firewall(*unit))
+                    || (units.iter().all(|unit| self.units[unit].is_lost) && self.follow_any(on, then, stake))
+            }
+            Remedy::GivingUp { units, then } => {
+                units.iter().all(|unit| self.usable_disk(unit.number()).is_none())
+                    && self.follow_any(on, then, stake)
+            }
+            _ if stake == Stake::Nothing => false,
+            Remedy::Remove(unit) => self.remove(unit.number()),
+            Remedy::ReplaceUnit(unit) | Remedy::HandOver(unit) => {
+                let is_due = self.remove(unit.number());
+                if is_due {
+                    self.add_unit();
+                }
+                is_due
+            }
+            Remedy::RemoveByForce(units) => self.remove_by_force(units),
+            Remedy::RecoverOnBest => self.run_recovery(on, Consent::default()),
+            Remedy::Recover(unit) | Remedy::RecoverThere(unit) => {
+                self.run_recovery(unit.number(), Consent::default())
+            }
+            Remedy::ConfirmRecovery { unit, without } => {
+                self.run_recovery(unit.number(), Consent { is_confirmed: true, without: without.clone() })
+            }
+            Remedy::RunAgain => self.run_recovery(on, self.typed.clone()),
+            Remedy::Restore => {
+                self.leader.is_some_and(|leader| self.replace_data(leader, Deed::Restore(Restore::Plan)))
+            }
+            Remedy::Disarm => self.disarm(on),
+        }
+    }
+
+    fn named(&self, unit: &str) -> Option<Machine> {
+        Some(unit.parse::<UnitName>().ok()?.number()).filter(|number| self.units.contains_key(number))
+    }
+
+    fn start_machine(&mut self, number: Machine) -> bool {
+        let is_off = self.units.get(&number).is_some_and(|unit| unit.is_off && !unit.is_lost);
+        if is_off {
+            self.switch_on(number);
+        }
+        is_off
+    }
+
+    fn fix_logged_cause(&mut self, number: Machine) -> bool {
+        let unit = &self.units[&number];
+        if unit.is_full {
+            self.free_disk(number);
+            return true;
+        }
+        if unit.is_misconfigured() || unit.is_stalled {
+            return self.correct_option();
+        }
+        // A joiner's log names the peer that it cannot reach, and why.
+        self.servers.disk(number).is_none()
+            && (self.lift(Barrier::PeerPort)
+                || self.lift(Barrier::Certificates)
+                || self.open_port(NEW_PEER_PORT))
+    }
+
+    fn open_firewall(&mut self, number: Machine) -> bool {
+        let is_closed = matches!(self.units[&number].barrier, Some(Barrier::ClientPort | Barrier::PeerPort));
+        if is_closed {
+            self.set_barrier(number, None);
+        }
+        is_closed
+    }
+
+    fn open_port(&mut self, port: u16) -> bool {
+        match port {
+            2379 => self.lift(Barrier::ClientPort),
+            NEW_PEER_PORT if self.is_new_port_filtered => {
+                self.is_new_port_filtered = false;
+                true
+            }
+            _ => self.lift(Barrier::PeerPort),
+        }
+    }
+
+    fn lift(&mut self, barrier: Barrier) -> bool {
+        let behind = Vec::from_iter(
+            self.numbers().into_iter().filter(|unit| self.units[unit].barrier == Some(barrier)),
+        );
+        behind.iter().for_each(|unit| self.set_barrier(*unit, None));
+        !behind.is_empty()
+    }
+
+    fn remove(&mut self, number: Machine) -> bool {
+        let stays = self.units.get(&number).is_some_and(|unit| unit.life == Life::Stays);
+        self.remove_unit(number);
+        stays
+    }
+
+    fn remove_by_force(&mut self, units: &[String]) -> bool {
+        let units = Vec::from_iter(units.iter().filter_map(|unit| self.named(unit)));
+        for unit in &units {
+            // Of two rivals, the operator may give up the one that the last action has made.
+            if self.servers.quorum_of(*unit).is_some() {
+                self.word = None;
+            }
+            self.forget(*unit);
+        }
+        !units.is_empty()
+    }
+
+    fn disarm(&mut self, number: Machine) -> bool {
+        let fences = self.servers.disk(number).map(Disk::fences).unwrap_or_default();
+        fences.into_iter().any(|unit| self.servers.append(number, Entry::Fence(unit, false)).is_ok())
+    }
+
+    /// `juju run`, which stays queued unless the unit's agent takes it.
+    pub fn run(&mut self, number: Machine, deed: Deed) -> bool {
+        self.ask_for(number, deed);
+        let is_taken = self.units.get(&number).is_some_and(|unit| unit.deed.is_some());
+        self.hook(number);
+        is_taken
+    }
+
+    fn run_recovery(&mut self, number: Machine, consent: Consent) -> bool {
+        self.typed = consent.clone();
+        self.replace_data(number, Deed::Recover(Recover::Plan(consent)))
+    }
+
+    /// Runs an action that starts a new history, which must have the most data that can be had.
+    fn replace_data(&mut self, number: Machine, deed: Deed) -> bool {
+        let before = self.servers.disk(number).map(|disk| disk.line);
+        let usable = Vec::from_iter(self.numbers().into_iter().filter_map(|unit| self.usable_disk(unit)));
+        let latest = usable.iter().map(|disk| disk.line).max();
+        let available = BTreeSet::from_iter(
+            usable.iter().filter(|disk| Some(disk.line) == latest).flat_map(|disk| disk.writes()),
+        );
+        let is_taken = self.run(number, deed);
+        if let Some(disk) = self.servers.disk(number)
+            && Some(disk.line) != before
+            && !disk.writes().is_superset(&available)
+        {
+            self.fault
+                .get_or_insert(format!("the advised action on etcd/{number} loses writes that a member has"));
+        }
+        is_taken
+    }
+
+    /// This machine's data, if it is a voter's, and neither damaged, set back nor replaced by a restore.
+    pub fn usable_disk(&self, number: Machine) -> Option<&Disk> {
+        let disk = self.servers.disk(number)?;
+        let replaced = ClusterRecord::read(&self.application, &self.settings).replaced;
+        let is_outdated = self.branches.contains(&disk.line) || replaced.contains(&disk.line.cluster);
+        (disk.damage.is_none() && !is_outdated && disk.roster().voters.contains(&disk.member)).then_some(disk)
+    }
+}

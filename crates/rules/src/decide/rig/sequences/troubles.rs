@@ -1,0 +1,176 @@
+//! Troubles that no hook can end alone, and from which the printed remedies have to lead out: damage, lost paused
+//! machines, upgrades of Ubuntu, filtered ports, and changes that etcd rejects.
+
+use proptest::prelude::*;
+
+use super::deed::{Deed, Pausing};
+use super::disk::Damage;
+use super::model::Model;
+use super::raft::Machine;
+use super::rejection::Flaw;
+use super::{Op, deployed, explore, happen, ops, play, settle, verdict};
+use crate::remedy::Remedy;
+
+/// The other value of `management_port`.
+pub(super) const NEW_PEER_PORT: u16 = 2390;
+
+/// How many members a trouble hits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Share {
+    One,
+    Most,
+    All,
+}
+
+impl Model {
+    /// Damages the data of some members, beginning at this position.
+    pub fn damage(&mut self, first: usize, share: Share, damage: Damage) {
+        let all = self.numbers();
+        let count = match share {
+            Share::One => 1,
+            Share::Most => all.len() / 2 + 1,
+            Share::All => all.len(),
+        };
+        for number in all.into_iter().cycle().skip(first).take(count) {
+            self.servers.stop(number);
+            self.units.entry(number).and_modify(|unit| unit.told = None);
+            if let Some(disk) = &mut self.servers.all.entry(number).or_default().disk {
+                disk.damage = Some(damage);
+            }
+        }
+    }
+
+    /// `juju upgrade-machine prepare`: its hook pauses the member, and then the agent idles.
+    pub fn prepare_upgrade(&mut self, number: Machine) {
+        self.run(number, Deed::Pausing(Pausing::Mark { is_forced: false }));
+        let Some(unit) = self.units.get_mut(&number).filter(|unit| unit.is_up() && unit.must_stay_down)
+        else {
+            return;
+        };
+        unit.host.server.upgraded_machine = Some(number.to_string());
+        self.hook(number);
+        self.units.entry(number).and_modify(|unit| unit.is_held = true);
+    }
+
+    pub fn complete_upgrade(&mut self, number: Machine) -> bool {
+        let Some(unit) = self.units.get_mut(&number).filter(|unit| unit.is_up()) else { return false };
+        unit.is_held = false;
+        self.run(number, Deed::Pausing(Pausing::Resume))
+    }
+
+    /// Whether the firewalls drop what is sent to this URL.
+    pub fn is_filtered(&self, url: &str) -> bool {
+        self.is_new_port_filtered && url.ends_with(&format!(":{NEW_PEER_PORT}"))
+    }
+}
+
+fn trouble() -> impl Strategy<Value = Vec<Op>> {
+    let shares = prop::sample::select(vec![Share::One, Share::Most, Share::All]);
+    let damages = prop::sample::select(vec![Damage::Database, Damage::Log]);
+    let flaws = prop::sample::select(vec![Flaw::Exits, Flaw::Isolates]);
+    let losses = (0..3usize)
+        .prop_flat_map(|place| prop::sample::select(vec![Op::LoseMachine(place), Op::LoseTheOthers(place)]));
+    prop_oneof![
+        4 => (0..3usize, shares, damages).prop_map(|(place, share, damage)| vec![Op::Damage(place, share, damage)]),
+        2 => losses.prop_map(|loss| vec![Op::Ask(1, PAUSE), Op::Hook(1), loss]),
+        1 => (0..3usize).prop_map(|other| vec![Op::PrepareUpgrade(1), Op::SwitchOff(other)]),
+        2 => any::<bool>().prop_map(|is_filtered| vec![Op::MovePeerPort { is_filtered }]),
+        2 => flaws.prop_map(|flaw| vec![Op::SpoilOption(Some(flaw))]),
+        1 => Just(vec![Op::RollOutBroken]),
+    ]
+}
+
+const PAUSE: Pausing = Pausing::Mark { is_forced: false };
+
+#[test]
+fn the_printed_remedies_lead_out_of_every_trouble() {
+    let episode = (trouble(), prop::collection::vec(ops(), 0..12))
+        .prop_map(|(trouble, rest)| [trouble, rest, vec![Op::Settle]].concat());
+    explore(40, 1..6usize, prop::collection::vec(episode, 1..3).prop_map(|episodes| episodes.concat()));
+}
+
+#[test]
+fn damage_to_any_share_of_the_members_has_a_way_out() {
+    for units in 1..4 {
+        for share in [Share::One, Share::Most, Share::All] {
+            for damage in [Damage::Database, Damage::Log] {
+                assert_eq!(
+                    play(units, &[Op::Damage(0, share, damage)]),
+                    Ok(()),
+                    "{share:?} of {units}: {damage:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_lost_paused_machine_holds_nothing_up_for_good() {
+    for loss in [Op::LoseMachine(1), Op::LoseTheOthers(0)] {
+        assert_eq!(play(3, &[Op::Ask(1, PAUSE), Op::Hook(1), loss, Op::ChangeOption]), Ok(()));
+    }
+}
+
+#[test]
+fn a_filtered_peer_port_costs_no_quorum() {
+    assert_eq!(play(3, &[Op::MovePeerPort { is_filtered: true }]), Ok(()));
+}
+
+#[test]
+fn a_setting_that_isolates_a_member_is_taken_back() {
+    for units in 1..4 {
+        assert_eq!(play(units, &[Op::SpoilOption(Some(Flaw::Isolates))]), Ok(()), "{units}");
+    }
+}
+
+#[test]
+fn a_rejected_first_start_ends_with_the_corrected_option_wherever_its_hook_is_killed() {
+    for (units, steps) in [1, 3].into_iter().flat_map(|units| (0..16).map(move |steps| (units, steps))) {
+        let mut model = Model::new();
+        model.spoil_option(Some(Flaw::Exits));
+        (0..units).for_each(|_| model.add_unit());
+        (0..2).for_each(|_| model.hook(0));
+        assert!(model.units[&0].host.member.is_log_blank && model.follow_a_remedy().is_some());
+        (0..steps).for_each(|_| happen(&mut model, Op::Advance(0)));
+        model.kill(0);
+        settle(&mut model);
+        model.write();
+        assert_eq!(verdict(&model), Ok(()), "killed after {steps} steps, {units} units");
+    }
+}
+
+/// What is found if a damaged majority is advised something else than its recovery.
+fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
+    let mut model = deployed(3);
+    model.misprint = misprint;
+    happen(&mut model, Op::Damage(1, Share::Most, Damage::Log));
+    settle(&mut model);
+    verdict(&model).expect_err("the planted defect went unnoticed")
+}
+
+#[test]
+fn a_planted_circle_is_found() {
+    let fault = fault_with(|remedy| match remedy {
+        Remedy::Recover(unit) => Remedy::SeeStatus(unit.to_string()),
+        other => other,
+    });
+    assert!(fault.starts_with("a circle"), "{fault}");
+}
+
+#[test]
+fn a_planted_useless_remedy_is_found() {
+    let fault = fault_with(|remedy| match remedy {
+        Remedy::Recover(unit) => Remedy::Recover(unit.sibling(1)),
+        other => other,
+    });
+    assert!(fault.starts_with("a useless remedy"), "{fault}");
+}
+
+#[test]
+fn a_planted_remedy_that_loses_data_is_found() {
+    let fault = fault_with(|remedy| match remedy {
+        Remedy::Recover(_) => Remedy::Restore,
+        other => other,
+    });
+    assert!(fault.contains("loses writes that a member has"), "{fault}");
+}
