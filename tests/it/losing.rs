@@ -84,6 +84,7 @@ const WITHOUT_LOG: &str = "systemctl stop snap.etcd.etcd && rm -r /var/snap/etcd
 fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     let model = Model::with_cluster(PRESENT, 3);
     let writer = Writer::deploy(&model);
+    a_deleted_database_is_written_again(&model);
     model.harm("etcd/1", OVERWRITTEN);
     model.check("etcd/1");
     model.wait_for("etcd/1", Active, "its member replaced at");
@@ -106,6 +107,14 @@ fn a_member_with_damaged_data_is_replaced_at_most_once_a_day() {
     model.add_units(1).settle(3);
     writer.stop(GAP_MS);
     model.assert_no_hook_failed();
+}
+
+fn a_deleted_database_is_written_again(model: &Model) {
+    let pid = model.server_pid("etcd/0");
+    model.shell("etcd/0", "rm /var/snap/etcd/current/member/snap/db");
+    model.check("etcd/0").settle(3);
+    model.shell("etcd/0", "test -s /var/snap/etcd/current/member/snap/db");
+    assert_eq!(model.server_pid("etcd/0"), pid);
 }
 
 mod long {
@@ -148,5 +157,31 @@ mod long {
         assert_on(&model, NEXT.channel);
         writer.stop(GAP_MS);
         model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn the_statuses_lead_from_deleted_files_and_a_damaged_majority_back_to_the_data() {
+        let model = Model::with_cluster(PRESENT, 1);
+        model.etcdctl("etcd/0", "put kept yes");
+        let pid = model.server_pid("etcd/0");
+        model.harm("etcd/0", "rm -r /var/snap/etcd/current/member");
+        model.configure("etcd_settings=max-txn-ops=300");
+        model.wait_for("etcd/0", Blocked, "juju add-unit etcd, then juju remove-unit etcd/0");
+        assert!(model.failing_action("etcd/0", &["restart"]).contains("was deleted"));
+        assert_eq!(model.server_pid("etcd/0"), pid);
+        model.add_units(1).remove_units(&["etcd/0"], 1);
+        model.add_units(2).settle(3);
+
+        model.harm("etcd/2", WITHOUT_LOG);
+        model.harm("etcd/3", OVERWRITTEN);
+        model.check_all().wait_all_blocked("run the action recover-quorum on etcd/1");
+        assert!(
+            model
+                .failing_action("etcd/1", &["recover-quorum"])
+                .ends_with("confirm=true without=etcd/2,etcd/3")
+        );
+        model.run_action("etcd/1", &["recover-quorum", "confirm=true", "without=etcd/2,etcd/3"]);
+        model.settle(3);
+        assert_eq!(model.get("etcd/3", "kept"), "yes");
     }
 }

@@ -66,6 +66,7 @@ mod long {
         let hook = |name: &str| format!("JUJU_DISPATCH_PATH=hooks/{name}-series-upgrade ./dispatch 2>&1");
         model.exec("etcd/0", &hook("pre"));
         assert_stays_down(model, "etcd/0");
+        assert!(model.shown("etcd/0").contains("again: juju upgrade-machine "), "{}", model.shown("etcd/0"));
         let refusal = model.exec("etcd/1", &format!("! {}", hook("pre")));
         assert!(refusal.contains("cannot spare this member"), "{refusal}");
         model.exec("etcd/0", &hook("post"));

@@ -72,3 +72,32 @@ fn a_taken_metrics_port_keeps_neither_a_refreshed_member_nor_a_new_one_down() {
     model.shell("new/0", "curl -fs http://127.0.0.1:2382/health");
     model.assert_no_hook_failed();
 }
+
+mod long {
+    use super::*;
+    use crate::sim::Blocked;
+
+    #[test]
+    fn a_rejected_first_start_an_isolating_setting_and_a_filtered_port_end_with_their_options() {
+        let model = Model::new(PRESENT);
+        model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--config", TOKENS]);
+        model.wait_for("etcd/0", Blocked, "correct the option");
+        model.configure("etcd_settings=tls-max-version=TLS1.2").settle(3);
+
+        model.run(&["config", "etcd", "tls_min_version=TLS1.3", "etcd_settings="]);
+        model.wait_all_blocked("it ran, but did not serve in time");
+        model.etcdctl("etcd/0", "endpoint health --cluster");
+        model.reset("tls_min_version").settle(3);
+
+        let rule = "ipproto tcp sport 2390 blackhole";
+        model.shell("etcd/1", &format!("ip rule add {rule}"));
+        model.configure("management_port=2390");
+        model.wait_for("etcd/1", Blocked, "cannot reach this unit at port 2390");
+        model.wait_idle("etcd");
+        model.etcdctl("etcd/0", "endpoint health --cluster");
+        model.shell("etcd/1", &format!("ip rule del {rule}"));
+        model.check_all().settle(3);
+        assert!(!model.etcdctl("etcd/0", "member list").contains(":2380"));
+        model.assert_no_hook_failed();
+    }
+}

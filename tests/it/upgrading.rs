@@ -125,6 +125,7 @@ fn a_version_that_wrote_data_but_does_not_serve_is_rolled_back() {
     // The old server's earlier data is set aside: it continues with what the new one has written.
     let (results, _) = model.action("etcd/0", &["health"]);
     assert!(results["old-data"]["copies"].to_string().contains("member.reverted-"), "{results}");
+    assert!(model.failing_action("etcd/0", &["retry-change"]).contains("rolled back again"));
 
     model.configure("channel=3.4/stable").settle(3);
     writer.stop(RESTART_MS);
