@@ -441,7 +441,7 @@ restart:
   additionalProperties: false
 retry-change:
   description: |
-    Try again the configuration or the release (bin-source) that this unit has rolled back, once you have fixed the
+    Try again the configuration or the version of etcd that this unit has rolled back, once you have fixed the
     cause. Its member restarts; if it serves, the other units follow. The status names the unit to run this on.
   params: {}
   additionalProperties: false
