@@ -81,9 +81,10 @@ restore:
   additionalProperties: false
 list-changes:
   description: |
-    Find a mistake in the change log. It lists bursts of deletions, each with the command that undoes it: one that is
-    under way first, and then the largest. Routine deletions are only counted. With prefix or namespace it also lists the
-    last writes, and with key every write to that key. It shows no values, and changes nothing.
+    Find a mistake in the change log. It lists bursts of deletions, one that is under way first and then the largest, and
+    after them bursts of edits, the newest first. Each has the command that undoes it. Routine deletions are only
+    counted, and writes of an object's status are no edits. With prefix or namespace it also lists the last writes, and
+    with key every write to that key. It shows no values, and changes nothing.
   params:
     since:
       type: string
@@ -146,6 +147,12 @@ restore-keys:
         revision and up to this one are meant, and those that are still marked lose their marks. A key that was put in
         between keeps that put, unless it went with its namespace, definition or owner. With through, prefix, namespace
         and key are optional.
+    edits:
+      type: boolean
+      default: false
+      description: |
+        With through, the keys that were edited in those revisions get their earlier values too. A key that was edited
+        again or deleted later stays so; a later write of its status does not count. Created keys stay.
     except:
       type: string
       default: ""

@@ -37,6 +37,7 @@ pub(crate) struct Parameters {
     namespace: String,
     key: String,
     through: Value,
+    edits: bool,
     except: String,
     overwrite: bool,
     confirm: bool,
@@ -53,6 +54,7 @@ impl Default for Parameters {
             namespace,
             key,
             through: "".into(),
+            edits: false,
             except,
             overwrite,
             confirm,
@@ -100,6 +102,10 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         stored_state.names_a_state()?,
         "say from when: revision= or time=; the action list-changes finds it"
     );
+    ensure!(
+        !given.edits || through.is_some(),
+        "edits=true needs through=, the last revision of the mistake; the action list-changes finds it"
+    );
     let opened = Opened::of(&world.host)?;
     let client = opened.client().await?.with_timeout(PATIENCE);
     let begun = client.confirm_quorum().await.context("nothing was changed")?;
@@ -123,7 +129,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         }
         let except = Target::prefixes(&given.except);
         let request = Request {
-            target: Target { selection: selection.clone(), revision, through, except },
+            target: Target { selection: selection.clone(), revision, through, edits: given.edits, except },
             overwrite: given.overwrite,
             confirm: given.confirm,
             undo: given.undo,

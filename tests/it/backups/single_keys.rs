@@ -46,6 +46,10 @@ fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
     model.settle(1);
     assert!(model.failing_action(UNIT, &["list-changes"]).contains("has no store"));
     model.shell(UNIT, FILL);
+    for words in ["/limits/a 1", "/limits/b 1", "/limits/gone 1"] {
+        put(&model, words);
+    }
+    model.etcdctl(UNIT, "del /limits/gone");
     model.configure("client_access=by_role");
     let model = with_store(model);
     wait_until("users", || model.action(UNIT, &["health"]).0["access"].to_string().contains("by_role"));
@@ -93,6 +97,7 @@ fn many_plain_keys_come_back_under_by_role_and_can_be_taken_back() {
     follow(&model, &follow(&model, &overwritten["undo"])["next"]);
     assert_eq!(model.get(UNIT, "/app/users/000001"), "changed");
     one_overwritten_key_comes_back_alone(&model);
+    edits_of_keys_in_the_full_backup_are_undone(&model);
     bad_input_changes_nothing(&model, &last);
     model.assert_no_hook_failed();
 }
@@ -102,16 +107,28 @@ fn one_overwritten_key_comes_back_alone(model: &Model) {
         put(model, words);
     }
     let history = model.run_action(UNIT, &["list-changes", "key=/app/mode"]);
-    assert_eq!(text(&history["output"]).matches("before it: juju run").count(), 2, "{history}");
+    assert_eq!(text(&history["output"]).matches("before it: juju run").count(), 1, "{history}");
     let preview = follow(model, &history["next"]);
     assert!(!format!("{history}{preview}").contains("broken"), "{history}{preview}");
     follow(model, &preview["next"]);
     assert_eq!(["/app/mode", "/app/mode-flags"].map(|key| model.get(UNIT, key)), ["sound", "wanted"]);
 }
 
+/// The full backup has these keys, and in its history one that was deleted.
+fn edits_of_keys_in_the_full_backup_are_undone(model: &Model) {
+    model.etcdctl(UNIT, "txn < <(echo; printf 'put /limits/%s 2\\n' a b gone; echo; echo)");
+    let found = model.run_action(UNIT, &["list-changes", "prefix=/limits/"]);
+    let listed = text(&found["output"]);
+    assert!(listed.contains("2 edited") && listed.contains("1 was created with them"), "{listed}");
+    put(model, "/limits/b 3");
+    follow(model, &follow(model, &found["next"])["next"]);
+    assert_eq!(["/limits/a", "/limits/b", "/limits/gone"].map(|key| model.get(UNIT, key)), ["1", "3", "2"]);
+}
+
 fn bad_input_changes_nothing(model: &Model, revision: &str) {
     let (revision, before) = (format!("revision={revision}"), put(model, "mark 1"));
-    let cases: [(&[&str], &str); 11] = [
+    let cases: [(&[&str], &str); 12] = [
+        (&["prefix=/app/", &revision, "edits=true"], "edits=true needs through="),
         (&["prefix=''", &revision], "say which keys"),
         (&["namespace=never", &revision], "the namespace never had no keys"),
         (&["prefix=/app/"], "say from when"),

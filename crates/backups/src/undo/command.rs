@@ -42,6 +42,8 @@ pub struct Target {
     pub revision: i64,
     /// If set, only the keys that were deleted or marked for deletion after `revision` and up to this one.
     pub through: Option<Through>,
+    /// With `through`, also the keys that were edited in those revisions.
+    pub edits: bool,
     /// The prefixes of keys that are not meant.
     pub except: Vec<String>,
 }
@@ -113,6 +115,9 @@ impl Commands {
         words += &format!(" revision={}", target.revision);
         if let Some(through) = target.through {
             words += &format!(" through={through}");
+        }
+        if target.edits {
+            words += " edits=true";
         }
         if !target.except.is_empty() {
             words += &parameter("except", target.except.join(",").as_bytes())?;

@@ -3,3 +3,4 @@
 pub mod counts;
 pub(super) mod kubernetes;
 pub mod selection;
+pub(super) mod summary;

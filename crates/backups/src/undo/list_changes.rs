@@ -1,13 +1,14 @@
 //! Lists the changes of a period, each with the command that undoes it. [`run`] only reads a backup store, and needs
 //! no cluster.
 
+mod baseline;
+mod entry;
 mod key_history;
 pub(super) mod report;
 
 use std::ops::RangeInclusive;
 
 use anyhow::Result;
-use etcd_charm_ports::etcd::Revision;
 use etcd_charm_rules::options::{moment, typed};
 
 use super::Results;
@@ -106,13 +107,10 @@ pub async fn run(
     query: &Query,
     wording: &dyn Wording,
 ) -> Result<Listing> {
-    let found = log_range::find(&history::all(source), &query.period, present, wording)?;
-    let mut changes = Changes::new(query.selection.clone());
-    let take = |revision: Revision| {
-        if query.period.contains(&Timestamp::from_millis(revision.at_ms)) {
-            changes.add(&revision);
-        }
-    };
-    reader.each_revision(&source.name, &found.segments, take).await?;
-    Ok(changes.describe(*query.period.start(), &found, wording))
+    let histories = history::all(source);
+    let found = log_range::find(&histories, &query.period, present, wording)?;
+    let baseline = baseline::read(reader, &histories[found.history], &found.segments, &query.selection).await;
+    let mut changes = Changes::new(query, baseline);
+    reader.each_revision(&source.name, &found.segments, |revision| changes.add(&revision)).await?;
+    Ok(changes.describe(&found, wording))
 }

@@ -1,40 +1,34 @@
-//! Groups deletions into bursts, each of which may be one mistake, and finds the parameters that select a burst. Pure.
+//! Groups deletions into bursts, each of which may be one mistake. Pure.
 //!
 //! A deletion belongs with the one from which it follows, however much later it comes. Others belong together if one
 //! follows closely upon the other.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use etcd_charm_ports::etcd::Revision;
-
-use super::cascade::{Cascades, ChangeKind, Event};
-use super::deletions::{Deletion, Deletions, LEAP};
+use super::cascade::ChangeKind;
+use super::deletions::{Deletion, LEAP};
+use super::edits::Edit;
+use super::finder::Finder;
+use super::helm::Operation;
 use crate::format::names::Point;
 use crate::time::Timestamp;
-use crate::undo::command::{TYPABLE_MAX, Target, Through, selecting, typable};
 use crate::undo::keys::counts::Names;
 use crate::undo::keys::kubernetes::Object;
-use crate::undo::keys::selection::{Selection, common, directory};
+use crate::undo::keys::selection::directory;
 
 /// The pause that ends a burst, and the one that ends it between keys of one directory.
-const PAUSE: Duration = Duration::from_secs(5);
+pub(super) const PAUSE: Duration = Duration::from_secs(5);
 const DIRECTORY_PAUSE: Duration = Duration::from_secs(15);
 
-/// Reads the log, and finds the bursts among the selected keys.
-#[derive(Debug)]
-pub(crate) struct Finder {
-    pub selection: Selection,
-    pub cascades: Cascades,
-    pub deletions: Deletions,
-}
-
-/// Deletions that belong together, in the order of their first revisions.
-#[derive(Debug)]
+/// Deletions and edits that belong together, each in the order of their first revisions.
+#[derive(Debug, Clone)]
 pub(crate) struct Burst<'a> {
-    /// The first deletion, which `deletions` has too.
-    pub head: &'a Deletion,
+    pub first: Point,
     pub deletions: Vec<&'a Deletion>,
+    pub edits: Vec<&'a Edit>,
+    /// The operation of Helm that has made the changes.
+    pub helm: Option<Operation<'a>>,
 }
 
 /// The burst that a deletion in some realm would join.
@@ -54,35 +48,12 @@ impl Lane<'_> {
 }
 
 impl Finder {
-    pub fn new(selection: Selection) -> Finder {
-        let mut cascades = Cascades::default();
-        if let Some(root) = selection.root() {
-            cascades.roots.add(root);
-        }
-        Finder { selection, cascades, deletions: Deletions::default() }
-    }
-
-    /// Takes in the next revision. `watch` sees each change of a selected key.
-    pub fn add(&mut self, revision: &Revision, mut watch: impl FnMut(&Event<'_>)) {
-        let point = Point::of(revision);
-        for change in &revision.changes {
-            if !self.selection.has(&change.key) {
-                self.cascades.roots.learn(&change.key, change.value.as_deref().unwrap_or_default());
-            } else if let Some(event) = self.cascades.read(revision, change) {
-                self.deletions.add(point, &event);
-                watch(&event);
-            }
-        }
-        self.deletions.end_revision(point);
-        self.deletions.stay_bounded();
-    }
-
     /// The object that was removed, if it was a single one.
     pub fn object<'a>(&self, deletion: &'a Deletion) -> Option<Object<'a>> {
         if deletion.count == 1 { self.cascades.roots.object(&deletion.key) } else { None }
     }
 
-    fn is_namespace(&self, deletion: &Deletion) -> bool {
+    pub(super) fn is_namespace(&self, deletion: &Deletion) -> bool {
         self.object(deletion).is_some_and(|it| it.is_namespace())
     }
 
@@ -107,8 +78,8 @@ impl Finder {
         })
     }
 
-    /// All bursts, in the order in which they began.
-    pub fn bursts(&self) -> Vec<Burst<'_>> {
+    /// All bursts of deletions, in the order in which they began.
+    pub fn deletion_bursts(&self) -> Vec<Burst<'_>> {
         // A burst also goes on after a finalizer has let an object go, since its dependents are deleted only then.
         let mut moments = Vec::from_iter(self.notable().flat_map(|it| [(it.first, it), (it.last, it)]));
         moments.sort_by_key(|(point, _)| *point);
@@ -122,7 +93,7 @@ impl Finder {
             let lane = lanes.get(deletion.realm()).filter(|lane| lane.goes_on_with(deletion));
             let burst = known.or(inherited).or(lane.map(|lane| lane.burst)).unwrap_or(bursts.len());
             if burst == bursts.len() {
-                bursts.push(Burst { head: deletion, deletions: Vec::new() });
+                bursts.push(Burst::starting(deletion.first));
             }
             if known.is_none() {
                 bursts[burst].deletions.push(deletion);
@@ -160,96 +131,35 @@ impl Finder {
         self.lasting(burst).iter().any(|it| it.back < it.count)
     }
 
-    /// The parameters that select the burst, and as little else as they can.
-    pub fn target(&self, burst: &Burst<'_>) -> Target {
-        let selection = self.narrowest(burst);
-        let first = burst.head.first.revision;
-        let last = burst.deletions.last().map_or(first, |it| it.first.revision);
-        let is_open = burst.is_under_way() && self.is_namespace(burst.head) && selection.root().is_some();
-        let through = if is_open { Through::Latest } else { Through::Revision(last) };
-        let mut target =
-            Target { selection, revision: first - 1, through: Some(through), except: Vec::new() };
-        if !is_open {
-            target.except = self.beside(burst, &target, last);
-        }
-        target
-    }
-
-    fn narrowest(&self, burst: &Burst<'_>) -> Selection {
-        let head = burst.head;
-        let shared = burst.deletions.iter().fold(&head.key[..], |shared, it| common(shared, &it.key));
-        let mut choices = Vec::new();
-        if burst.count() == 1 && !self.is_namespace(head) {
-            choices.push(Selection::Key(head.key.clone()));
-        }
-        if let Some(Object { root, namespace: Some(name), .. }) = self.object(head) {
-            let namespace = Selection::Namespace { root: root.into(), name: name.into() };
-            if burst.deletions.iter().all(|deletion| deletion.count == 1 && namespace.has(&deletion.key)) {
-                choices.push(namespace);
-            }
-        }
-        if self.selection.has_all_below(directory(shared)) {
-            choices.push(Selection::Prefix(directory(shared).into()));
-        }
-        let typable = choices.into_iter().find(|it| selecting(it).is_some());
-        typable.unwrap_or_else(|| self.selection.clone())
-    }
-
-    /// Prefixes for the other keys that were being removed during the burst, as many as a command has room for.
-    fn beside(&self, burst: &Burst<'_>, target: &Target, last: i64) -> Vec<String> {
-        let own = Own::of(burst, self);
-        let mut prefixes = BTreeSet::new();
-        let mut bytes = 0;
-        for (revision, other) in self.deletions.all.range(..=last) {
-            let is_over = other.last.revision <= target.revision;
-            if is_over || own.revisions.contains(revision) || !target.selection.has(&other.key) {
-                continue;
-            }
-            // A namespace's objects are excepted with it.
-            let parent = other.parent.and_then(|parent| self.deletions.all.get(&parent));
-            let namespace = parent.filter(|it| self.is_namespace(it));
-            let widest_first = namespace.into_iter().chain([other]).flat_map(|it| [it.family(), &it.key[..]]);
-            let mut fitting = widest_first.filter(|prefix| !own.has_key_below(prefix)).filter_map(typable);
-            let Some(prefix) = fitting.find(|text| !text.contains(',')) else { continue };
-            if bytes + prefix.len() < TYPABLE_MAX && prefixes.insert(prefix) {
-                bytes += prefix.len() + 1;
-            }
-        }
-        prefixes.into_iter().map(str::to_owned).collect()
+    /// Whether one of those keys was created anew with another value.
+    pub fn has_replacements(&self, burst: &Burst<'_>) -> bool {
+        self.lasting(burst).iter().any(|it| it.is_replaced())
     }
 }
 
-/// What a burst's command must not except.
-struct Own<'a> {
-    revisions: HashSet<i64>,
-    /// Its keys, and those of the namespaces that they are in.
-    keys: BTreeSet<Vec<u8>>,
-    /// The prefixes of the keys that it has deleted several at a time.
-    ranges: Vec<&'a [u8]>,
-}
-
-impl<'a> Own<'a> {
-    fn of(burst: &Burst<'a>, finder: &Finder) -> Own<'a> {
-        let mut own = Own { revisions: HashSet::new(), keys: BTreeSet::new(), ranges: Vec::new() };
-        for &deletion in &burst.deletions {
-            own.revisions.insert(deletion.first.revision);
-            own.keys.insert(deletion.key.clone());
-            own.keys.extend(finder.object(deletion).and_then(|it| it.namespace_key()));
-            if deletion.count > 1 {
-                own.ranges.push(&deletion.key);
-            }
-        }
-        own
+impl<'a> Burst<'a> {
+    pub fn starting(first: Point) -> Burst<'a> {
+        Burst { first, deletions: Vec::new(), edits: Vec::new(), helm: None }
     }
 
-    fn has_key_below(&self, prefix: &[u8]) -> bool {
-        let next = self.keys.range(prefix.to_vec()..).next();
-        next.is_some_and(|key| key.starts_with(prefix))
-            || self.ranges.iter().any(|range| prefix.starts_with(range))
+    pub fn merge(&mut self, other: &Burst<'a>) {
+        self.first = self.first.min(other.first);
+        self.deletions.extend(&other.deletions);
+        self.deletions.sort_by_key(|it| it.first);
+        self.edits.extend(&other.edits);
+        self.edits.sort_by_key(|it| it.first);
     }
-}
 
-impl Burst<'_> {
+    /// The burst without its edits; `None` if nothing is left.
+    pub fn only_deletions(&self) -> Option<Burst<'a>> {
+        Some(Burst { deletions: self.deletions.clone(), ..Burst::starting(self.deletions.first()?.first) })
+    }
+
+    /// Helm's own command that undoes it, if it is an upgrade.
+    pub fn rollback(&self) -> Option<String> {
+        self.helm?.rollback()
+    }
+
     /// How many keys were deleted or marked.
     pub fn count(&self) -> u64 {
         self.deletions.iter().map(|it| it.count).sum()
@@ -261,7 +171,8 @@ impl Burst<'_> {
     }
 
     pub fn last(&self) -> Point {
-        self.deletions.iter().map(|it| it.last).max().unwrap_or(self.head.last)
+        let last_edit = self.edits.last().map(|it| it.last);
+        self.deletions.iter().map(|it| it.last).chain(last_edit).max().unwrap_or(self.first)
     }
 }
 
@@ -269,10 +180,7 @@ impl Burst<'_> {
 pub(crate) fn names<'a>(deletions: impl IntoIterator<Item = &'a Deletion>) -> Names {
     let mut names = Names::default();
     for deletion in deletions {
-        match deletion.count {
-            1 => names.add(&deletion.key),
-            count => names.add_below(&deletion.key, count),
-        }
+        names.add_many(&deletion.key, deletion.count);
     }
     names
 }

@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::cascade::{ChangeKind, Event};
+use super::values::{Comparison, Effect};
 use crate::format::names::Point;
 use crate::time::Timestamp;
 use crate::undo::hashed;
 use crate::undo::keys::counts::Tally;
 use crate::undo::keys::kubernetes::Object;
 use crate::undo::keys::selection::{common, directory, shown, stem};
+use crate::undo::keys::summary::Fingerprint;
 
 /// The most deletions that are kept.
 const DELETIONS_MAX: usize = 50_000;
@@ -38,6 +40,10 @@ pub(crate) struct Deletion {
     pub count: u64,
     /// How many of the keys were put again, or have lost their mark.
     pub back: u64,
+    /// A client has created one of the keys again.
+    is_recreated: bool,
+    /// The hashes of the deleted values and of those that came back, combined so that equal ones cancel out.
+    balance: u64,
     /// The last thing that was done to remove the key.
     pub kind: ChangeKind,
     /// The first revision of the deletion from which this one follows.
@@ -52,6 +58,11 @@ pub(crate) struct Deletion {
 }
 
 impl Deletion {
+    /// Whether keys exist again, but with other values, or with values that cannot be compared.
+    pub fn is_replaced(&self) -> bool {
+        self.is_recreated && self.balance != 0
+    }
+
     pub fn family(&self) -> &[u8] {
         &self.key[..self.family]
     }
@@ -128,11 +139,11 @@ pub(crate) struct Deletions {
 
 impl Deletions {
     /// Takes in the next change of the revision `point`.
-    pub fn add(&mut self, point: Point, event: &Event<'_>) {
+    pub fn add(&mut self, point: Point, event: &Event<'_>, comparison: &Comparison) {
         self.begun_at.get_or_insert(point.at);
         let key = hashed(&event.change.key);
         let cause = event.cause;
-        let goes_on = self.update_earlier(point, key, event);
+        let goes_on = self.update_earlier(point, key, event, comparison);
         if event.kind == ChangeKind::Put {
             return self.note_put(point, key, event);
         }
@@ -147,13 +158,16 @@ impl Deletions {
         let is_routine = had_lease || (cause.is_derived && cause.parent.is_none());
         if !is_routine {
             self.note_deletion(point, key, event, written.map(|it| it.first));
+            if let Some(deletion) = self.all.get_mut(&point.revision) {
+                deletion.balance ^= share(key, comparison.before);
+            }
         } else if event.kind == ChangeKind::Deleted {
             self.routine.add(kind(&event.change.key, event.object), 1);
         }
     }
 
     /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same deletion.
-    fn update_earlier(&mut self, point: Point, key: u64, event: &Event<'_>) -> bool {
+    fn update_earlier(&mut self, point: Point, key: u64, event: &Event<'_>, comparison: &Comparison) -> bool {
         let Some(deletion) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
             return false;
         };
@@ -165,7 +179,12 @@ impl Deletions {
         }
         match event.kind {
             ChangeKind::Deleted => deletion.kind = ChangeKind::Deleted,
-            _ => deletion.back += 1,
+            _ => {
+                deletion.back += 1;
+                deletion.balance ^= share(key, comparison.after);
+                deletion.is_recreated |=
+                    deletion.kind == ChangeKind::Deleted && comparison.effect != Effect::PutBack;
+            }
         }
         self.gone.remove(&key);
         false
@@ -220,6 +239,8 @@ impl Deletions {
             key: name.clone(),
             count: 1,
             back: 0,
+            is_recreated: false,
+            balance: 0,
             kind: event.kind,
             parent: event.cause.parent,
             is_derived: event.cause.is_derived,
@@ -304,6 +325,11 @@ impl Deletions {
         }
         self.gone.retain(|_, begun| self.all.contains_key(begun));
     }
+}
+
+/// What a key with this value adds to a deletion's balance.
+fn share(key: u64, value: Option<Fingerprint>) -> u64 {
+    value.map_or(0, |it| it.hash().wrapping_mul(key | 1))
 }
 
 /// What a key is counted under: its resource, or else its family.

@@ -20,6 +20,8 @@ const AFTER: Duration = Duration::from_mins(15);
 /// The segments that have changes of the period, and what they leave out.
 #[derive(Debug, Default)]
 pub struct Found {
+    /// The index of the history that has the segments.
+    pub history: usize,
     pub segments: Vec<Segment>,
     /// A sentence for each part of the period whose changes are unknown or not shown.
     pub gaps: Vec<String>,
@@ -60,7 +62,7 @@ pub fn find(
     gaps.drain(..gaps.len().saturating_sub(HOLES_MAX));
     let mut gaps: Vec<String> = gaps.into_iter().map(|gap| gap.words).collect();
     if segments.is_empty() && is_unknown {
-        return Err(NoLog::OfPeriod(gaps.join(" ")));
+        return Err(NoLog::OfPeriod(format!("It was searched {}. {}", describe(window), gaps.join(" "))));
     }
     if place > 0 {
         gaps.push(format!("These changes are of the earlier timeline {}.", history.id()));
@@ -75,7 +77,15 @@ pub fn find(
             wording.parameter("until")
         ));
     }
-    Ok(Found { segments, gaps, before_hole })
+    Ok(Found { history: place, segments, gaps, before_hole })
+}
+
+/// Says `from … to …`.
+pub(crate) fn describe(period: &RangeInclusive<Timestamp>) -> String {
+    match *period.end() {
+        Timestamp::MAX => format!("from {} to now", period.start()),
+        end => format!("from {} to {end}", period.start()),
+    }
 }
 
 fn within(history: &History<'_>, window: &RangeInclusive<Timestamp>) -> impl Iterator<Item = Segment> {

@@ -73,9 +73,13 @@ impl Names {
         }
     }
 
-    /// Counts keys below a prefix whose names are not known.
-    pub fn add_below(&mut self, prefix: &[u8], count: u64) {
-        self.count(prefix, count);
+    /// Adds one key, or counts several below a prefix whose names are not known.
+    pub fn add_many(&mut self, key: &[u8], count: u64) {
+        if count == 1 {
+            self.add(key);
+        } else {
+            self.count(key, count);
+        }
     }
 
     fn count(&mut self, directory: &[u8], count: u64) -> Option<&mut Directory> {

@@ -33,6 +33,12 @@ impl Roots {
         }
     }
 
+    pub fn extend(&mut self, other: &Roots) {
+        for root in &other.0 {
+            self.add(root);
+        }
+    }
+
     /// Learns the root of a key whose value only an API server writes, if it is of a resource that every cluster has.
     pub fn learn(&mut self, key: &[u8], value: &[u8]) {
         if !value.starts_with(PROTOBUF) && !value.starts_with(ENCRYPTED) {
@@ -150,6 +156,11 @@ impl<'a> Object<'a> {
         is_encrypted(value) && !self.is("secrets")
     }
 
+    /// Whether it may have a status that cannot be told from the rest of this value.
+    pub fn may_hide_status(&self, value: &[u8]) -> bool {
+        self.may_hide_mark(value) && !self.is("configmaps")
+    }
+
     /// Whether the API server writes it with a lease of etcd.
     pub fn expires(&self) -> bool {
         self.is("events") || self.is("masterleases")
@@ -158,6 +169,17 @@ impl<'a> Object<'a> {
     /// Whether it records allocations, which are shared by everybody and must never go back in time.
     pub fn is_allocation(&self) -> bool {
         self.is("ranges") || self.is("ipaddresses")
+    }
+
+    /// Whether Kubernetes writes such objects all the time, and people hardly ever edit them.
+    pub fn is_ephemeral(&self) -> bool {
+        let resources = ["leases", "pods", "replicasets", "endpointslices", "controllerrevisions"];
+        resources.iter().any(|it| self.is(it)) || self.expires() || self.is_allocation()
+    }
+
+    /// Whether controllers also write the spec of such an object, although it may have no owner.
+    pub fn is_shared_with_controllers(&self) -> bool {
+        self.made_by().is_some() || self.is_storage() || self.is("minions") || self.is("csinodes")
     }
 
     /// The controllers that create and delete such objects all the time.
@@ -206,6 +228,7 @@ const UID: Field = Field { tags: &[1, 5], pointer: "/metadata/uid" };
 const DELETION: Field = Field { tags: &[1, 9], pointer: "/metadata/deletionTimestamp" };
 const OWNERS: Field = Field { tags: &[1, 13], pointer: "/metadata/ownerReferences/0" };
 const PHASE: Field = Field { tags: &[3, 1], pointer: "/status/phase" };
+const COMPLETION: Field = Field { tags: &[3, 3], pointer: "/status/completionTime" };
 const VOLUME_OF_CLAIM: Field = Field { tags: &[2, 3], pointer: "/spec/volumeName" };
 const CLAIM_OF_VOLUME: Field = Field { tags: &[2, 4, 4], pointer: "/spec/claimRef/uid" };
 
@@ -239,6 +262,21 @@ impl<'a> Content<'a> {
     /// Whether this volume is in use by a claim.
     pub fn is_bound(self) -> bool {
         self.get(&PHASE).is_some_and(|phase| phase == b"Bound")
+    }
+
+    /// Whether this Job has succeeded.
+    pub fn is_complete(self) -> bool {
+        self.get(&COMPLETION).is_some()
+    }
+
+    /// The label in which Helm keeps the state of a release.
+    pub fn status_label(self) -> Option<Vec<u8>> {
+        let Content::Protobuf(message) = self else {
+            return self.text(&Field { tags: &[], pointer: "/metadata/labels/status" });
+        };
+        let mut labels = fields(nested(message, 1)?).filter(|it| it.tag == 11).filter_map(|it| it.bytes);
+        let label = labels.find(|label| nested(label, 1) == Some(b"status"))?;
+        nested(label, 2).map(<[u8]>::to_vec)
     }
 
     pub fn uid(self) -> Option<Vec<u8>> {
@@ -283,23 +321,46 @@ pub(crate) fn is_encrypted(value: &[u8]) -> bool {
     value.starts_with(ENCRYPTED)
 }
 
-/// The first text or message with this tag, without copying it. Kubernetes uses no fields of a fixed size.
-fn nested(mut message: &[u8], tag: u64) -> Option<&[u8]> {
-    loop {
+/// The provider and the key's name with which an encrypted value begins.
+pub(crate) fn encryption_key(value: &[u8]) -> Option<Vec<&[u8]>> {
+    Some(value.strip_prefix(ENCRYPTED)?.split(|byte| *byte == b':').take(3).collect())
+}
+
+/// The kind of the object in a protobuf value.
+pub(super) fn kind(value: &[u8]) -> Option<&[u8]> {
+    nested(nested(value.strip_prefix(PROTOBUF)?, 1)?, 2)
+}
+
+/// A field of a protobuf message.
+#[derive(Debug, Clone, Copy, Hash)]
+pub(super) struct WireField<'a> {
+    pub tag: u64,
+    /// The field's value, or the length of `bytes`.
+    pub number: u64,
+    /// `None` if the field is a number.
+    pub bytes: Option<&'a [u8]>,
+}
+
+/// The fields of a message, up to the first that is malformed. Kubernetes uses no fields of a fixed size.
+pub(super) fn fields(mut message: &[u8]) -> impl Iterator<Item = WireField<'_>> {
+    std::iter::from_fn(move || {
+        if message.is_empty() {
+            return None;
+        }
         let head = decode_varint(&mut message).ok()?;
         let number = decode_varint(&mut message).ok()?;
-        match head & 7 {
-            0 => {}
-            2 => {
-                let (field, rest) = message.split_at_checked(usize::try_from(number).ok()?)?;
-                if head >> 3 == tag {
-                    return Some(field);
-                }
-                message = rest;
-            }
+        let bytes = match head & 7 {
+            0 => None,
+            2 => Some(message.split_off(..usize::try_from(number).ok()?)?),
             _ => return None,
-        }
-    }
+        };
+        Some(WireField { tag: head >> 3, number, bytes })
+    })
+}
+
+/// The first text or message with this tag, without copying it.
+pub(super) fn nested(message: &[u8], tag: u64) -> Option<&[u8]> {
+    fields(message).find(|field| field.tag == tag)?.bytes
 }
 
 #[cfg(test)]

@@ -7,7 +7,9 @@ use super::report::STOP_NOW;
 use crate::format::names::Point;
 use crate::undo::command::{Target, Through, Wording};
 use crate::undo::detect::cascade::{ChangeKind, Event};
+use crate::undo::detect::values::{Comparison, Effect};
 use crate::undo::keys::selection::Selection;
+use crate::undo::keys::summary::Tool;
 
 /// The most writes that are shown.
 const SHOWN_MAX: usize = 40;
@@ -16,7 +18,15 @@ const SHOWN_MAX: usize = 40;
 enum Kind {
     #[display("put, {_0} bytes")]
     Put(usize),
-    #[display("created again, {_0} bytes")]
+    #[display("put, {_0} bytes, an edit")]
+    Edit(usize),
+    #[display("put, {_0} bytes, only the status")]
+    Status(usize),
+    #[display("put, {_0} bytes, the same value")]
+    Same(usize),
+    #[display("put, {_0} bytes, automatically")]
+    Automatic(usize),
+    #[display("created, {_0} bytes")]
     Created(usize),
     #[display("put back by restore-keys")]
     PutBack,
@@ -26,10 +36,18 @@ enum Kind {
     Deleted,
 }
 
+impl Kind {
+    /// Whether such a write only follows what people do.
+    fn is_routine(self) -> bool {
+        matches!(self, Kind::Status(_) | Kind::Same(_) | Kind::Automatic(_))
+    }
+}
+
 #[derive(Debug)]
 struct Write {
     point: Point,
     kind: Kind,
+    tool: Option<Tool>,
     /// The last revision before this write, or before the mark with which this deletion began.
     before: i64,
 }
@@ -40,26 +58,39 @@ pub(super) struct KeyHistory {
     writes: VecDeque<Write>,
     /// How many earlier ones are not kept.
     earlier: u64,
+    /// The key is an object that may have a status, and its last value is encrypted.
+    is_opaque: bool,
 }
 
 impl KeyHistory {
-    pub fn add(&mut self, point: Point, event: &Event<'_>, is_put_back: bool) {
+    pub fn add(&mut self, point: Point, event: &Event<'_>, comparison: &Comparison) {
         let bytes = event.change.value.as_ref().map_or(0, Vec::len);
         let was_deleted = self.writes.back().is_some_and(|last| last.kind == Kind::Deleted);
-        let kind = match event.kind {
-            ChangeKind::Deleted => Kind::Deleted,
-            ChangeKind::Marked => Kind::Marked,
-            _ if is_put_back => Kind::PutBack,
-            _ if was_deleted => Kind::Created(bytes),
-            ChangeKind::Put | ChangeKind::Suspected => Kind::Put(bytes),
+        let kind = match (event.kind, comparison.effect) {
+            (ChangeKind::Deleted, _) => Kind::Deleted,
+            (ChangeKind::Marked, _) => Kind::Marked,
+            (_, Effect::PutBack) => Kind::PutBack,
+            (_, effect) if was_deleted || effect == Effect::Created => Kind::Created(bytes),
+            (_, Effect::Unchanged) if comparison.is_readable => Kind::Status(bytes),
+            (_, Effect::Unchanged) => Kind::Same(bytes),
+            (_, Effect::Automatic) => Kind::Automatic(bytes),
+            (_, Effect::Edited | Effect::Frequent) if comparison.is_readable => Kind::Edit(bytes),
+            _ => Kind::Put(bytes),
         };
+        let tool = match kind {
+            Kind::Edit(_) | Kind::Automatic(_) | Kind::Created(_) => comparison.tool.clone(),
+            _ => None,
+        };
+        let value = event.change.value.as_deref().unwrap_or_default();
+        self.is_opaque = event.object.is_some_and(|it| it.may_hide_status(value));
         let begun =
             if matches!(kind, Kind::Marked | Kind::Deleted) { event.cause.begun } else { point.revision };
         if self.writes.len() == SHOWN_MAX {
-            self.writes.pop_front();
+            // However many writes of the status follow an edit, the edit stays in the list.
+            self.writes.remove(self.writes.iter().position(|it| it.kind.is_routine()).unwrap_or(0));
             self.earlier += 1;
         }
-        self.writes.push_back(Write { point, kind, before: begun - 1 });
+        self.writes.push_back(Write { point, kind, tool, before: begun - 1 });
     }
 
     pub fn listing(&self, selection: &Selection, wording: &dyn Wording) -> Listing {
@@ -74,14 +105,24 @@ impl KeyHistory {
                 wording.parameter("until")
             ));
         }
+        if self.is_opaque {
+            listing.lines.push(
+                "WARNING: the object is encrypted, so its last puts may be writes of its status.".to_owned(),
+            );
+        }
         for write in &self.writes {
             let Point { revision, at } = write.point;
             let mut line = format!("{at}  revision {revision}  {}", write.kind);
+            if let Some(tool) = &write.tool {
+                line += &format!(" by {tool}");
+            }
             if let Some(command) = write.way_back(selection, wording) {
                 line += &format!("; before it: {command}");
-                let is_offered = write.kind != Kind::PutBack;
-                listing.revision_before = is_offered.then_some(write.before);
-                listing.next = is_offered.then_some(command);
+                if !write.kind.is_routine() {
+                    let is_offered = write.kind != Kind::PutBack;
+                    listing.revision_before = is_offered.then_some(write.before);
+                    listing.next = is_offered.then_some(command);
+                }
             }
             listing.lines.push(line);
         }
@@ -94,11 +135,16 @@ impl Write {
     fn way_back(&self, selection: &Selection, wording: &dyn Wording) -> Option<String> {
         let (through, overwrite) = match self.kind {
             Kind::Created(_) => return None,
-            Kind::Put(_) | Kind::PutBack => (None, true),
             Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.point.revision)), false),
+            _ => (None, true),
         };
-        let target =
-            Target { selection: selection.clone(), revision: self.before, through, except: Vec::new() };
+        let target = Target {
+            selection: selection.clone(),
+            revision: self.before,
+            through,
+            edits: false,
+            except: Vec::new(),
+        };
         wording.way_back(&target, overwrite)
     }
 }

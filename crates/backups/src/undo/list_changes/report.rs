@@ -1,29 +1,36 @@
-//! What `list-changes` says about a part of the log: bursts of deletions, the likeliest mistake first, each with the
-//! command that undoes it. Pure. It shows no values.
+//! What `list-changes` says about a part of the log: bursts of deletions, the likeliest mistake first, and then bursts
+//! of edits, each with the command that undoes it. Pure. It shows no values.
 
 use std::cmp::Reverse;
 use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::Revision;
+use etcd_charm_ports::plural::counted;
 use etcd_charm_ports::times;
 
-use super::Listing;
+use super::entry::{DIRECTORIES_SHOWN, Entry};
 use super::key_history::KeyHistory;
+use super::{Listing, Query};
 use crate::format::names::Point;
-use crate::time::Timestamp;
 use crate::undo::command::{Target, Through, Wording};
-use crate::undo::detect::bursts::{self, Burst, Finder};
+use crate::undo::detect::bursts::Burst;
 use crate::undo::detect::cascade::ChangeKind;
-use crate::undo::detect::log_range::Found;
-use crate::undo::keys::counts::Names;
+use crate::undo::detect::finder::Finder;
+use crate::undo::detect::log_range::{self, Found};
+use crate::undo::detect::values::{self, Baseline};
 use crate::undo::keys::selection::{Selection, shown};
 use crate::undo::restore_keys::receipts;
 
 /// The most bursts of deletions that are shown, and the most runs of other writes.
 const SHOWN_MAX: usize = 20;
-/// The most directories that are shown of each.
-const DIRECTORIES_SHOWN: usize = 4;
+/// So many of the newest bursts of edits are shown, and so many of the largest among the others.
+const NEWEST_EDITS_SHOWN: usize = 15;
+const LARGEST_EDITS_SHOWN: usize = 5;
+/// No further burst of edits is shown once the text has this many bytes, since Juju limits the size of a result.
+const TEXT_MAX: usize = 60_000;
+/// Edits that go on for longer than this are an application's work rather than one command's.
+const COMMAND_MAX: Duration = Duration::from_mins(2);
 /// A run of writes ends after this long without one.
 const PAUSE: Duration = Duration::from_secs(15);
 /// The most runs of `restore-keys` that are remembered.
@@ -33,7 +40,10 @@ pub(crate) const STOP_NOW: &str = "Stop every kube-controller-manager now: it go
 
 /// Takes in the revisions of a period, and describes them.
 #[derive(Debug)]
-pub struct Changes {
+pub(crate) struct Changes {
+    query: Query,
+    /// Why the values at the start of the period are unknown, if they are.
+    no_baseline: Option<String>,
     finder: Finder,
     /// The writes to the selected key, if it is a single one.
     history: KeyHistory,
@@ -41,6 +51,8 @@ pub struct Changes {
     writes: VecDeque<Writes>,
     /// The prefixes of the receipts that `restore-keys` has left.
     put_back: HashSet<Vec<u8>>,
+    /// The last revision that `restore-keys` has written.
+    last_put_back: i64,
 }
 
 /// Writes without a pause.
@@ -54,20 +66,13 @@ struct Writes {
     keys: Vec<Vec<u8>>,
 }
 
-/// A burst, as it is listed.
-struct Entry<'a> {
-    burst: &'a Burst<'a>,
-    target: Target,
-    /// `restore-keys` has run for it, and that was not taken back.
-    was_put_back: bool,
-    /// Nothing of it is left to bring back.
-    is_settled: bool,
-}
-
 impl Changes {
-    pub fn new(selection: Selection) -> Changes {
+    pub fn new(query: &Query, baseline: anyhow::Result<Baseline>) -> Changes {
         Changes {
-            finder: Finder::new(selection),
+            query: query.clone(),
+            no_baseline: baseline.as_ref().err().map(|error| format!("{error:#}")),
+            finder: Finder::new(query.selection.clone(), query.selection.clone(), baseline.ok()),
+            last_put_back: 0,
             history: KeyHistory::default(),
             writes: VecDeque::new(),
             put_back: HashSet::new(),
@@ -77,10 +82,15 @@ impl Changes {
     /// Takes in the next revision.
     pub fn add(&mut self, revision: &Revision) {
         let point = Point::of(revision);
-        let mut is_put_back = false;
+        if !self.query.period.contains(&point.at) {
+            if let Some(baseline) = &mut self.finder.baseline {
+                baseline.advance(revision);
+            }
+            return;
+        }
         for change in &revision.changes {
             let Some(prefix) = receipts::prefix_of(&change.key) else { continue };
-            is_put_back = true;
+            self.last_put_back = revision.number;
             if change.value.is_none() {
                 self.put_back.remove(prefix);
             } else if self.put_back.len() < RUNS_MAX {
@@ -89,28 +99,36 @@ impl Changes {
         }
         let is_key = matches!(self.finder.selection, Selection::Key(_));
         let is_all = self.finder.selection == Selection::All;
-        self.finder.add(revision, |event| {
+        self.finder.add(revision, |event, comparison| {
             if is_key {
-                self.history.add(point, event, is_put_back);
+                self.history.add(point, event, comparison);
             } else if !is_all {
                 note_write(&mut self.writes, point, &event.change.key, event.kind);
             }
         });
     }
 
-    /// The period began at `since`, and `found` says what the log lacks of it.
-    pub fn describe(&self, since: Timestamp, found: &Found, wording: &dyn Wording) -> Listing {
+    /// `found` says what the log lacks of the period.
+    pub fn describe(&self, found: &Found, wording: &dyn Wording) -> Listing {
         let selection = &self.finder.selection;
         let mut listing = match selection {
             Selection::Key(_) => self.history.listing(selection, wording),
-            _ => self.listing(since, wording),
+            _ => self.listing(wording),
         };
         if listing.lines.is_empty() {
-            listing.lines.push(format!(
-                "The log has no changes of the {selection}{}.",
+            let values = self.finder.baseline.as_ref().map_or(&self.finder.values, |it| &it.values);
+            let hint = if values.is_empty() && !found.segments.is_empty() {
                 selection.hint(&wording.parameter("prefix"))
-            ));
+            } else {
+                String::new()
+            };
+            listing
+                .lines
+                .push(format!("The log has no changes of the {selection} {}{hint}.", self.searched(wording)));
+        } else if matches!(selection, Selection::Key(_)) && listing.next.is_none() {
+            listing.lines.push(format!("The log shows nothing to undo {}.", self.searched(wording)));
         }
+        listing.lines.extend(self.unknown_values(wording));
         // A hole may hide the largest deletion of all, so it is named first.
         let place = if found.before_hole.is_some() { 0 } else { listing.lines.len() };
         listing.lines.splice(place..place, found.gaps.iter().cloned());
@@ -118,12 +136,96 @@ impl Changes {
         listing
     }
 
-    fn listing(&self, since: Timestamp, wording: &dyn Wording) -> Listing {
-        let mut bursts = self.finder.bursts();
+    /// The period, and how to widen it.
+    fn searched(&self, wording: &dyn Wording) -> String {
+        format!(
+            "{}; {} looks further back",
+            log_range::describe(&self.query.period),
+            wording.parameter("since")
+        )
+    }
+
+    fn unknown_values(&self, wording: &dyn Wording) -> Option<String> {
+        let edits = &self.finder.edits;
+        if edits.unknown == 0 {
+            return None;
+        }
+        let why = match &self.no_baseline {
+            Some(why) => why.clone(),
+            None if self.finder.values.has_overflowed => format!(
+                "there are over {} keys; narrow it down with {}",
+                values::KEYS_MAX,
+                wording.parameter("prefix")
+            ),
+            None => "the log does not lead to them from a full backup".to_owned(),
+        };
+        Some(format!(
+            "WARNING: edits up to {} may be missing, since the earlier values of {} are unknown: {why}.",
+            edits.last_unknown_at,
+            counted(edits.unknown, "put", "puts")
+        ))
+    }
+
+    fn listing(&self, wording: &dyn Wording) -> Listing {
+        let (deletions, mut edits): (Vec<_>, Vec<_>) = self
+            .finder
+            .bursts()
+            .into_iter()
+            .partition(|it| !it.deletions.is_empty() && it.rollback().is_none());
+        edits.sort_by_key(|it| Reverse(it.first));
+        let mut listing = self.list_deletions(deletions, &edits, wording);
+        if listing.revision_before.is_none()
+            && (self.finder.selection == Selection::All || !self.writes.is_empty())
+        {
+            let further = if listing.lines.is_empty() { "" } else { "further " };
+            listing.lines.push(format!(
+                "The log shows no {further}deletion that looks like a mistake {}.",
+                self.searched(wording)
+            ));
+        }
+        listing.lines.extend(self.suspicions(wording));
+        self.list_edits(edits, &mut listing, wording);
+        listing.lines.extend(self.routine());
+        let [until, prefix, namespace, key] =
+            ["until", "prefix", "namespace", "key"].map(|name| wording.parameter(name));
+        let frequent = format!(
+            "The edits of these are left out, since they are written all the time ({key} lists them):"
+        );
+        listing.lines.extend(self.finder.edits.frequent.under(&frequent));
+        for (overflow_at, what) in
+            [(self.finder.deletions.overflow_at, "deletions"), (self.finder.edits.overflow_at, "edits")]
+        {
+            listing.lines.extend(overflow_at.map(|at| format!(
+            "WARNING: up to {at} there were too many {what} to follow each. Narrow it down with {until}, {prefix} or {namespace}."
+        )));
+        }
+        if !self.writes.is_empty() {
+            listing.lines.push(format!("The last writes ({key} lists those of one key, with the way back):"));
+            listing.lines.extend(self.writes.iter().map(Writes::line));
+        }
+        listing
+    }
+
+    fn list_deletions(
+        &self,
+        mut bursts: Vec<Burst<'_>>,
+        edits: &[Burst<'_>],
+        wording: &dyn Wording,
+    ) -> Listing {
+        let finder = &self.finder;
         bursts.sort_by_cached_key(|it| {
-            Reverse((it.is_under_way(), self.finder.has_losses(it), self.finder.weight(it), it.head.first))
+            let has_losses = finder.has_losses(it);
+            Reverse((
+                it.is_under_way(),
+                has_losses || finder.has_replacements(it),
+                finder.weight(it),
+                has_losses,
+                it.first,
+            ))
         });
-        let mut entries = Vec::from_iter(bursts.iter().take(SHOWN_MAX).map(|burst| self.entry(burst)));
+        let mut entries = Vec::from_iter(
+            bursts.iter().take(SHOWN_MAX).map(|burst| Entry::new(finder, burst, &self.put_back)),
+        );
         entries.sort_by_key(|entry| entry.is_settled);
 
         let mut listing = Listing::default();
@@ -131,44 +233,78 @@ impl Changes {
             if first.burst.is_under_way() {
                 listing.lines.push(format!("A deletion is under way. {STOP_NOW}"));
             }
-            if first.burst.head.first.at < since + Duration::from_secs(1) {
-                listing.lines.push(format!(
-                    "The first deletion may have begun earlier: look further back with {}.",
-                    wording.parameter("since")
-                ));
-            }
-            listing.revision_before = Some(first.target.revision);
-            listing.next = wording.way_back(&first.target, false);
+            self.offer(first, &mut listing, wording);
         }
-        listing.lines.extend(entries.iter().flat_map(|entry| entry.lines(wording)));
-        listing.lines.extend(self.suspicions(wording));
+        for entry in &entries {
+            listing.lines.extend(entry.lines(wording));
+            if has_room(&listing) {
+                listing.lines.extend(entry.adjacent(edits, wording));
+            }
+        }
         if bursts.len() > SHOWN_MAX {
             listing.lines.push(format!("{} smaller bursts are not shown.", bursts.len() - SHOWN_MAX));
-        }
-        if bursts.is_empty() && (self.finder.selection == Selection::All || !self.writes.is_empty()) {
-            listing.lines.push("The log shows no deletion that looks like a mistake.".to_owned());
-        }
-        listing.lines.extend(self.routine());
-        if let Some(at) = self.finder.deletions.overflow_at {
-            listing.lines.push(format!(
-                "WARNING: up to {at} there were too many deletions to follow each. Narrow it down with {}, {} or {}.", wording.parameter("until"), wording.parameter("prefix"), wording.parameter("namespace")
-            ));
-        }
-        if !self.writes.is_empty() {
-            listing.lines.push(format!(
-                "The last writes ({} lists those of one key, with the way back):",
-                wording.parameter("key")
-            ));
-            listing.lines.extend(self.writes.iter().map(Writes::line));
         }
         listing
     }
 
-    fn entry<'a>(&self, burst: &'a Burst<'a>) -> Entry<'a> {
-        let target = self.finder.target(burst);
-        let was_put_back = self.put_back.contains(receipts::prefix(&target).as_bytes());
-        let is_settled = !self.finder.has_losses(burst) || (was_put_back && !burst.is_under_way());
-        Entry { burst, target, was_put_back, is_settled }
+    /// Makes the entry's command the next one.
+    fn offer(&self, entry: &Entry<'_>, listing: &mut Listing, wording: &dyn Wording) {
+        if entry.burst.first.at < *self.query.period.start() + Duration::from_secs(1) {
+            let since = wording.parameter("since");
+            listing
+                .lines
+                .push(format!("The first burst may have begun earlier: look further back with {since}."));
+        }
+        listing.revision_before = Some(entry.target.revision);
+        listing.next = entry.command(wording);
+    }
+
+    /// `bursts` has the newest first.
+    fn list_edits(&self, mut bursts: Vec<Burst<'_>>, listing: &mut Listing, wording: &dyn Wording) {
+        let count = bursts.len();
+        if count == 0 {
+            return;
+        }
+        bursts[NEWEST_EDITS_SHOWN.min(count)..]
+            .sort_by_cached_key(|it| Reverse(it.edits.iter().map(|edit| edit.count).sum::<u64>()));
+        bursts.truncate(NEWEST_EDITS_SHOWN + LARGEST_EDITS_SHOWN);
+        bursts.sort_by_key(|it| Reverse(it.first));
+        let entries =
+            Vec::from_iter(bursts.iter().map(|burst| Entry::new(&self.finder, burst, &self.put_back)));
+        if listing.revision_before.is_none()
+            && entries.len() == count
+            && let Some(only) = self.only_candidate(&entries)
+        {
+            self.offer(only, listing, wording);
+        }
+        listing.lines.push(
+            "Edits, the newest first. Most are deliberate, so choose by time, tool and keys:".to_owned(),
+        );
+        let mut hidden = count;
+        for entry in &entries {
+            if has_room(listing) {
+                listing.lines.extend(entry.lines(wording));
+                hidden -= 1;
+            }
+        }
+        if hidden > 0 {
+            let [until, namespace] = ["until", "namespace"].map(|name| wording.parameter(name));
+            let bursts = counted(hidden as u64, "earlier burst of edits is", "earlier bursts of edits are");
+            listing.lines.push(format!("{bursts} not shown: narrow it down with {until} or {namespace}."));
+        }
+    }
+
+    /// The burst of edits that can be offered without a guess: no other could be meant, and the operator has not passed
+    /// it over for another run of `restore-keys`.
+    fn only_candidate<'e, 'a>(&self, entries: &'e [Entry<'a>]) -> Option<&'e Entry<'a>> {
+        let mut open = entries.iter().filter(|it| !it.was_put_back);
+        let only = open.next()?;
+        let burst = only.burst;
+        let edits = &self.finder.edits;
+        let is_alone = open.next().is_none() && edits.overflow_at.is_none() && self.no_baseline.is_none();
+        let is_one_command = burst.helm.is_some() || burst.last().at <= burst.first.at + COMMAND_MAX;
+        (is_alone && is_one_command && !only.is_settled && burst.first.revision > self.last_put_back)
+            .then_some(only)
     }
 
     /// The last encrypted puts that may be marks, although nothing has been deleted yet.
@@ -178,7 +314,7 @@ impl Changes {
         let suspected = newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
         let mut lines = Vec::new();
         for deletion in suspected.take(DIRECTORIES_SHOWN) {
-            let burst = Burst { head: deletion, deletions: vec![deletion] };
+            let burst = Burst { deletions: vec![deletion], ..Burst::starting(deletion.first) };
             let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
             let at = deletion.first.at;
             let key = shown(&deletion.key);
@@ -203,29 +339,8 @@ impl Changes {
     }
 }
 
-impl Entry<'_> {
-    fn lines(&self, wording: &dyn Wording) -> Vec<String> {
-        let burst = self.burst;
-        let first = self.burst.head.first;
-        let deletions = burst.deletions.iter().filter(|deletion| deletion.kind == ChangeKind::Deleted);
-        let deleted: u64 = deletions.map(|deletion| deletion.count).sum();
-        let mut line = format!("{}  {deleted} deleted", period(first, burst.last()));
-        let marked = burst.count() - deleted;
-        if marked > 0 {
-            line += &format!(", {marked} marked for deletion");
-        }
-        let back: u64 = burst.deletions.iter().map(|it| it.back).sum();
-        if back > 0 {
-            line += &format!(", {back} written again since");
-        }
-        if self.was_put_back {
-            line += ", restore-keys has run (its preview shows what is left)";
-        }
-        let names: Names = bursts::names(burst.deletions.iter().copied());
-        let mut lines = [vec![line], names.lines(DIRECTORIES_SHOWN)].concat();
-        lines.extend(wording.way_back(&self.target, false).map(|it| format!("  {it}")));
-        lines
-    }
+fn has_room(listing: &Listing) -> bool {
+    listing.lines.iter().map(String::len).sum::<usize>() < TEXT_MAX
 }
 
 fn note_write(writes: &mut VecDeque<Writes>, point: Point, key: &[u8], kind: ChangeKind) {
@@ -260,7 +375,7 @@ impl Writes {
     }
 }
 
-fn period(first: Point, last: Point) -> String {
+pub(super) fn period(first: Point, last: Point) -> String {
     let lasted = times::lasting(last.at.since(first.at).as_secs());
     format!("{} for {lasted}  revisions {} to {}", first.at, first.revision, last.revision)
 }

@@ -2,18 +2,23 @@
 //!
 //! A key that was put between the start of the mistake and its own turn keeps that put. The exception is what goes with
 //! its namespace, definition or owner: controllers write such objects because of the deletion, to scale them down or to
-//! declare a Job failed, so they all get the values of the one revision before it.
+//! declare a Job failed, so they all get the values of the one revision before it. So does a record of Helm, whose put
+//! is the first step of an uninstall.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use etcd_charm_ports::etcd::{Revision, Stored};
 
+use super::edited::Edited;
 use crate::format::names::Point;
 use crate::undo::command::{Target, Through};
-use crate::undo::detect::bursts::{self, Finder};
+use crate::undo::detect::bursts;
 use crate::undo::detect::cascade::{ChangeKind, Event};
 use crate::undo::detect::deletions::Deletion;
+use crate::undo::detect::finder::Finder;
+use crate::undo::detect::helm::Record;
+use crate::undo::detect::values::{self, Baseline, Comparison};
 use crate::undo::hashed;
 use crate::undo::keys::counts::Names;
 use crate::undo::keys::kubernetes::Roots;
@@ -62,6 +67,11 @@ pub(super) struct Inspection<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Affected {
     pub roots: Roots,
+    /// The last revision of the log that was read.
+    pub reached: i64,
+    pub edited: Edited,
+    /// Helm's command for an upgrade of which the target would undo a part.
+    pub rollback: Option<String>,
     /// The keys that were deleted or marked. It is filled only for a target with `through`.
     keys: HashSet<u64>,
     /// The selected keys that were put without a lease after the target's revision.
@@ -86,12 +96,16 @@ pub(super) struct Affected {
 }
 
 impl Affected {
-    pub fn has(&self, key: &[u8]) -> bool {
+    /// Whether the key was deleted or marked.
+    pub fn is_deleted(&self, key: &[u8]) -> bool {
         self.keys.contains(&hashed(key))
     }
 
     /// Gives a key of the target's revision the later put that it is to keep. Returns whether there is one.
     pub fn revise(&self, then: &mut Stored) -> bool {
+        if !self.is_revised(&then.key) {
+            return false;
+        }
         let Some(put) = self.puts.get(&hashed(&then.key)) else { return false };
         then.value.clone_from(&put.value);
         then.revision = put.revision;
@@ -100,7 +114,7 @@ impl Affected {
 
     /// Whether the key comes back with a later value than that of the target's revision.
     pub fn is_revised(&self, key: &[u8]) -> bool {
-        self.puts.contains_key(&hashed(key))
+        self.puts.contains_key(&hashed(key)) && self.edited.last(key).is_none()
     }
 
     fn forget_put(&mut self, key: u64) {
@@ -109,6 +123,9 @@ impl Affected {
 
     fn note_put(&mut self, key: u64, event: &Event<'_>, revision: i64) {
         if self.keys.contains(&key) || event.change.lease != 0 || self.written.len() >= KEYS_MAX {
+            return;
+        }
+        if event.object.and_then(Record::of).is_some() {
             return;
         }
         self.written.insert(key);
@@ -122,11 +139,14 @@ impl Affected {
     }
 
     /// Takes in a change of a selected key in one of the target's revisions.
-    fn note(&mut self, target: &Target, event: &Event<'_>, revision: i64) {
+    fn note(&mut self, target: &Target, event: &Event<'_>, comparison: &Comparison, revision: i64) {
         let name = &event.change.key;
         let cause = event.cause;
         let key = hashed(name);
         if event.kind == ChangeKind::Put {
+            if target.edits && !self.keys.contains(&key) {
+                self.edited.note(target, event, comparison);
+            }
             return self.note_put(key, event, revision);
         }
         let is_by_controller = cause.is_derived && !cause.parent.is_some_and(|parent| target.spans(parent));
@@ -160,11 +180,8 @@ impl Affected {
 }
 
 impl<'a> Inspection<'a> {
-    pub fn new(target: &'a Target) -> Inspection<'a> {
-        let mut finder = Finder::new(Selection::All);
-        if let Some(root) = target.selection.root() {
-            finder.cascades.roots.add(root);
-        }
+    pub fn new(target: &'a Target, baseline: Baseline) -> Inspection<'a> {
+        let finder = Finder::new(Selection::All, target.selection.clone(), Some(baseline));
         Inspection {
             target,
             finder,
@@ -189,9 +206,9 @@ impl<'a> Inspection<'a> {
             self.has_hole = true;
         }
         let is_meant = target.through.is_some() && target.spans(revision.number);
-        self.finder.add(revision, |event| {
+        self.finder.add(revision, |event, comparison| {
             if is_meant && target.selection.has(&event.change.key) {
-                self.affected.note(target, event, revision.number);
+                self.affected.note(target, event, comparison, revision.number);
             }
         });
     }
@@ -211,10 +228,42 @@ impl<'a> Inspection<'a> {
         if self.affected.keys.len() >= KEYS_MAX {
             return Err(format!("these revisions have deleted over {KEYS_MAX} keys; {remedy}"));
         }
+        if self.affected.edited.has_overflowed {
+            return Err(format!(
+                "edits=true compares at most {} keys; give a longer prefix",
+                values::KEYS_MAX
+            ));
+        }
         self.compare_with_bursts();
+        self.affected.rollback = self.rollback();
+        self.affected.reached = self.reached;
         self.affected.roots = self.finder.cascades.roots;
         self.affected.recent = self.recent.front().map(|point| point.revision);
         Ok(self.affected)
+    }
+
+    fn rollback(&self) -> Option<String> {
+        let mut changes = Vec::from_iter(
+            self.finder.deletions.all.values().filter(|it| self.covers(it)).map(|it| (it.first, &it.key)),
+        );
+        if self.target.edits || self.target.through.is_none() {
+            changes.extend(
+                self.finder
+                    .edits
+                    .notable()
+                    .filter(|it| self.target.spans(it.first.revision))
+                    .map(|it| (it.first, &it.key)),
+            );
+        }
+        for operation in self.finder.helm.operations() {
+            let Some(command) = operation.rollback() else { continue };
+            let during = changes.iter().filter(|(point, _)| operation.spans(*point));
+            let mut objects = during.filter_map(|(_, key)| self.finder.cascades.roots.object(key));
+            if objects.any(|it| operation.release.is_beside(it) && !it.is_protected()) {
+                return Some(command);
+            }
+        }
+        None
     }
 
     fn covers(&self, deletion: &Deletion) -> bool {
@@ -250,7 +299,7 @@ impl<'a> Inspection<'a> {
     /// Finds what is still gone of the bursts that the target has a part of, and of the deletions beside them.
     fn compare_with_bursts(&mut self) {
         let is_left = |it: &&Deletion| it.back < it.count && !self.covers(it);
-        let bursts = self.finder.bursts();
+        let bursts = self.finder.deletion_bursts();
         let covered = Vec::from_iter(self.finder.deletions.all.values().filter(|it| self.covers(it)));
         let mut missed = Vec::new();
         let mut whole = None;

@@ -16,6 +16,7 @@ use super::preview::Preview;
 use super::receipts::{self, Receipts};
 use crate::undo::Results;
 use crate::undo::command::{Commands, Target, Through};
+use crate::undo::detect::values::Baseline;
 use crate::undo::keys::selection::{Selection, shown};
 
 const UNCHANGED: &str = "nothing was changed";
@@ -99,7 +100,15 @@ impl<B: Backend> Run<'_, B> {
     /// Reads the log around the target's revisions. Only `through` needs it; otherwise it is a check, and what is in
     /// its way becomes a warning.
     pub async fn inspect(&self, target: &Target, results: &mut Results) -> Result<Affected> {
-        let mut inspection = Inspection::new(target);
+        let mut baseline = Baseline::new(target.selection.clone(), target.revision);
+        let learn = async |batch: Vec<Stored>| {
+            for stored in &batch {
+                baseline.set(&stored.key, Some(&stored.value));
+            }
+            Ok(())
+        };
+        self.backend.each_batch(self.keys, "reading the keys", learn).await?;
+        let mut inspection = Inspection::new(target, baseline);
         let last = target.through.map_or(target.revision, |through| through.last());
         let read = self.backend.read_log(target.revision, last, |revision| inspection.add(revision)).await;
         match read {
@@ -110,15 +119,7 @@ impl<B: Backend> Run<'_, B> {
             read => read?,
         }
         let present = self.request.is_own_log.then_some(self.request.begun);
-        let mut affected = inspection.finish(present).map_err(Error::msg)?;
-        let learn = async |batch: Vec<Stored>| {
-            for stored in &batch {
-                affected.roots.learn(&stored.key, &stored.value);
-            }
-            Ok(())
-        };
-        self.backend.each_batch(self.keys, "reading the keys", learn).await?;
-        Ok(affected)
+        inspection.finish(present).map_err(Error::msg)
     }
 
     /// Gives `take` the keys that are meant, with the values that they are to get.
@@ -130,7 +131,9 @@ impl<B: Backend> Run<'_, B> {
     ) -> Result<()> {
         let target = &self.request.target;
         let is_meant = |key: &[u8]| {
-            target.has(key, affected.roots.object(key)) && (target.through.is_none() || affected.has(key))
+            let is_affected =
+                target.through.is_none() || affected.is_deleted(key) || affected.edited.last(key).is_some();
+            is_affected && target.has(key, affected.roots.object(key))
         };
         let revise = async |pairs: Vec<Pair>| {
             let mut unrevised = Vec::new();
@@ -155,7 +158,13 @@ impl<B: Backend> Run<'_, B> {
             is_by_key: matches!(target.selection, Selection::Key(_)),
             begun: *begun,
         };
-        KeyOutcome::of(then, now.as_ref(), affected.roots.object(&then.key), policy)
+        let object = affected.roots.object(&then.key);
+        match affected.edited.last(&then.key) {
+            Some(edit) if !affected.is_deleted(&then.key) => {
+                KeyOutcome::of_edited(then, now.as_ref(), object, edit, policy)
+            }
+            _ => KeyOutcome::of(then, now.as_ref(), object, policy),
+        }
     }
 
     /// What would become of each key. Changes nothing.
@@ -163,7 +172,7 @@ impl<B: Backend> Run<'_, B> {
         let mut preview = Preview::new(affected);
         let note = async |pairs: Vec<Pair>| {
             for pair in &pairs {
-                preview.add(&pair.then, self.outcome(pair, affected), affected);
+                preview.add(&pair.then, pair.now.as_ref(), self.outcome(pair, affected), affected);
             }
             Ok(())
         };
@@ -177,7 +186,7 @@ impl<B: Backend> Run<'_, B> {
 
     /// Puts the keys back. Without `confirm=true` it only reports what it would do.
     async fn put_back(&self, results: &mut Results) -> Result<()> {
-        let Request { target, overwrite, confirm, commands, begun, .. } = self.request;
+        let Request { target, confirm, commands, begun, .. } = self.request;
         let affected = self.inspect(target, results).await.context(UNCHANGED)?;
         let preview = self.preview(&affected).await.context(UNCHANGED)?;
         results.insert("output".to_owned(), preview.describe(target, &affected, *confirm));
@@ -190,15 +199,12 @@ impl<B: Backend> Run<'_, B> {
         self.check(&preview).await?;
 
         let receipts = self.receipts().await?;
+        if preview.count(KeyOutcome::needs_overwrite) > 0 {
+            self.offer(results, "overwrite", " overwrite=true");
+        }
         let wanted = preview.count(KeyOutcome::is_put);
         if !confirm || wanted == 0 {
-            if preview.is_sound() {
-                self.offer(
-                    results,
-                    "next",
-                    if *overwrite { " overwrite=true confirm=true" } else { " confirm=true" },
-                );
-            }
+            self.offer_confirmation(&preview, &affected, results);
             if !receipts.is_empty() {
                 self.offer(results, "undo", " undo=true");
             }
@@ -229,11 +235,33 @@ impl<B: Backend> Run<'_, B> {
         Ok(())
     }
 
+    /// Offers the command that does what the preview has shown. Only a deletion that is still under way stays open-ended.
+    fn offer_confirmation(&self, preview: &Preview, affected: &Affected, results: &mut Results) {
+        if !preview.is_sound() {
+            return;
+        }
+        let mut target = self.request.target.clone();
+        if target.through == Some(Through::Latest) && (target.edits || !preview.is_under_way()) {
+            target.through = Some(Through::Revision(affected.reached));
+        }
+        let more = if self.request.overwrite { " overwrite=true confirm=true" } else { " confirm=true" };
+        results.extend(
+            self.request.commands.restore_keys(&target, more).map(|command| ("next".to_owned(), command)),
+        );
+    }
+
     /// Fails if nothing may be put.
     async fn check(&self, preview: &Preview) -> Result<()> {
-        let Target { selection, revision, through, .. } = &self.request.target;
+        let Target { selection, revision, through, edits, .. } = &self.request.target;
         let lack = match (selection, through) {
-            (_, Some(_)) => format!("these revisions have deleted nothing of the {selection}"),
+            (_, Some(last)) if *edits => format!(
+                "revisions {} to {last} have edited or deleted nothing of the {selection}",
+                revision + 1
+            ),
+            (_, Some(last)) => format!(
+                "revisions {} to {last} have deleted nothing of the {selection} (edits=true undoes edits too)",
+                revision + 1
+            ),
             (Selection::Key(_), None) => format!("the {selection} did not exist at revision {revision}"),
             (_, None) => format!("the {selection} had no keys at revision {revision}"),
         };

@@ -5,15 +5,21 @@ use etcd_charm_ports::plural::counted;
 use etcd_charm_rules::options::OWN_KEYS;
 
 use crate::undo::keys::kubernetes::{self, Content, Object};
+use crate::undo::keys::summary::{Fingerprint, Summary};
 
 /// What becomes of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum KeyOutcome {
     Absent,
     Spared,
+    Reverted,
     Overwritten,
     Replaced,
     Same,
+    SameContent,
+    EditedSince,
+    DeletedSince,
+    Job,
     Differs,
     Anew,
     Storage,
@@ -45,6 +51,29 @@ impl KeyOutcome {
                 count,
                 "is being deleted by Kubernetes, and loses its mark",
                 "are being deleted by Kubernetes, and lose their marks",
+            ),
+            KeyOutcome::Reverted => counted(
+                count,
+                "was edited, and gets its earlier value",
+                "were edited, and get their earlier values",
+            ),
+            KeyOutcome::SameContent => counted(
+                count,
+                "has its earlier content again, and stays so",
+                "have their earlier content again, and stay so",
+            ),
+            KeyOutcome::EditedSince => counted(
+                count,
+                "was changed again later, and stays so without overwrite=true",
+                "were changed again later, and stay so without overwrite=true",
+            ),
+            KeyOutcome::DeletedSince => {
+                counted(count, "was deleted later, and stays so", "were deleted later, and stay so")
+            }
+            KeyOutcome::Job => counted(
+                count,
+                "is a Job, which might run again, and stays so without overwrite=true",
+                "are Jobs, which might run again, and stay so without overwrite=true",
             ),
             KeyOutcome::Overwritten => counted(
                 count,
@@ -130,6 +159,40 @@ impl KeyOutcome {
         }
     }
 
+    /// The outcome of a key that the mistake has edited, and left as `edit`. Later writes of its status do not protect
+    /// the key, even while the action runs; a later edit or deletion does.
+    pub fn of_edited(
+        then: &Stored,
+        now: Option<&Stored>,
+        object: Option<Object<'_>>,
+        edit: Fingerprint,
+        policy: OverwritePolicy,
+    ) -> KeyOutcome {
+        let Some(now) = now.filter(|now| object.is_none() || !kubernetes::is_marked(&now.value)) else {
+            return KeyOutcome::DeletedSince;
+        };
+        let usual =
+            KeyOutcome::of(then, Some(now), object, OverwritePolicy { is_by_mistake: false, ..policy });
+        if !matches!(usual, KeyOutcome::Differs | KeyOutcome::Overwritten | KeyOutcome::Busy)
+            || object.is_some_and(|it| it.is_storage())
+        {
+            return usual;
+        }
+        let present = Summary::of(&now.key, &now.value);
+        if !present.is_edited_since(Summary::of(&then.key, &then.value).fingerprint) {
+            return KeyOutcome::SameContent;
+        }
+        let protected =
+            if present.is_edited_since(edit) || (usual == KeyOutcome::Busy && then.created != now.created) {
+                KeyOutcome::EditedSince
+            } else if object.is_some_and(|it| it.is("jobs")) {
+                KeyOutcome::Job
+            } else {
+                return KeyOutcome::Reverted;
+            };
+        if policy.overwrite { usual } else { protected }
+    }
+
     fn of_changed_object(
         then: &Stored,
         now: &Stored,
@@ -162,13 +225,21 @@ impl KeyOutcome {
         }
     }
 
+    /// Whether the key would be put with `overwrite=true`.
+    pub fn needs_overwrite(self) -> bool {
+        matches!(self, KeyOutcome::Differs | KeyOutcome::Anew | KeyOutcome::EditedSince | KeyOutcome::Job)
+    }
+
     pub fn is_put(self) -> bool {
         self == KeyOutcome::Absent || self.replaces()
     }
 
     /// Whether a value that the cluster has is replaced.
     pub fn replaces(self) -> bool {
-        matches!(self, KeyOutcome::Spared | KeyOutcome::Overwritten | KeyOutcome::Replaced)
+        matches!(
+            self,
+            KeyOutcome::Spared | KeyOutcome::Reverted | KeyOutcome::Overwritten | KeyOutcome::Replaced
+        )
     }
 }
 

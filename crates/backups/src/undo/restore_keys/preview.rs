@@ -7,6 +7,7 @@ use etcd_charm_ports::plural::counted;
 
 use super::affected::Affected;
 use super::backend::growth;
+use super::hazards::{self, Hazard};
 use super::outcome::KeyOutcome;
 use crate::undo::command::Target;
 use crate::undo::keys::counts::Names;
@@ -65,6 +66,9 @@ pub(super) struct Preview {
     outdated: BTreeSet<Vec<u8>>,
     /// Those of them that are put without that write.
     set_back: Names,
+    /// The keys that lose more than one edit.
+    repeated: Names,
+    hazards: BTreeMap<Hazard, Names>,
 }
 
 impl Preview {
@@ -72,7 +76,7 @@ impl Preview {
         Preview { doubtful: affected.suspected.clone(), ..Preview::default() }
     }
 
-    pub fn add(&mut self, then: &Stored, outcome: KeyOutcome, affected: &Affected) {
+    pub fn add(&mut self, then: &Stored, now: Option<&Stored>, outcome: KeyOutcome, affected: &Affected) {
         self.outcomes.entry(outcome).or_default().add(&then.key);
         if affected.rewritten.contains(&then.key) {
             self.outdated.insert(then.key.clone());
@@ -82,6 +86,11 @@ impl Preview {
         }
         if outcome.is_put() {
             self.bytes += growth(then);
+            let loses_later_edit = outcome == KeyOutcome::Overwritten
+                && now.is_some_and(|now| affected.edited.is_edited_again(now));
+            if affected.edited.is_repeated(&then.key) || loses_later_edit {
+                self.repeated.add(&then.key);
+            }
         }
         let Some(object) = affected.roots.object(&then.key) else { return };
         let is_container = object.is_namespace() || object.is_definition();
@@ -95,7 +104,9 @@ impl Preview {
         // A finalizer may have held such an object for any time after its mark.
         let may_be_held = object.is_storage() || (object.group.is_some() && !is_container);
         let is_recent = affected.recent.is_none_or(|recent| then.revision >= recent);
-        let may_have_mark = outcome.is_put() && then.revision > then.created && (is_recent || may_be_held);
+        let is_harmless = outcome == KeyOutcome::Reverted && !object.may_hide_mark(&then.value);
+        let may_have_mark =
+            outcome.is_put() && !is_harmless && then.revision > then.created && (is_recent || may_be_held);
         if kubernetes::is_encrypted(&then.value)
             && (may_have_mark || is_container && outcome == KeyOutcome::Differs)
         {
@@ -103,12 +114,16 @@ impl Preview {
         }
         if outcome.is_put() {
             self.add_object(then, outcome, object);
+            for hazard in hazards::of(then, now, object, outcome) {
+                self.hazards.entry(hazard).or_default().add(&then.key);
+            }
         }
     }
 
     fn add_object(&mut self, then: &Stored, outcome: KeyOutcome, object: Object<'_>) {
-        self.has_objects |= outcome != KeyOutcome::Overwritten || object.may_hide_mark(&then.value);
-        self.has_services |= object.is("services") && outcome == KeyOutcome::Absent;
+        let stays_alive = matches!(outcome, KeyOutcome::Overwritten | KeyOutcome::Reverted);
+        self.has_objects |= !stays_alive || object.may_hide_mark(&then.value);
+        self.has_services |= object.is("services") && outcome != KeyOutcome::Spared;
         self.replaces_storage |= object.is_storage() && outcome == KeyOutcome::Replaced;
         self.replaces_owners |= object.may_own_claims() && outcome == KeyOutcome::Replaced;
         if object.is_volume() && self.volumes.len() < CLAIMS_MAX {
@@ -160,6 +175,10 @@ impl Preview {
         self.count(KeyOutcome::is_put) > 0 && !self.was_too_late && !self.endangers_storage()
     }
 
+    pub fn is_under_way(&self) -> bool {
+        self.count(|outcome| matches!(outcome, KeyOutcome::Spared | KeyOutcome::Doomed)) > 0
+    }
+
     fn endangers_storage(&self) -> bool {
         self.replaces_storage || (self.replaces_owners && self.keeps_owned_claims)
     }
@@ -174,7 +193,8 @@ impl Preview {
             }
             (_, Some(_)) => {
                 let keys = counted(count, "key was", "keys were");
-                format!("After revision {revision}, {keys} deleted or marked for deletion:")
+                let edited = if target.edits { "edited, " } else { "" };
+                format!("After revision {revision}, {keys} {edited}deleted or marked for deletion:")
             }
         }];
         for (outcome, names) in &self.outcomes {
@@ -192,6 +212,7 @@ impl Preview {
         let none = Names::default();
         let orphans = if self.has_new_owners || !self.has_owners { &self.owned } else { &none };
         let lists = [
+            (&self.repeated, "WARNING: these were edited more than once, and lose all of those edits:"),
             (&self.set_back, "WARNING: these were written during the deletion, and lose that write:"),
             (&younger, "WARNING: these were created during the deletion, and do not come back:"),
             (
@@ -210,15 +231,22 @@ impl Preview {
                 "WARNING: these are encrypted, so it is unknown whether they have a mark for deletion:",
             ),
             (&affected.routine, "These deletions were routine or are in except=, and are left out:"),
+            (&affected.edited.left_out, "These edits were routine or are in except=, and are left out:"),
+            (&affected.edited.created, "These were created in the same revisions, and stay:"),
         ];
         lines.extend(lists.into_iter().flat_map(|(names, heading)| names.under(heading)));
+        for (hazard, names) in &self.hazards {
+            lines.extend(names.under(&format!("WARNING: {hazard}:")));
+        }
+        if let Some(rollback) = &affected.rollback {
+            lines.push(format!("WARNING: this undoes only a part of an upgrade by Helm, whose rollback may then fail. Use instead: {rollback}"));
+        }
         lines.extend(self.notes(is_confirmed).map(str::to_owned));
         lines.join("\n")
     }
 
     fn notes(&self, is_confirmed: bool) -> impl Iterator<Item = &'static str> {
-        let is_under_way =
-            self.count(|outcome| matches!(outcome, KeyOutcome::Spared | KeyOutcome::Doomed)) > 0;
+        let is_under_way = self.is_under_way();
         let notes = [
             (
                 self.was_too_late,
@@ -260,6 +288,7 @@ mod tests {
             let value = r#"{"metadata":{"ownerReferences":[{"uid":"1"}]}}"#.into();
             preview.add(
                 &Stored { key: (*key).into(), value, lease: 0, created: 5, revision: 5 },
+                None,
                 *outcome,
                 &affected,
             );
@@ -284,6 +313,7 @@ mod tests {
             selection: Selection::Key(CLAIM.into()),
             revision: 5,
             through: None,
+            edits: false,
             except: Vec::new(),
         };
         let warns = |keys: &[(&str, KeyOutcome)]| {

@@ -4,6 +4,7 @@
 //! clients have written meanwhile.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use etcd_charm_ports::digest::{hex, sha256};
 use etcd_charm_ports::etcd::Stored;
@@ -65,6 +66,16 @@ impl Receipts {
         format!("{}{seen}/{lease:x}-{batch}", self.prefix)
     }
 
+    /// The revisions of the first batch and of the last.
+    pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
+        Some(*self.batches.keys().next()?..=*self.batches.keys().next_back()?)
+    }
+
+    /// The revision at which a run read the cluster, if this one is a batch of it.
+    pub fn seen_before(&self, revision: i64) -> Option<i64> {
+        self.batches.get(&revision).copied()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }
@@ -76,7 +87,7 @@ impl Receipts {
 
     /// `None` unless one of the runs has put the key, and nobody has changed it since.
     pub fn applied_change(&self, now: &Stored) -> Option<AppliedChange> {
-        let seen = *self.batches.get(&now.revision)?;
+        let seen = self.seen_before(now.revision)?;
         Some(if now.created == now.revision { AppliedChange::Created } else { AppliedChange::Replaced(seen) })
     }
 }
@@ -111,7 +122,7 @@ mod tests {
     fn receipts_keep_their_names() {
         let of = |name, namespace| {
             let selection = Selection::parse(name, namespace, "").unwrap();
-            prefix(&Target { selection, revision: 3, through: None, except: Vec::new() })
+            prefix(&Target { selection, revision: 3, through: None, edits: false, except: Vec::new() })
         };
         assert_eq!(of("a", ""), "etcd-charm/put-back/3-91d0cb4eea1d74d6/");
         assert_eq!(of("", "a"), "etcd-charm/put-back/3-b2814f92d49c7853/");

@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use etcd_charm_ports::etcd::{Stored, Swap};
+use etcd_charm_ports::etcd::{Revision, Stored, Swap};
 use etcd_charm_ports::plural::counted;
 
+use super::affected::Affected;
 use super::apply::{Pair, Run, changed};
 use super::backend::{Backend, growth};
 use super::receipts::{self, AppliedChange, Receipts};
@@ -16,8 +17,9 @@ use crate::undo::Results;
 use crate::undo::command::Target;
 use crate::undo::keys::counts::Names;
 use crate::undo::keys::kubernetes::{self, Content, Roots};
+use crate::undo::keys::summary::Summary;
 
-/// The revision of the last change of some keys.
+/// A revision for each of some keys.
 type Revisions = HashMap<Vec<u8>, i64>;
 
 /// What the runs have left in the cluster.
@@ -27,7 +29,7 @@ struct Traces {
     created: Names,
     /// The unchanged keys that they have overwritten, by the revision that has their earlier values.
     overwritten: BTreeMap<i64, Revisions>,
-    /// The keys that they have created, and clients have written since.
+    /// The keys that they have put, and clients have written since.
     adopted: Names,
     /// The objects that only `kubectl` should delete.
     kept: Names,
@@ -45,6 +47,14 @@ struct Earlier<K> {
     keys: Revisions,
 }
 
+fn differs_only_in_status(then: &Stored, now: &Stored) -> bool {
+    let present = Summary::of(&now.key, &now.value);
+    present.is_readable
+        && then.created == now.created
+        && !kubernetes::is_marked(&now.value)
+        && !present.is_edited_since(Summary::of(&then.key, &then.value).fingerprint)
+}
+
 fn is_protected(key: &[u8], roots: &Roots) -> bool {
     roots.object(key).is_some_and(|it| it.is_protected())
 }
@@ -56,9 +66,11 @@ impl<B: Backend> Run<'_, B> {
         let target = &self.request.target;
         let receipts = self.receipts().await?;
         let revision = target.revision;
-        // The receipts say which keys are meant, so the log is read only to learn which are objects of Kubernetes.
-        let roots = self.inspect(&Target { through: None, ..target.clone() }, results).await?.roots;
-        let mut traces = self.traces(&receipts, &roots).await.context("nothing was changed")?;
+        // The receipts say which keys are meant, so the log is read only to learn which are objects, and which were edited.
+        let through = if target.edits { target.through } else { None };
+        let affected = self.inspect(&Target { through, ..target.clone() }, results).await?;
+        let roots = &affected.roots;
+        let mut traces = self.traces(&receipts, &affected).await.context("nothing was changed")?;
         let mut earlier = Vec::new();
         let mut overwritten = Names::default();
         let mut bytes = 0;
@@ -100,7 +112,7 @@ impl<B: Backend> Run<'_, B> {
         }
 
         let again = "not all keys are taken back; run the same command again";
-        let mut undone = self.delete_created(&receipts, &roots).await.context(again)?;
+        let mut undone = self.delete_created(&receipts, roots).await.context(again)?;
         for earlier in &earlier {
             undone += self.give_back(earlier).await.context(again)?;
         }
@@ -112,14 +124,37 @@ impl<B: Backend> Run<'_, B> {
     }
 
     /// Whether the value that a run has replaced was encrypted, and may have had a mark.
-    fn may_have_spared(&self, then: &Stored, now: &Stored, roots: &Roots) -> bool {
+    fn may_have_spared(&self, then: &Stored, now: &Stored, affected: &Affected) -> bool {
+        let target = &self.request.target;
         // Finalizers often hold custom resources.
-        let may_be_held = roots.object(&then.key).is_some_and(|it| it.is_protected() || it.group.is_some());
-        let is_suspect = self.request.target.through.is_some() || may_be_held;
+        let may_be_held =
+            affected.roots.object(&then.key).is_some_and(|it| it.is_protected() || it.group.is_some());
+        let was_deleted =
+            if target.edits { affected.is_deleted(&then.key) } else { target.through.is_some() };
+        let is_suspect = was_deleted || may_be_held;
         is_suspect && then.created == now.created && kubernetes::is_encrypted(&then.value)
     }
 
-    async fn traces(&self, receipts: &Receipts, roots: &Roots) -> Result<Traces> {
+    /// The edited keys that the runs have written, each with the revision that has the value which it had before.
+    /// Controllers answer such a write at once with a status, after which only the log shows it.
+    async fn reverted(&self, receipts: &Receipts, affected: &Affected) -> Result<Revisions> {
+        let mut keys = Revisions::new();
+        let Some(batches) = receipts.revisions() else { return Ok(keys) };
+        if !self.request.target.edits || !self.request.is_own_log {
+            return Ok(keys);
+        }
+        let note = |revision: &Revision| {
+            let Some(seen) = receipts.seen_before(revision.number) else { return };
+            let edited = revision.changes.iter().filter(|it| affected.edited.last(&it.key).is_some());
+            keys.extend(edited.map(|it| (it.key.clone(), seen)));
+        };
+        self.backend.read_log(batches.start() - 1, *batches.end(), note).await?;
+        Ok(keys)
+    }
+
+    async fn traces(&self, receipts: &Receipts, affected: &Affected) -> Result<Traces> {
+        let roots = &affected.roots;
+        let reverted = self.reverted(receipts, affected).await?;
         let mut traces = Traces::default();
         let note = async |pairs: Vec<Pair>| {
             for Pair { then, now } in pairs {
@@ -137,14 +172,20 @@ impl<B: Backend> Run<'_, B> {
                         traces.created.add(&now.key);
                         traces.has_owners |= object.is_some_and(|it| it.may_own_claims());
                     }
-                    Some(AppliedChange::Replaced(_)) if self.may_have_spared(&then, &now, roots) => {
+                    Some(AppliedChange::Replaced(_)) if self.may_have_spared(&then, &now, affected) => {
                         traces.spared.add(&now.key)
                     }
                     Some(AppliedChange::Replaced(seen)) => {
                         traces.overwritten.entry(seen).or_default().insert(now.key, now.revision);
                     }
                     None if receipts.has_created(&now) => traces.adopted.add(&now.key),
-                    None => {}
+                    None => match reverted.get(&now.key) {
+                        Some(seen) if differs_only_in_status(&then, &now) => {
+                            traces.overwritten.entry(*seen).or_default().insert(now.key, now.revision);
+                        }
+                        Some(_) => traces.adopted.add(&now.key),
+                        None => {}
+                    },
                 }
             }
             Ok(())

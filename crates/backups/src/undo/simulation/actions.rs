@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use etcd_charm_ports::etcd::{Change, Receipt, Revision, Stored, Swap};
 use futures_util::FutureExt as _;
 
@@ -12,7 +12,9 @@ use crate::time::Timestamp;
 use crate::undo::Results;
 use crate::undo::command::{Commands, Target, Through};
 use crate::undo::detect::log_range::Found;
+use crate::undo::detect::values::Baseline;
 use crate::undo::keys::selection::Selection;
+use crate::undo::list_changes::Query;
 use crate::undo::list_changes::report::Changes;
 use crate::undo::restore_keys::apply::{self, Request};
 use crate::undo::restore_keys::backend::{Backend, Sizes};
@@ -39,9 +41,11 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     let selection = Selection::parse(given("prefix"), given("namespace"), given("key")).unwrap();
     let commands = Commands { unit: words[2].clone(), store: String::new() };
     if words[3] == "list-changes" {
-        let mut changes = Changes::new(selection);
+        let query =
+            Query::parse(selection, "1h", given("until"), Timestamp::from_millis(etcd.now_ms)).unwrap();
+        let mut changes = Changes::new(&query, baseline(etcd, &query.selection));
         etcd.log().iter().for_each(|revision| changes.add(revision));
-        return changes.describe(Timestamp::ZERO, &Found::default(), &commands).into_results();
+        return changes.describe(&Found::default(), &commands).into_results();
     }
     let through = match given("through") {
         "" => None,
@@ -51,7 +55,7 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     let revision = given("revision").parse().unwrap();
     let except = Target::prefixes(given("except"));
     let request = Request {
-        target: Target { selection, revision, through, except },
+        target: Target { selection, revision, through, edits: given("edits") == "true", except },
         overwrite: given("overwrite") == "true",
         confirm: given("confirm") == "true",
         undo: given("undo") == "true",
@@ -64,6 +68,16 @@ pub fn run(etcd: &mut Etcd, command: &str) -> Results {
     let outcome = apply::run(&unit, &unit.rebuild(revision), &request, &mut results).now_or_never().unwrap();
     results.extend(outcome.err().map(|error| ("message".to_owned(), format!("{error:#}"))));
     results
+}
+
+fn baseline(etcd: &Etcd, selection: &Selection) -> Result<Baseline> {
+    ensure!(!etcd.has_damaged_backup, "the full backup is damaged");
+    let revision = etcd.revision() - etcd.log().len() as i64;
+    let mut baseline = Baseline::new(selection.clone(), revision);
+    for stored in etcd.rebuild(revision).values() {
+        baseline.set(&stored.key, Some(&stored.value));
+    }
+    Ok(baseline)
 }
 
 struct Unit<'a> {

@@ -10,6 +10,8 @@ pub type Keys = BTreeMap<String, Stored>;
 pub struct Etcd {
     pub keys: Keys,
     pub now_ms: u64,
+    /// `list-changes` gets no earlier values.
+    pub has_damaged_backup: bool,
     revisions: Vec<Revision>,
     /// The revision of the first backup.
     backed_up: usize,

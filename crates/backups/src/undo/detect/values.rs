@@ -1,0 +1,177 @@
+//! The fingerprints of the keys' present values, with which each put is compared. Pure.
+//!
+//! The log has no previous values. Without a baseline from a full backup, the first put of a key may be its creation,
+//! an edit or a write of its status.
+
+use std::collections::HashMap;
+
+use etcd_charm_ports::etcd::Revision;
+
+use super::cascade::{ChangeKind, Event};
+use crate::undo::hashed;
+use crate::undo::keys::kubernetes::{Object, Roots};
+use crate::undo::keys::selection::Selection;
+use crate::undo::keys::summary::{Fingerprint, Summary, Tool};
+
+/// The most keys whose values are known.
+pub(crate) const KEYS_MAX: usize = 900_000;
+
+/// What a change has done to the key's value.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// A deletion, a mark, or a put of a key that is not followed.
+    #[default]
+    Other,
+    /// The previous value is not known.
+    Unknown,
+    Created,
+    /// At most the status has changed.
+    Unchanged,
+    /// A controller or an autoscaler has changed the content.
+    Automatic,
+    /// An edit of a key that is edited all the time.
+    Frequent,
+    Edited,
+    /// A write of `restore-keys`.
+    PutBack,
+}
+
+/// A change beside the key's previous value.
+#[derive(Debug, Default)]
+pub(crate) struct Comparison {
+    pub effect: Effect,
+    pub before: Option<Fingerprint>,
+    pub after: Option<Fingerprint>,
+    pub tool: Option<Tool>,
+    pub is_readable: bool,
+}
+
+/// The values of the selected keys at one revision.
+#[derive(Debug)]
+pub(crate) struct Values {
+    pub revision: i64,
+    /// A key that has no fingerprint does not exist.
+    pub is_complete: bool,
+    /// There were more than [`KEYS_MAX`] keys.
+    pub has_overflowed: bool,
+    selection: Selection,
+    fingerprints: HashMap<u64, Fingerprint>,
+}
+
+/// The values from which the reading of the log starts, while they are collected.
+#[derive(Debug)]
+pub(crate) struct Baseline {
+    pub values: Values,
+    pub roots: Roots,
+}
+
+impl Baseline {
+    pub fn new(selection: Selection, revision: i64) -> Baseline {
+        let values = Values { revision, is_complete: true, ..Values::unknown(selection) };
+        Baseline { values, roots: Roots::default() }
+    }
+
+    /// Takes in a key's value, or its deletion.
+    pub fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.roots.learn(key, value.unwrap_or_default());
+        if self.values.follows(key, self.roots.object(key)) {
+            self.values.replace(key, value.map(|value| Summary::of(key, value).fingerprint));
+        }
+    }
+
+    /// Moves on to this revision, if it is the next.
+    pub fn advance(&mut self, revision: &Revision) {
+        if revision.number != self.values.revision + 1 {
+            return;
+        }
+        self.values.revision = revision.number;
+        for change in &revision.changes {
+            self.set(&change.key, change.value.as_deref());
+        }
+    }
+}
+
+impl Values {
+    pub fn unknown(selection: Selection) -> Values {
+        Values {
+            revision: 0,
+            is_complete: false,
+            has_overflowed: false,
+            selection,
+            fingerprints: HashMap::new(),
+        }
+    }
+
+    pub fn get(&self, key: &[u8]) -> Option<Fingerprint> {
+        self.fingerprints.get(&hashed(key)).copied()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.fingerprints.is_empty()
+    }
+
+    /// After a hole in the log, no value is known any longer.
+    pub fn begin_revision(&mut self, revision: i64) {
+        if revision != self.revision + 1 {
+            self.fingerprints.clear();
+            self.is_complete = false;
+        }
+        self.revision = revision;
+    }
+
+    fn is_single_key(&self) -> bool {
+        matches!(self.selection, Selection::Key(_))
+    }
+
+    fn follows(&self, key: &[u8], object: Option<Object<'_>>) -> bool {
+        let is_ephemeral = object.map_or(key.starts_with(b"compact_rev_key"), |it| it.is_ephemeral());
+        (self.is_single_key() || !is_ephemeral) && self.selection.has(key)
+    }
+
+    /// Returns the previous fingerprint.
+    fn replace(&mut self, key: &[u8], fingerprint: Option<Fingerprint>) -> Option<Fingerprint> {
+        let key = hashed(key);
+        let Some(fingerprint) = fingerprint else { return self.fingerprints.remove(&key) };
+        if self.fingerprints.len() >= KEYS_MAX && !self.fingerprints.contains_key(&key) {
+            self.is_complete = false;
+            self.has_overflowed = true;
+            return None;
+        }
+        self.fingerprints.insert(key, fingerprint)
+    }
+
+    /// Takes in the next change.
+    pub fn compare(&mut self, event: &Event<'_>) -> Comparison {
+        let key = &event.change.key;
+        if !self.follows(key, event.object) {
+            return Comparison::default();
+        }
+        let Some(value) = &event.change.value else {
+            return Comparison { before: self.replace(key, None), ..Comparison::default() };
+        };
+        let summary = Summary::of(key, value);
+        let after = Some(summary.fingerprint);
+        let before = self.replace(key, after);
+        let tool = summary.tool_since(before.unwrap_or_default()).cloned();
+        let effect = match before {
+            _ if event.kind != ChangeKind::Put || event.change.lease != 0 => Effect::Other,
+            Some(before) if before.hash() == summary.fingerprint.hash() => Effect::Unchanged,
+            None if !self.is_complete => Effect::Unknown,
+            None if self.is_single_key() => Effect::Created,
+            _ if self.is_automatic(event, &summary, tool.as_ref()) => Effect::Automatic,
+            None => Effect::Created,
+            Some(_) => Effect::Edited,
+        };
+        Comparison { effect, before, after, tool, is_readable: summary.is_readable }
+    }
+
+    /// What controllers keep up to date counts as edited only if a person's tool has left its name.
+    fn is_automatic(&self, event: &Event<'_>, summary: &Summary, tool: Option<&Tool>) -> bool {
+        let is_managed = summary.has_owner || event.object.is_some_and(|it| it.is_shared_with_controllers());
+        match tool {
+            Some(tool) if tool.is_control_plane() => true,
+            Some(tool) if tool.is_command_line() || tool.applies_manifests() => false,
+            _ => is_managed && !self.is_single_key(),
+        }
+    }
+}

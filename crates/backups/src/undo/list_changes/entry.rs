@@ -1,0 +1,161 @@
+//! A burst as it is listed: what it has changed, what is left of that, and the commands that undo it. Pure.
+
+use std::collections::HashSet;
+
+use etcd_charm_ports::plural::counted;
+
+use super::report::period;
+use crate::undo::command::{Target, Wording};
+use crate::undo::detect::bursts::{self, Burst};
+use crate::undo::detect::cascade::ChangeKind;
+use crate::undo::detect::edits::{Edit, first_of_each_key};
+use crate::undo::detect::finder::Finder;
+use crate::undo::detect::helm::Verb;
+use crate::undo::keys::counts::Names;
+use crate::undo::restore_keys::receipts;
+
+/// The most directories that are shown of a burst's deletions, and of its edits.
+pub(super) const DIRECTORIES_SHOWN: usize = 4;
+const EDITED_DIRECTORIES_SHOWN: usize = 8;
+
+pub(super) struct Entry<'a> {
+    finder: &'a Finder,
+    pub burst: &'a Burst<'a>,
+    pub target: Target,
+    /// `restore-keys` has run for it, and that was not taken back.
+    pub was_put_back: bool,
+    /// Nothing of it is left to bring back.
+    pub is_settled: bool,
+}
+
+impl<'a> Entry<'a> {
+    /// `runs` has the prefixes of the receipts that `restore-keys` has left.
+    pub fn new(finder: &'a Finder, burst: &'a Burst<'a>, runs: &HashSet<Vec<u8>>) -> Entry<'a> {
+        let target = finder.target(burst);
+        let was_put_back = runs.contains(receipts::prefix(&target).as_bytes());
+        let has_damage =
+            finder.has_losses(burst) || finder.has_replacements(burst) || finder.has_lasting_edits(burst);
+        let is_settled = !has_damage || (was_put_back && !burst.is_under_way());
+        Entry { finder, burst, target, was_put_back, is_settled }
+    }
+
+    pub fn command(&self, wording: &dyn Wording) -> Option<String> {
+        self.burst.rollback().or_else(|| wording.way_back(&self.target, false))
+    }
+
+    pub fn lines(&self, wording: &dyn Wording) -> Vec<String> {
+        let burst = self.burst;
+        let edited = names(&burst.edits);
+        let mut lines = vec![self.heading(edited.total)];
+        lines.extend(bursts::names(burst.deletions.iter().copied()).lines(DIRECTORIES_SHOWN));
+        lines.extend(edited.lines(EDITED_DIRECTORIES_SHOWN));
+        lines.extend(self.command(wording).map(|it| format!("  {it}")));
+        if burst.rollback().is_some() {
+            lines.push(
+                "  Helm's rollback also mends its records, and may fail if keys are put back first."
+                    .to_owned(),
+            );
+        } else {
+            lines.extend(self.creations());
+        }
+        if self.finder.has_replacements(burst) {
+            let heading = "  Some were created anew, with other values. To replace those too:";
+            lines.extend(self.alternative(
+                vec![heading.to_owned()],
+                wording.way_back(&self.target, true),
+                wording,
+            ));
+        }
+        if let Some(deletions) = burst.only_deletions()
+            && burst.helm.map_or(self.target.edits, |it| it.rollback().is_some())
+        {
+            let heading = "  If the deletions were a mistake of their own:";
+            let command = wording.way_back(&self.finder.target(&deletions), false);
+            lines.extend(self.alternative(vec![heading.to_owned()], command, wording));
+        }
+        lines
+    }
+
+    /// Names the largest of these bursts of edits that may be part of the same mistake, with the command for all of it.
+    pub fn adjacent(&self, edits: &[Burst<'a>], wording: &dyn Wording) -> Vec<String> {
+        if self.is_settled {
+            return Vec::new();
+        }
+        let candidates = edits.iter().filter(|it| {
+            it.helm.is_none() && self.finder.is_adjacent(it, self.burst) && self.finder.has_lasting_edits(it)
+        });
+        let Some(mut beside) = candidates.max_by_key(|it| it.edits.len()).cloned() else { return Vec::new() };
+        let heading = "  These were edited at the same time, and stay so. If they are part of the mistake, use instead:";
+        let mut lines = vec![heading.to_owned()];
+        lines.extend(names(&beside.edits).lines(DIRECTORIES_SHOWN));
+        beside.merge(self.burst);
+        self.alternative(lines, wording.way_back(&self.finder.target(&beside), false), wording)
+    }
+
+    /// The lines and the command after them; nothing if that is the entry's own command.
+    fn alternative(
+        &self,
+        mut lines: Vec<String>,
+        command: Option<String>,
+        wording: &dyn Wording,
+    ) -> Vec<String> {
+        if command == self.command(wording) {
+            return Vec::new();
+        }
+        lines.extend(command.map(|it| format!("  {it}")));
+        lines
+    }
+
+    fn creations(&self) -> Vec<String> {
+        let created = names(&self.finder.created_with(self.burst));
+        if created.total == 0 {
+            return Vec::new();
+        }
+        let heading =
+            counted(created.total, "was created with them, and stays", "were created with them, and stay");
+        [vec![format!("  {heading}:")], created.lines(EDITED_DIRECTORIES_SHOWN)].concat()
+    }
+
+    fn heading(&self, edited: u64) -> String {
+        let burst = self.burst;
+        let deletions = burst.deletions.iter().filter(|deletion| deletion.kind == ChangeKind::Deleted);
+        let deleted: u64 = deletions.map(|deletion| deletion.count).sum();
+        let marked = burst.count() - deleted;
+        let back: u64 = burst.deletions.iter().map(|it| it.back).sum();
+        let mut parts = Vec::new();
+        if !burst.deletions.is_empty() {
+            parts.push(format!("{deleted} deleted"));
+        }
+        for (count, what) in
+            [(marked, "marked for deletion"), (back, "written again since"), (edited, "edited")]
+        {
+            if count > 0 {
+                parts.push(format!("{count} {what}"));
+            }
+        }
+        parts.extend(self.tool().map(|tool| format!("by {tool}")));
+        if self.was_put_back {
+            parts.push("restore-keys has run (its preview shows what is left)".to_owned());
+        } else if self.is_settled && edited > 0 {
+            parts.push("changed back or deleted since".to_owned());
+        }
+        format!("{}  {}", period(burst.first, burst.last()), parts.join(", "))
+    }
+
+    fn tool(&self) -> Option<String> {
+        let Some(operation) = self.burst.helm else {
+            return self.burst.edits.iter().find_map(|it| it.tool.as_ref()).map(ToString::to_string);
+        };
+        let verb =
+            if matches!(operation.verb, Verb::Upgrade(_)) { "upgrade or rollback" } else { "uninstall" };
+        Some(format!("helm {verb} of {}", operation.release.name))
+    }
+}
+
+fn names(edits: &[&Edit]) -> Names {
+    let mut names = Names::default();
+    for edit in first_of_each_key(edits) {
+        names.add_many(&edit.key, edit.count);
+    }
+    names
+}

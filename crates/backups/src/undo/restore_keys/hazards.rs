@@ -1,0 +1,60 @@
+//! What Kubernetes or Helm may make of an object that gets its earlier bytes, and with them its earlier status. Pure.
+
+use etcd_charm_ports::etcd::Stored;
+
+use super::outcome::KeyOutcome;
+use crate::undo::detect::helm::{Record, Status};
+use crate::undo::keys::kubernetes::{Content, Object, encryption_key};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+pub(super) enum Hazard {
+    #[display("these Jobs or pods may not have finished by then, and may run again")]
+    RunsAgain,
+    #[display("these CronJobs forget their later runs, so the last one may run again")]
+    RepeatsSchedule,
+    #[display("if these definitions have gained a version since, objects in that version become unreadable")]
+    LosesVersion,
+    #[display("these were encrypted with another key then, which the API servers must still have")]
+    OtherEncryptionKey,
+    #[display(
+        "Helm was changing or had removed these releases then; choose an earlier revision, or run helm rollback afterwards"
+    )]
+    UnsettledRelease,
+    #[display(
+        "these records of Helm are encrypted; if helm status does not say deployed afterwards, run helm rollback"
+    )]
+    UnreadableRelease,
+}
+
+/// The hazards of putting `then` in the place of `now`.
+pub(super) fn of(
+    then: &Stored,
+    now: Option<&Stored>,
+    object: Object<'_>,
+    outcome: KeyOutcome,
+) -> Vec<Hazard> {
+    let mut hazards = Vec::new();
+    let is_set_back = outcome.replaces() && outcome != KeyOutcome::Spared;
+    let is_unfinished_job = object.is("jobs") && !Content::of(&then.value).is_some_and(Content::is_complete);
+    if is_unfinished_job || (object.is("pods") && is_set_back) {
+        hazards.push(Hazard::RunsAgain);
+    }
+    if object.is("cronjobs") && is_set_back {
+        hazards.push(Hazard::RepeatsSchedule);
+    }
+    if object.is_definition() && is_set_back {
+        hazards.push(Hazard::LosesVersion);
+    }
+    let earlier_key = encryption_key(&then.value);
+    if earlier_key.is_some() && now.is_some_and(|now| encryption_key(&now.value) != earlier_key) {
+        hazards.push(Hazard::OtherEncryptionKey);
+    }
+    if Record::of(object).is_some() {
+        match Status::of(&then.value) {
+            Status::Pending | Status::Uninstalling => hazards.push(Hazard::UnsettledRelease),
+            Status::Unreadable => hazards.push(Hazard::UnreadableRelease),
+            Status::Settled => {}
+        }
+    }
+    hazards
+}
