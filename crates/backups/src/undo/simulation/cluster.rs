@@ -1,4 +1,4 @@
-//! etcd's clients. They delete in the order of a real API server and its controllers, and keep the truth about what
+//! etcd's clients. They write in the order of a real API server and its controllers, and keep the truth about what
 //! the mistake has taken.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,10 +26,16 @@ pub enum Actor {
 #[derive(Debug, Clone)]
 pub enum Deed {
     Create(Box<Thing>),
-    Edit,
+    /// Writes the status, or renews a heartbeat.
+    Status,
+    /// An edit, with the tool if that leaves its name.
+    Edit(Option<&'static str>),
     /// Edits one of the things of these resources.
     EditAny(&'static [&'static str]),
-    Overwrite,
+    ScaleToZero,
+    Autoscale,
+    /// Helm writes this status into its record.
+    Record(&'static str),
     /// Asks for the deletion, which only marks an object that has finalizers or a grace period.
     Remove,
     /// Removes what is in a marked namespace or of a marked definition.
@@ -59,7 +65,24 @@ pub struct Touched {
     pub revision: i64,
     /// It was deleted, marked or overwritten; otherwise only its status has followed.
     pub is_taken: bool,
+    /// The mistake has edited it, whatever it did next.
+    pub was_edited: bool,
+    /// It was edited, and neither deleted nor marked.
+    pub is_edited: bool,
+    /// Somebody else has edited it afterwards.
+    pub is_edited_again: bool,
+    /// The earlier values that differ from `value` only by what a rollout or an autoscaler has written.
+    pub equivalents: Vec<Vec<u8>>,
 }
+
+/// An edit by anybody but a controller.
+pub struct Edit {
+    pub key: String,
+    pub revision: i64,
+    pub tool: Option<&'static str>,
+}
+
+pub const APPLY: &str = "kubectl-client-side-apply";
 
 pub struct Cluster {
     pub etcd: Etcd,
@@ -69,6 +92,13 @@ pub struct Cluster {
     pub has_controllers: bool,
     pub touched: BTreeMap<String, Touched>,
     pub deliberate: BTreeSet<String>,
+    pub edits: Vec<Edit>,
+    /// The keys that the mistake has created.
+    pub created: Vec<String>,
+    /// When the person last did a step of the mistake.
+    pub erred_ms: u64,
+    /// The values of each thing with rollouts since its last edit.
+    versions: BTreeMap<String, Vec<Vec<u8>>>,
     /// The volumes whose storage is gone.
     pub destroyed: BTreeSet<String>,
     /// By their times, and then in the order in which they were planned.
@@ -92,6 +122,10 @@ impl Cluster {
             destroyed,
             steps,
             counter: 0,
+            edits: Vec::new(),
+            created: Vec::new(),
+            erred_ms: 0,
+            versions: BTreeMap::new(),
         }
     }
 
@@ -139,6 +173,10 @@ impl Cluster {
         }
         thing.uid = self.next_number();
         let key = thing.key.clone();
+        for at_s in thing.managers.values_mut() {
+            *at_s = self.etcd.now_ms / 1000;
+        }
+        self.versions.remove(&key);
         self.things.insert(key.clone(), thing);
         self.write(&key);
     }
@@ -146,7 +184,69 @@ impl Cluster {
     fn write(&mut self, key: &str) {
         let thing = self.things.get_mut(key).unwrap();
         thing.writes += 1;
-        self.etcd.commit(vec![etcd::put(key, thing.value(self.encrypted), thing.lease)]);
+        thing.written_s = self.etcd.now_ms / 1000;
+        let value = thing.value(self.encrypted);
+        if thing.has_rollouts() {
+            self.versions.entry(key.to_owned()).or_default().push(value.clone());
+        }
+        self.etcd.commit(vec![etcd::put(key, value, thing.lease)]);
+    }
+
+    /// Whether the mistake has edited something.
+    pub fn has_erred_by_edit(&self) -> bool {
+        self.touched.values().any(|it| it.was_edited)
+    }
+
+    fn edit(&mut self, step: &Step) {
+        let key = &step.key;
+        if step.motive == Motive::Mistake && self.things[key].is_marked {
+            return;
+        }
+        self.witness(key, step.motive, true);
+        self.versions.remove(key);
+        match self.touched.get_mut(key) {
+            Some(touched) if step.motive == Motive::Mistake => {
+                touched.is_edited = true;
+                touched.was_edited = true;
+            }
+            Some(touched) => touched.is_edited_again = true,
+            None => {}
+        }
+        let thing = self.things.get_mut(key).unwrap();
+        let mut tool = None;
+        match step.deed {
+            Deed::Edit(by) => {
+                thing.edits += 1;
+                tool = by;
+            }
+            Deed::Record(status) => {
+                thing.release = Some(status);
+                tool = Some("helm");
+            }
+            _ => {
+                thing.replicas = 0;
+                thing.is_autoscaled = false;
+            }
+        }
+        thing.managers.extend(tool.map(|tool| (tool, self.etcd.now_ms / 1000)));
+        if thing.has_rollouts() {
+            let rollout = Step { motive: Motive::Routine, ..step.clone() };
+            for after_ms in [10..80, 100..900, 1000..12_000] {
+                self.then(&rollout, after_ms, Actor::ControllerManager, Deed::Status, key);
+            }
+        }
+        self.write(key);
+        self.edits.push(Edit { key: key.clone(), revision: self.etcd.revision(), tool });
+    }
+
+    /// An autoscaler leaves a workload alone that has no replicas.
+    fn autoscale(&mut self, key: &str) {
+        let thing = self.things.get_mut(key).unwrap();
+        if thing.replicas > 0 {
+            thing.replicas = thing.replicas % 7 + 1;
+            thing.is_autoscaled = true;
+            self.write(key);
+        }
     }
 
     /// Plans what follows from a step, for the same motive.
@@ -164,18 +264,41 @@ impl Cluster {
         if motive == Motive::Mistake && !thing.is_marked && thing.lease == 0 {
             let value = self.etcd.keys[key].value.clone();
             let revision = self.etcd.revision() + 1;
-            let first = Touched { thing: thing.clone(), value, revision, is_taken };
-            self.touched.entry(key.to_owned()).or_insert(first).is_taken |= is_taken;
+            let first = Touched {
+                thing: thing.clone(),
+                value,
+                revision,
+                is_taken,
+                is_edited: false,
+                is_edited_again: false,
+                was_edited: false,
+                equivalents: self.versions.get(key).cloned().unwrap_or_default(),
+            };
+            let touched = self.touched.entry(key.to_owned()).or_insert(first);
+            touched.is_taken |= is_taken;
+            touched.is_edited &= !is_taken;
         }
     }
 
     fn perform(&mut self, step: &Step) {
+        if step.motive == Motive::Mistake && step.actor == Actor::Person {
+            self.erred_ms = self.etcd.now_ms;
+        }
         match &step.deed {
-            Deed::Create(thing) => self.create(Thing::clone(thing)),
+            Deed::Create(thing) => {
+                self.create(Thing::clone(thing));
+                if step.motive == Motive::Mistake {
+                    self.created.push(thing.key.clone());
+                }
+            }
             Deed::EditAny(resources) => {
-                let keys = self.keys(|it| resources.contains(&it.resource) && it.lease == 0);
+                let keys =
+                    self.keys(|it| resources.contains(&it.resource) && it.lease == 0 && it.release.is_none());
+                let tools =
+                    [Some("kubectl-edit"), Some("kubectl-patch"), Some("deployer"), Some(APPLY), None];
+                let deed = Deed::Edit(self.random.choice(tools).unwrap());
                 if let Some(key) = self.random.choice(keys) {
-                    self.write(&key);
+                    self.edit(&Step { key, deed, ..*step });
                 }
             }
             Deed::Evict => self.evict(step),
@@ -189,8 +312,10 @@ impl Cluster {
                 self.etcd.commit(keys.iter().map(|key| etcd::delete(key)).collect());
             }
             _ if !self.things.contains_key(&step.key) => {}
-            Deed::Edit | Deed::Overwrite => {
-                self.witness(&step.key, step.motive, matches!(step.deed, Deed::Overwrite));
+            Deed::Edit(_) | Deed::ScaleToZero | Deed::Record(_) => self.edit(step),
+            Deed::Autoscale => self.autoscale(&step.key),
+            Deed::Status => {
+                self.witness(&step.key, step.motive, false);
                 self.write(&step.key);
             }
             Deed::Remove => self.remove(step),
@@ -216,7 +341,7 @@ impl Cluster {
         let new = Thing { key: key.clone(), ..self.things[&old].clone() };
         self.then(step, 0..1, Actor::Other, Deed::Remove, &old);
         self.then(step, 20..100, Actor::ControllerManager, Deed::Create(Box::new(new)), &key);
-        self.then(step, 1000..4000, Actor::Other, Deed::Edit, &key);
+        self.then(step, 1000..4000, Actor::Other, Deed::Status, &key);
     }
 
     fn remove(&mut self, step: &Step) {
@@ -252,7 +377,7 @@ impl Cluster {
             after_ms += self.random.u64(5..300);
             self.then(step, after_ms..after_ms + 1, step.actor, Deed::Remove, &key);
         }
-        self.then(step, after_ms + 10..after_ms + 50, step.actor, Deed::Edit, &step.key);
+        self.then(step, after_ms + 10..after_ms + 50, step.actor, Deed::Status, &step.key);
         self.then(step, after_ms + 50..after_ms + 5000, step.actor, Deed::Finalize, &step.key);
     }
 
@@ -283,7 +408,7 @@ impl Cluster {
         }
         // A ReplicaSet that outlives its pod reports that in its status.
         if let Some(owner) = thing.owner.filter(|_| thing.resource == "pods") {
-            self.then(step, 10..100, Actor::ControllerManager, Deed::Edit, &owner);
+            self.then(step, 10..100, Actor::ControllerManager, Deed::Status, &owner);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! An operator who follows the manual. They know what they miss and when they erred, and otherwise only paste.
 
+use super::defects::Defect;
 use super::etcd;
 use super::oracle::{self, Kind, Lie, Outcome, Run, Truth, require};
 use super::printed::{Section, sections};
 use super::scenes::Scene;
-use super::values::PRIVATE;
+use super::values::{Encrypted, PRIVATE};
 use super::{actions, cluster::Cluster};
 use crate::undo::Results;
 
@@ -13,6 +14,9 @@ const LIST: &str = "juju run etcd/0 list-changes";
 struct Operator<'a> {
     cluster: &'a mut Cluster,
     is_shown: bool,
+    defect: Option<Defect>,
+    /// What the list has shown beside the chosen burst.
+    others: Vec<Section>,
 }
 
 /// The command that the operator takes from `list-changes`.
@@ -32,12 +36,28 @@ fn next(results: &Results) -> Option<&str> {
     results.get("next").map(String::as_str).filter(|it| it.starts_with("juju run"))
 }
 
-pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
-    let mut operator = Operator { cluster: &mut scene.cluster, is_shown };
+/// The remark below an entry that has these words.
+fn remark<'a>(listed: &'a [Section], entry: &Section, words: &str) -> Option<&'a Section> {
+    let below = listed.iter().skip_while(|it| it.heading != entry.heading).skip(1);
+    below.take_while(|it| it.heading.starts_with(' ')).find(|it| it.heading.contains(words))
+}
+
+/// How many of the keys that the mistake took are in a section.
+fn taken_in(cluster: &Cluster, section: &Section) -> usize {
+    cluster
+        .touched
+        .iter()
+        .filter(|(key, it)| it.is_taken && section.names(key) && oracle::spans(section, it.revision))
+        .count()
+}
+
+pub fn undo(scene: &mut Scene, is_shown: bool, defect: Option<Defect>) -> Result<Outcome, Lie> {
+    let mut operator = Operator { cluster: &mut scene.cluster, is_shown, defect, others: Vec::new() };
     let choice = match &scene.key {
-        Some(key) => operator.find_write(key)?,
+        Some(key) => Some(operator.find_write(key)?),
         None => operator.find_burst()?,
     };
+    let Some(choice) = choice else { return Ok(Outcome::Warned) };
     let pause_ms = operator.cluster.random.u64(3000..20_000);
     operator.cluster.wait(pause_ms);
     // The preview says that this replaces what was created anew, and some operators want that.
@@ -58,7 +78,7 @@ pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
     };
     let run =
         Run { told: output(&preview), results: &done, before, after: operator.cluster.etcd.keys.clone() };
-    let outcome = truth.judge(operator.cluster, &run)?;
+    let outcome = truth.judge(operator.cluster, &run, &operator.others)?;
     if outcome == Outcome::Exact {
         if let Some((section, deleted)) = choice.listed.as_ref().filter(|_| whole.is_none()) {
             oracle::judge_entry(operator.cluster, section, *deleted)?;
@@ -74,7 +94,10 @@ pub fn undo(scene: &mut Scene, is_shown: bool) -> Result<Outcome, Lie> {
 impl Operator<'_> {
     fn paste(&mut self, command: &str) -> Result<Results, Lie> {
         let revision = self.cluster.etcd.revision();
-        let results = actions::run(&mut self.cluster.etcd, command);
+        let results = match self.defect {
+            Some(defect) => defect.run(&mut self.cluster.etcd, command),
+            None => actions::run(&mut self.cluster.etcd, command),
+        };
         let said: String =
             results.iter().map(|(key, text)| format!("{key}: {}\n", text.trim_end())).collect();
         if self.is_shown {
@@ -98,8 +121,11 @@ impl Operator<'_> {
         let command = line.and_then(|it| it.command).or(next(&found).map(str::to_owned));
         let Some(command) = command else { return Err(Lie::new(Kind::NotOffered, key)) };
         let is_last = self.cluster.etcd.keys.get(key).is_some_and(|it| it.revision == revision);
+        let touched = &self.cluster.touched[key];
+        let is_last_edit =
+            touched.is_edited && !touched.is_edited_again && self.cluster.encrypted != Encrypted::Everything;
         require!(
-            !is_last || next(&found) == Some(&command[..]),
+            !(is_last || is_last_edit) || next(&found) == Some(&command[..]),
             Kind::Misled,
             "next is not for the last write"
         );
@@ -107,12 +133,17 @@ impl Operator<'_> {
     }
 
     /// Takes the command of the first burst that names something that the mistake took.
-    fn find_burst(&mut self) -> Result<Choice, Lie> {
+    fn find_burst(&mut self) -> Result<Option<Choice>, Lie> {
         let found = self.paste(LIST)?;
         let cluster = &*self.cluster;
-        let mut entries = output(&found);
-        entries.retain(|it| it.command.is_some());
+        let listed = output(&found);
         oracle::judge_urgency(cluster)?;
+        oracle::judge_edits(cluster, &listed, next(&found))?;
+        if cluster.has_erred_by_edit() {
+            return self.find_edits(listed);
+        }
+        let mut entries = listed.clone();
+        entries.retain(|it| it.is_entry() && !it.has_only_edits());
         let taken = || cluster.touched.iter().filter(|(_, it)| it.is_taken).map(|(key, _)| key);
         let is_meant = |it: &Section| {
             let mut revisions = cluster.touched.values().map(|touched| touched.revision);
@@ -120,10 +151,18 @@ impl Operator<'_> {
         };
         let Some(place) = entries.iter().position(is_meant) else {
             let command = next(&found).ok_or(Lie::new(Kind::NotOffered, "no burst"))?.to_owned();
-            return Ok(Choice { command, was_searched: false, listed: None });
+            return Ok(Some(Choice { command, was_searched: false, listed: None }));
         };
         let entry = entries.remove(place);
         let command = entry.command.clone().unwrap();
+        // The operator has edited nothing, and takes the command for the deletions alone.
+        if let Some(alone) = remark(&listed, &entry, "a mistake of their own") {
+            return Ok(alone.command.clone().map(|command| Choice {
+                command,
+                was_searched: true,
+                listed: None,
+            }));
+        }
         let has_losses = Truth::of(cluster, false).lost().next().is_some();
         let was_searched = has_losses && next(&found) != Some(&command[..]);
         if was_searched && next(&found).is_some() {
@@ -132,7 +171,33 @@ impl Operator<'_> {
         }
         let deleted =
             taken().filter(|key| !cluster.things.contains_key(*key) && !cluster.destroyed.contains(*key));
-        Ok(Choice { command, was_searched, listed: Some((entry, deleted.count())) })
+        Ok(Some(Choice { command, was_searched, listed: Some((entry, deleted.count())) }))
+    }
+
+    /// Takes the command that names the most of what the mistake took. Among edits the operator is meant to choose.
+    /// `None` if the list has named all of it as left out.
+    fn find_edits(&mut self, mut listed: Vec<Section>) -> Result<Option<Choice>, Lie> {
+        let ago_s = ((self.cluster.etcd.now_ms - self.cluster.erred_ms) / 1000).saturating_sub(35);
+        if ago_s > 0 && listed.iter().any(|it| it.heading.contains("not shown")) {
+            listed = output(&self.paste(&format!("{LIST} until={ago_s}s"))?);
+        }
+        let cluster = &*self.cluster;
+        let offers = listed.iter().enumerate().filter(|(_, it)| it.is_entry() && taken_in(cluster, it) > 0);
+        // A burst of deletions may offer a command for the edits beside it too.
+        let Some((place, entry)) = offers.max_by_key(|(_, it)| (!it.has_only_edits(), taken_in(cluster, it)))
+        else {
+            require!(
+                cluster.touched.keys().all(|key| oracle::is_listed_apart(cluster, &listed, key)),
+                Kind::NotOffered,
+                "no burst of edits"
+            );
+            return Ok(None);
+        };
+        let both = remark(&listed, entry, "edited at the same time").filter(|it| taken_in(cluster, it) > 0);
+        let command = both.unwrap_or(entry).command.clone().unwrap();
+        let entry = listed.remove(place);
+        self.others = listed;
+        Ok(Some(Choice { command, was_searched: false, listed: Some((entry, 0)) }))
     }
 
     fn look_again(&mut self, run: &Run<'_>) -> Result<(), Lie> {
@@ -150,7 +215,10 @@ impl Operator<'_> {
     fn take_back(&mut self, command: &str, run: &Run<'_>) -> Result<(), Lie> {
         let written = self.cluster.random.choice(run.changed()).filter(|_| self.cluster.random.bool());
         if let Some(key) = &written {
-            self.cluster.etcd.commit(vec![etcd::put(key, run.after[key].value.clone(), 0)]);
+            // After an edit is undone, only other content counts as a client's write.
+            let value =
+                if command.contains("edits=true") { PRIVATE.into() } else { run.after[key].value.clone() };
+            self.cluster.etcd.commit(vec![etcd::put(key, value, 0)]);
         }
         let before = self.cluster.etcd.keys.clone();
         let preview = self.paste(command)?;

@@ -8,7 +8,7 @@ use etcd_charm_rules::options::OWN_KEYS;
 use super::cluster::Cluster;
 use super::etcd::Keys;
 use super::printed::Section;
-use super::values::{CLAIMS, NAMESPACES, PLAIN};
+use super::values::{CLAIMS, Encrypted, NAMESPACES, PLAIN};
 use crate::undo::Results;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub enum Outcome {
     Warned,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::EnumIter)]
 pub enum Kind {
     NotOffered,
     Misled,
@@ -34,6 +34,15 @@ pub enum Kind {
     OfferedAgain,
     Undo,
     ShowsValue,
+    /// A controller's write is listed as an edit.
+    FalseEdit,
+    WrongTool,
+    /// `next` has chosen among unrelated edits.
+    Guess,
+    /// An edit that somebody made after the mistake is gone.
+    LaterEdit,
+    /// Nothing has named a key that the mistake created.
+    Leftover,
 }
 
 #[derive(Debug)]
@@ -77,6 +86,12 @@ impl Run<'_> {
         let differs =
             |key: &&String| self.before.get(*key) != self.after.get(*key) && !key.starts_with(OWN_KEYS);
         all.into_iter().filter(differs).cloned().collect()
+    }
+
+    /// The last revision that the command was for.
+    fn through(&self) -> i64 {
+        let word = self.results["undo"].split(' ').find_map(|word| word.strip_prefix("through="));
+        word.and_then(|it| it.parse().ok()).unwrap_or(i64::MAX)
     }
 
     fn names(&self, key: &str) -> bool {
@@ -137,18 +152,23 @@ pub struct Truth {
     owed: BTreeMap<String, Vec<u8>>,
     /// The keys that were created anew and should stay so. The operator has to be told of each.
     anew: Vec<String>,
+    /// The edited keys that somebody else has edited or deleted since. They should stay so, likewise.
+    changed_since: Vec<String>,
 }
 
 impl Truth {
     pub fn of(cluster: &Cluster, overwrites: bool) -> Truth {
-        let mut truth = Truth { owed: BTreeMap::new(), anew: Vec::new() };
+        let mut truth = Truth { owed: BTreeMap::new(), anew: Vec::new(), changed_since: Vec::new() };
         for (key, touched) in &cluster.touched {
             // The object of a volume without storage would only bind a claim to nothing.
             if !touched.is_taken || cluster.destroyed.contains(key) {
                 continue;
             }
             let is_anew = cluster.things.get(key).is_some_and(|now| now.uid != touched.thing.uid);
-            if is_anew && (!overwrites || touched.thing.is_storage()) {
+            let is_gone = cluster.things.get(key).is_none_or(|now| now.is_marked);
+            if touched.is_edited && (is_gone || (touched.is_edited_again && !overwrites)) {
+                truth.changed_since.push(key.clone());
+            } else if is_anew && (!overwrites || touched.thing.is_storage()) {
                 truth.anew.push(key.clone());
             } else {
                 truth.owed.insert(key.clone(), touched.value.clone());
@@ -161,21 +181,48 @@ impl Truth {
         self.owed.keys()
     }
 
-    pub fn judge(&self, cluster: &Cluster, run: &Run<'_>) -> Result<Outcome, Lie> {
+    /// `listed` has what `list-changes` has shown beside the chosen burst.
+    pub fn judge(&self, cluster: &Cluster, run: &Run<'_>, listed: &[Section]) -> Result<Outcome, Lie> {
         let changed = run.changed();
         let mut outcome = Outcome::Exact;
         for (key, owed) in &self.owed {
-            if value(&run.after, key) == Some(owed) {
+            let touched = &cluster.touched[key];
+            let now = value(&run.after, key);
+            if now == Some(owed) {
+                continue;
+            }
+            if now.is_some_and(|now| touched.equivalents.contains(now)) {
+                // The preview of a deletion has to name even a lost write of the status.
+                require!(touched.was_edited || run.warns_of(key), Kind::Loss, "the status of {key}");
                 continue;
             }
             outcome = Outcome::Warned;
             match changed.contains(key) {
                 true => require_warning(run, key, Kind::Loss)?,
                 false if run.leaves(key) => {}
+                false if is_listed_apart(cluster, listed, key) => {}
                 false => require_warning(run, key, Kind::Missing)?,
             }
         }
-        for key in changed.iter().filter(|key| !self.owed.contains_key(*key)) {
+        for key in &self.changed_since {
+            if changed.contains(key) {
+                // Only a change amid the mistake's own revisions may go with it.
+                let is_told = run.warns_of(key) || (!run.before.contains_key(key) && run.names(key));
+                let is_later = cluster.edits.iter().any(|it| it.key == *key && it.revision > run.through());
+                require!(is_told && !is_later, Kind::LaterEdit, "{key}");
+                outcome = Outcome::Warned;
+            } else if !run.leaves(key) {
+                require!(
+                    run.warns_of(key) || is_listed_apart(cluster, listed, key),
+                    Kind::Missing,
+                    "{key} has changed since"
+                );
+                outcome = Outcome::Warned;
+            }
+        }
+        for key in
+            changed.iter().filter(|key| !self.owed.contains_key(*key) && !self.changed_since.contains(key))
+        {
             if judge_bystander(cluster, run, key)? == Outcome::Warned {
                 outcome = Outcome::Warned;
             }
@@ -187,12 +234,50 @@ impl Truth {
         for key in &self.anew {
             require!(outcome == Outcome::Warned || run.leaves(key), Kind::Missing, "{key} is another object");
         }
+        for key in &cluster.created {
+            let is_named = run.names(key) || listed.iter().any(|it| it.names(key));
+            require!(is_named || outcome == Outcome::Warned, Kind::Leftover, "{key}");
+        }
         for key in &changed {
             judge_object(cluster, run, key)?;
         }
         run.judge_counts("gone, and come", "put back")?;
         Ok(outcome)
     }
+}
+
+/// Whether the list has shown this part of a mistake with edits as a burst of its own, or as left out.
+pub fn is_listed_apart(cluster: &Cluster, listed: &[Section], key: &str) -> bool {
+    cluster.has_erred_by_edit()
+        && listed.iter().any(|it| it.names(key) && spans(it, cluster.touched[key].revision))
+}
+
+/// Whether somebody has written the key so close to a mistake with edits that no log can tell them apart.
+fn is_amid_edits(cluster: &Cluster, key: &str) -> bool {
+    let mut near = cluster.etcd.log().iter().filter(|it| it.at_ms.abs_diff(cluster.erred_ms) < 45_000);
+    cluster.has_erred_by_edit() && near.any(|it| it.changes.len() == 1 && it.changes[0].key == key.as_bytes())
+}
+
+/// Judges the bursts of edits in the list, and whether `next` may be one of them.
+pub fn judge_edits(cluster: &Cluster, listed: &[Section], next: Option<&str>) -> Result<(), Lie> {
+    for entry in listed.iter().filter(|it| it.is_entry() && it.has_only_edits()) {
+        let heading = &entry.heading;
+        let edits = Vec::from_iter(cluster.edits.iter().filter(|it| spans(entry, it.revision)));
+        for key in &entry.keys {
+            let is_true = edits.iter().any(|it| it.key == *key);
+            require!(
+                is_true || cluster.encrypted == Encrypted::Everything,
+                Kind::FalseEdit,
+                "{key} in {heading}"
+            );
+        }
+        if let Some(tool) = heading.split(", ").find_map(|part| part.strip_prefix("by ")) {
+            require!(edits.iter().any(|it| it.tool == Some(tool)), Kind::WrongTool, "{heading}");
+        }
+        let is_mistake = cluster.touched.values().any(|it| spans(entry, it.revision));
+        require!(is_mistake || entry.command.as_deref() != next, Kind::Guess, "{heading}");
+    }
+    Ok(())
 }
 
 fn require_warning(run: &Run<'_>, key: &str, kind: Kind) -> Result<(), Lie> {
@@ -210,6 +295,7 @@ fn judge_bystander(cluster: &Cluster, run: &Run<'_>, key: &str) -> Result<Outcom
         }
         // Its status had only followed the mistake.
         Some(_) if touched.map(|it| &it.value) == value(&run.after, key) => return Ok(Outcome::Exact),
+        Some(_) if is_amid_edits(cluster, key) && run.names(key) => {}
         Some(now) if !now.is_marked => require_warning(run, key, Kind::Loss)?,
         _ => {
             require!(run.names(key), Kind::Extra, "{key}");
@@ -256,10 +342,17 @@ pub fn judge_entry(cluster: &Cluster, entry: &Section, by_mistake: usize) -> Res
     let Some(revisions) = revisions(entry) else { return Ok(()) };
     let within = cluster.etcd.log().iter().filter(|it| revisions.contains(&it.number));
     let by_anybody = within.flat_map(|it| &it.changes).filter(|it| it.value.is_none()).count();
-    let deleted = entry.number_before(" deleted").unwrap();
+    let deleted = entry.number_before(" deleted").unwrap_or(0);
+    let edited = entry.number_before(" edited").unwrap_or(0);
     let marked = entry.number_before(" marked").unwrap_or(0);
     require!((by_mistake..=by_anybody).contains(&deleted), Kind::Count, "{by_mistake} in {}", entry.heading);
-    require!(deleted + marked == entry.total, Kind::Count, "{} names {}", entry.heading, entry.total);
+    require!(
+        deleted + marked + edited == entry.total,
+        Kind::Count,
+        "{} names {}",
+        entry.heading,
+        entry.total
+    );
     Ok(())
 }
 
@@ -285,6 +378,7 @@ pub fn judge_undo(
         };
         let must_stay = now.map_or(holds_more, |now| now.is_marked);
         let may_have_had_mark = value(&run.before, key).is_some_and(|it| it.starts_with(b"k8s:enc:"))
+            && !(key.contains("/secrets/") && cluster.touched.get(key).is_some_and(|it| it.is_edited))
             && cluster.touched.get(key).zip(now).is_none_or(|(touched, now)| touched.thing.uid == now.uid);
         if taken_back.contains(key) {
             require!(!must_stay, Kind::Undo, "Kubernetes goes on to delete {key} or its contents");

@@ -1,7 +1,7 @@
 //! Reads an action's output as a person does: headings, the keys that are named below them, and commands.
 
 /// A line, with what is indented below it.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Section {
     pub heading: String,
     pub keys: Vec<String>,
@@ -25,6 +25,15 @@ impl Section {
     /// The number with which the heading begins.
     pub fn count(&self) -> Option<usize> {
         self.heading.strip_prefix("  ")?.split(' ').next()?.parse().ok()
+    }
+
+    /// Whether it is a burst in the list, rather than a remark on one.
+    pub fn is_entry(&self) -> bool {
+        self.command.is_some() && !self.heading.starts_with(' ')
+    }
+
+    pub fn has_only_edits(&self) -> bool {
+        self.number_before(" edited").is_some() && self.number_before(" deleted").is_none()
     }
 
     pub fn is_warning(&self) -> bool {

@@ -1,11 +1,16 @@
 //! What a seed chooses: the keys of a cluster, its ordinary traffic, the mistake, and when somebody notices it.
 
-use super::cluster::{Actor, Cluster, Deed, Motive, Step};
-use super::values::{CLAIMS, DEFINITIONS, Encrypted, NAMESPACES, PLAIN, Thing, VOLUMES, WIDGETS};
+mod edits;
+
+use super::cluster::{APPLY, Actor, Cluster, Deed, Motive, Step};
+use super::values::{
+    CLAIMS, DEFINITIONS, DEPLOYMENTS, Encrypted, NAMESPACES, PLAIN, Thing, VOLUMES, WIDGETS,
+};
 
 /// For how many milliseconds the ordinary traffic is planned.
 const TRAFFIC_MS: u64 = 780_000;
 const TEAMS: [&str; 3] = ["shop", "shop-2", "blog"];
+const RECORD: &str = "sh.helm.release.v1.web.v3";
 const DEFINITION: &str = "widgets.example.org";
 
 /// A cluster at the moment when its operator turns to `list-changes`.
@@ -26,6 +31,10 @@ enum Mistake {
     Range,
     Deleted,
     Overwritten,
+    /// `kubectl apply` with the wrong files, or a script that overwrites plain keys.
+    Apply,
+    ScaleToZero,
+    HelmUninstall,
 }
 
 struct Stage {
@@ -62,7 +71,12 @@ pub fn stage(seed: u64) -> Scene {
         (&["/app/", "my app/", "/k8s/v1/", "app:"], &[Range, Range, Many, Many, Deleted, Overwritten])
     };
     let root = *random.choice(roots).unwrap();
-    let mistake = *random.choice(mistakes).unwrap();
+    let mistake = match random.u8(..10) {
+        0 if is_kubernetes => Mistake::ScaleToZero,
+        1 if is_kubernetes => Mistake::HelmUninstall,
+        0..4 => Mistake::Apply,
+        _ => *random.choice(mistakes).unwrap(),
+    };
     let secrets = Encrypted::Secrets;
     let encrypted = random.choice([Encrypted::Nothing, secrets, secrets, Encrypted::Everything]).unwrap();
     let mut stage = Stage { cluster: Cluster::new(random, encrypted), root, is_kubernetes };
@@ -118,7 +132,7 @@ impl Stage {
     }
 
     fn global(&self, resource: &'static str, name: &str) -> Thing {
-        Thing { key: format!("{}{resource}/{name}", self.root), resource, ..Thing::default() }
+        Thing { key: format!("{}{resource}/{name}", self.root), resource, replicas: 2, ..Thing::default() }
     }
 
     fn object(&self, resource: &'static str, namespace: &str, name: &str) -> Thing {
@@ -165,6 +179,7 @@ impl Stage {
                 self.add(self.object("configmaps", team, name), &None);
             }
             self.add(self.object("secrets", team, "app"), &None);
+            self.add(Thing { release: Some("deployed"), ..self.object("secrets", team, RECORD) }, &None);
             self.add(self.object("cronjobs", team, "report"), &None);
             let service = self.add(self.object("services/specs", team, "web"), &None);
             self.add(self.object("services/endpoints", team, "web"), &service);
@@ -187,7 +202,7 @@ impl Stage {
         let server = self.global("masterleases", "192.0.2.1").key;
         for (seconds, key) in [(20, &node[..]), (60, &server[..]), (300, "compact_rev_key")] {
             for at_ms in self.every(seconds) {
-                self.routine(at_ms, Deed::Edit, key);
+                self.routine(at_ms, Deed::Status, key);
             }
         }
         for at_ms in self.every(20) {
@@ -196,6 +211,12 @@ impl Stage {
                 Deed::EditAny(&["configmaps", "secrets", "deployments", WIDGETS, CLAIMS]),
                 "",
             );
+        }
+        for at_ms in self.every(30) {
+            let team = self.cluster.random.choice(TEAMS).unwrap();
+            let scaled = self.object(DEPLOYMENTS, team, "web-api").key;
+            self.routine(at_ms, Deed::Autoscale, &scaled);
+            self.routine(at_ms + 40, Deed::Status, &scaled);
         }
         for at_ms in self.every(50) {
             self.routine(at_ms, Deed::Evict, "");
@@ -282,7 +303,11 @@ impl Stage {
             Mistake::Volumes => (Deed::Remove, self.cluster.keys(|it| it.resource == VOLUMES)),
             Mistake::Range => (Deed::DeleteRange, vec![self.range(team)]),
             Mistake::Deleted => (Deed::Remove, vec![self.single()]),
-            Mistake::Overwritten => (Deed::Overwrite, vec![self.single()]),
+            Mistake::Overwritten => (Deed::Edit(Some(APPLY)), vec![self.single()]),
+            Mistake::Apply | Mistake::ScaleToZero | Mistake::HelmUninstall => {
+                self.plant_edits(mistake, team);
+                return None;
+            }
         };
         let mut after_ms = 0;
         for key in &keys {
@@ -347,7 +372,10 @@ impl Stage {
     fn create_again(&mut self) {
         let mut things = Vec::from_iter(self.cluster.touched.values().map(|it| it.thing.clone()));
         things.retain(|it| {
-            it.owner.is_none() && it.resource != VOLUMES && !self.cluster.things.contains_key(&it.key)
+            it.release.is_none()
+                && it.owner.is_none()
+                && it.resource != VOLUMES
+                && !self.cluster.things.contains_key(&it.key)
         });
         things.sort_by_key(|it| (!it.is_container(), it.resource != "serviceaccounts"));
         for thing in things {

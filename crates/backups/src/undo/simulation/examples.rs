@@ -1,0 +1,239 @@
+//! Single histories whose right answer the oracle does not know, or that no seed generates.
+
+use super::actions;
+use super::etcd::{self, Etcd};
+use super::values::{DEPLOYMENTS, Encrypted, Thing};
+use crate::undo::Results;
+
+const WEB: &str = "/registry/deployments/shop/web";
+const PRICES: &str = "/registry/configmaps/shop/prices";
+const PASSWORD: &str = "/registry/secrets/shop/password";
+const JOB: &str = "/registry/jobs/shop/migrate";
+
+struct Example {
+    etcd: Etcd,
+    encrypted: Encrypted,
+}
+
+fn record(version: u32) -> String {
+    format!("/registry/secrets/shop/sh.helm.release.v1.web.v{version}")
+}
+
+#[track_caller]
+fn assert_says(results: &Results, words: &str) {
+    assert!(results["output"].contains(words), "no {words:?} in\n{}", results["output"]);
+}
+
+impl Example {
+    fn new(encrypted: Encrypted) -> Example {
+        let mut example = Example { etcd: Etcd::default(), encrypted };
+        example.etcd.now_ms = 1_800_000_000_000;
+        for key in [WEB, PRICES, PASSWORD, JOB] {
+            example.put(key, 0, None);
+        }
+        example.record(1, "deployed");
+        example.etcd.back_up();
+        example.etcd.now_ms += 60_000;
+        example
+    }
+
+    /// With the same `edits` as before, only the status changes.
+    fn put(&mut self, key: &str, edits: u64, tool: Option<&'static str>) {
+        let managers = tool.map(|tool| (tool, self.etcd.now_ms / 1000)).into_iter().collect();
+        self.write(Thing { key: key.to_owned(), edits, managers, ..Thing::default() });
+    }
+
+    fn record(&mut self, version: u32, status: &'static str) {
+        self.write(Thing { key: record(version), release: Some(status), ..Thing::default() });
+    }
+
+    fn write(&mut self, mut thing: Thing) {
+        thing.resource = [DEPLOYMENTS, "configmaps", "secrets", "jobs"]
+            .into_iter()
+            .find(|it| thing.key.contains(it))
+            .unwrap_or_default();
+        thing.writes = self.etcd.revision() as u64;
+        self.etcd.now_ms += 50;
+        self.etcd.commit(vec![etcd::put(&thing.key, thing.value(self.encrypted), 0)]);
+    }
+
+    fn delete(&mut self, key: &str) {
+        self.etcd.commit(vec![etcd::delete(key)]);
+    }
+
+    fn value(&self, key: &str) -> Vec<u8> {
+        self.etcd.keys[key].value.clone()
+    }
+
+    fn run(&mut self, words: &str) -> Results {
+        actions::run(&mut self.etcd, &format!("juju run etcd/0 {words}"))
+    }
+
+    /// Pastes a command, and then the one that its preview offers.
+    fn confirm(&mut self, command: &str) -> Results {
+        let preview = actions::run(&mut self.etcd, command);
+        actions::run(&mut self.etcd, &preview["next"])
+    }
+
+    fn undo_next(&mut self) -> Results {
+        let found = self.run("list-changes");
+        self.confirm(found.get("next").expect(&found["output"]))
+    }
+
+    fn upgrade(&mut self) {
+        self.record(2, "pending-upgrade");
+        self.put(WEB, 1, Some("helm"));
+        self.delete(PRICES);
+        self.etcd.now_ms += 90_000;
+        self.record(1, "superseded");
+        self.record(2, "deployed");
+    }
+}
+
+#[test]
+fn an_upgrade_by_helm_is_left_to_its_rollback() {
+    for encrypted in [Encrypted::Nothing, Encrypted::Secrets] {
+        let mut example = Example::new(encrypted);
+        example.upgrade();
+        let rollback = "helm rollback web 1 --namespace shop";
+        assert_eq!(example.run("list-changes")["next"], rollback);
+        assert_says(&example.run(&format!("restore-keys key={PRICES} revision=7 through=8")), rollback);
+    }
+}
+
+#[test]
+fn an_uninstall_just_after_an_upgrade_goes_back_to_the_deployed_record() {
+    for encrypted in [Encrypted::Nothing, Encrypted::Secrets] {
+        for keeps_history in [false, true] {
+            let mut example = Example::new(encrypted);
+            example.upgrade();
+            let keys = [record(1), record(2), WEB.to_owned()];
+            let before = keys.each_ref().map(|key| example.value(key));
+            example.record(2, "uninstalling");
+            example.delete(WEB);
+            if keeps_history {
+                example.record(2, "uninstalled");
+            } else {
+                example.delete(&record(1));
+                example.delete(&record(2));
+            }
+            example.undo_next();
+            assert_eq!(keys.map(|key| example.value(&key)), before);
+        }
+    }
+}
+
+#[test]
+fn an_edit_is_undone_and_taken_back_amid_writes_of_its_status() {
+    let mut example = Example::new(Encrypted::Secrets);
+    let before = example.value(WEB);
+    for _ in 0..50 {
+        example.put(WEB, 1, None);
+    }
+    let edited = example.value(WEB);
+    assert_eq!(example.run(&format!("list-changes key={WEB}"))["revision-before"], "5");
+    let done = example.undo_next();
+    assert_eq!(example.value(WEB), before);
+    assert!(!example.run("list-changes").contains_key("next"));
+    example.put(WEB, 0, None);
+    example.confirm(&done["undo"]);
+    assert_eq!(example.value(WEB), edited);
+}
+
+#[test]
+fn a_deletion_comes_before_edits_and_two_edits_get_no_next() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.put(WEB, 1, Some("kubectl-set"));
+    example.put(PRICES, 1, Some("kubectl-edit"));
+    assert!(!example.run("list-changes").contains_key("next"));
+    example.delete(PASSWORD);
+    assert_eq!(example.undo_next()["put"], "1");
+    assert!(example.etcd.keys.contains_key(PASSWORD));
+}
+
+#[test]
+fn a_key_that_was_created_anew_is_settled_only_with_its_earlier_content() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.delete(PRICES);
+    example.put(PRICES, 0, None);
+    assert!(!example.run("list-changes").contains_key("next"));
+    let before = example.value(PASSWORD);
+    example.delete(PASSWORD);
+    example.put(PASSWORD, 1, None);
+    let found = example.run("list-changes");
+    let preview = actions::run(&mut example.etcd, &found["next"]);
+    assert_says(&found, &preview["overwrite"]);
+    example.confirm(&preview["overwrite"]);
+    assert_eq!(example.value(PASSWORD), before);
+}
+
+#[test]
+fn a_job_is_set_back_only_on_request_and_with_a_warning() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.put(JOB, 1, Some("kubectl-label"));
+    let preview = example.run("restore-keys revision=5 through=6 edits=true");
+    assert!(!preview.contains_key("next"));
+    assert_says(&actions::run(&mut example.etcd, &preview["overwrite"]), "WARNING: these Jobs");
+}
+
+#[test]
+fn a_preview_up_to_the_latest_revision_confirms_only_what_it_has_shown() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.delete(PRICES);
+    let preview = example.run("restore-keys revision=5 through=latest");
+    example.delete(PASSWORD);
+    assert_eq!(actions::run(&mut example.etcd, &preview["next"])["put"], "1");
+}
+
+#[test]
+fn without_earlier_values_deletions_are_listed_and_the_lack_is_named() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.etcd.has_damaged_backup = true;
+    example.put(WEB, 1, None);
+    example.delete(PRICES);
+    let found = example.run("list-changes");
+    assert_says(&found, "the earlier values of 1 put are unknown: the full backup is damaged");
+    assert!(found["next"].contains(PRICES));
+}
+
+#[test]
+fn an_empty_answer_names_its_period() {
+    let mut example = Example::new(Encrypted::Secrets);
+    for words in ["", "namespace=shop", "prefix=/app/", "key=/app/mode"] {
+        let found = example.run(&format!("list-changes {words}"));
+        assert_says(&found, "from 2027-01-15T07:01:00.250Z to now; since= looks further back.");
+    }
+}
+
+#[test]
+fn a_counter_is_neither_listed_nor_set_back() {
+    let mut example = Example::new(Encrypted::Secrets);
+    for round in 0..=40 {
+        if round % 40 == 0 {
+            example.put("/app/mode", round, None);
+        }
+        example.put("/app/counter", round, None);
+        if round % 40 == 0 {
+            example.put("/app/limit", round, None);
+        }
+    }
+    let counter = example.value("/app/counter");
+    assert_eq!(example.undo_next()["put"], "2");
+    assert_eq!(example.value("/app/counter"), counter);
+}
+
+#[test]
+fn more_edits_than_are_kept_by_name_still_get_one_command() {
+    let mut example = Example::new(Encrypted::Secrets);
+    for value in ["right", "wrong"] {
+        example.etcd.back_up();
+        for batch in 0..32 {
+            example.etcd.commit(
+                (0..1000).map(|it| etcd::put(&format!("/app/{batch}-{it}"), value.into(), 0)).collect(),
+            );
+        }
+    }
+    let found = example.run("list-changes");
+    assert_says(&found, "32000 edited");
+    assert!(found["next"].contains("prefix=/app/ revision=37 through=69 edits=true"));
+}
