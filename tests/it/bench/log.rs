@@ -48,6 +48,25 @@ fn a_week_of_changes_is_listed_beside_unpacking_it() {
 }
 
 #[test]
+fn an_hour_of_changes_is_listed_beside_checking_a_restore() {
+    let model = with_store(200);
+    copy_load(&model, UNIT);
+    stored(&model, &load(&model, "fast", "60000 256"));
+    let mut pairs = Vec::new();
+    for _ in 0..3 {
+        let listing = seconds(|| assert_has_earlier_values(&model.run_action(UNIT, &["list-changes"])));
+        let checking = seconds(|| model.run_action(UNIT, &["restore", "check=true", "revision=latest"]));
+        pairs.push((listing, checking));
+    }
+    tell("an hour of changes", &COLUMNS, &[row("`list-changes` over the last hour", "s", &pairs)]);
+}
+
+/// Without them `list-changes` would have left out a part of its work.
+fn assert_has_earlier_values(found: &serde_json::Value) {
+    assert!(!found["output"].to_string().contains("the earlier values of"), "{found}");
+}
+
+#[test]
 fn the_delay_of_the_log_is_measured() {
     tell("the log", &COLUMNS, &the_log());
 }
@@ -144,6 +163,7 @@ fn a_week_of_changes() -> Vec<Vec<String>> {
     let week = seconds(|| {
         let found = model.run_action(UNIT, &["list-changes", "since=8d", "source=week"]);
         assert!(found["next"].to_string().contains("namespace=shop"), "{found}");
+        assert_has_earlier_values(&found);
     });
     let unpack =
         "cp -r /srv/backups/week/*/log /root/log && zstd -qdcr /root/log >/dev/null && rm -r /root/log";

@@ -37,13 +37,17 @@ def changes(number, is_last):
     pod, build = f"pods/web/web-5d9c-{number}", "configmaps/ci/build-{}"
     leases = [(f"leases/kube-node-lease/node-{node}", value()) for node in range(3)]
     builds = [(build.format(number), value()), (build.format(number - 1), None)]
-    return [*leases, *builds, (pod, value()), (pod, marked), (pod, None)]
+    # Every segment writes a Deployment's status, and each hundredth edits that Deployment.
+    web = field(1, b"") + field(2, field(3, b"%08d" % (number // 100) * 64)) + field(3, os.urandom(64))
+    deployment = ("deployments/web/web", b"k8s\0" + field(1, field(2, b"Deployment")) + field(2, web))
+    return [*leases, *builds, deployment, (pod, value()), (pod, marked), (pod, None)]
 
 
 def main(folder, count):
     manifest = next(folder.parent.glob("*/*/full/*.json"))
     timeline = folder / manifest.parent.parent.name
-    begun, revision = int(time.time()) - SECONDS * count, 1
+    begun = int(time.time()) - SECONDS * count
+    revision = int(manifest.stem.rsplit("-", 1)[1])
     for name in "full", "log":
         (timeline / name).mkdir(parents=True)
     for end in ".json", ".db.zst":
