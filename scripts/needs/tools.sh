@@ -5,6 +5,11 @@ readonly charmcraft_version=4.5.0
 # conda-forge's package with Kubernetes' API server for x86-64, and its SHA-256.
 readonly kubernetes_package="kubernetes-server ==1.34.3 h6950dcc_0"
 readonly kubernetes_sum=631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907
+# Likewise kubectl and Helm, whose mistakes a long scenario undoes.
+readonly kubectl_package="kubernetes-client ==1.34.3 h6950dcc_0"
+readonly kubectl_sum=1d64241b9bc5bd6513094543b98e19ce80918b9df392cee6e001aebaafadcc8e
+readonly helm_package="kubernetes-helm ==4.2.0 h519d9b9_0"
+readonly helm_sum=3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b
 # Likewise OpenTofu, for the Terraform module, and the protoc of Ubuntu 20.04, the oldest base on which charmcraft builds.
 readonly tofu_package="opentofu ==1.11.5 ha770c72_0"
 readonly tofu_sum=e960bb0f76a530a78c50a36f9e4cbfc69c64dcf2162382a1d250afa7f8dca27b

@@ -41,6 +41,22 @@ impl Kubernetes<'_> {
         controllers
     }
 
+    /// Copies `kubectl` and `helm` to the API server's machine, for [`Kubernetes::client`].
+    pub fn install_clients(&self) {
+        for program in ["KUBECTL", "HELM"] {
+            self.model.run(&[
+                "scp",
+                &given(program).display().to_string(),
+                &format!("{UNIT}:{DATA}/kubernetes/"),
+            ]);
+        }
+    }
+
+    /// Runs a line with those programs, and with the controller manager's credentials.
+    pub fn client(&self, line: &str) -> String {
+        self.shell(&format!("export KUBECONFIG=$PWD/config PATH=$PWD:$PATH && {line}"))
+    }
+
     /// Runs a line on the API server's machine, in the directory of its files.
     pub fn shell(&self, line: &str) -> String {
         self.model.shell(UNIT, &format!("cd {DATA}/kubernetes && {line}"))
