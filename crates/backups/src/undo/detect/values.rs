@@ -167,7 +167,7 @@ impl Values {
 
     /// What controllers keep up to date counts as edited only if a person's tool has left its name.
     fn is_automatic(&self, event: &Event<'_>, summary: &Summary, tool: Option<&Tool>) -> bool {
-        let is_managed = summary.has_owner || event.object.is_some_and(|it| it.is_shared_with_controllers());
+        let is_managed = summary.is_managed || event.object.is_some_and(|it| it.is_shared_with_controllers());
         match tool {
             Some(tool) if tool.is_control_plane() => true,
             Some(tool) if tool.is_command_line() || tool.applies_manifests() => false,

@@ -51,6 +51,9 @@ const STATUS_ANNOTATIONS: &[&str] = &[
     "deployment.kubernetes.io/revision",
 ];
 
+/// These rewrite objects that have no owner, often several times in one second.
+const MAINTAINERS: &[&str] = &["clusterrole-aggregation-controller", "kube-apiserver"];
+
 /// A program that writes objects, by the name that it has as their field manager.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub(crate) struct Tool(String);
@@ -81,14 +84,8 @@ impl Tool {
     }
 
     pub fn is_control_plane(&self) -> bool {
-        let names = [
-            "kube-apiserver",
-            "kube-controller-manager",
-            "kube-scheduler",
-            "kubelet",
-            "clusterrole-aggregation-controller",
-        ];
-        names.contains(&self.0.as_str())
+        let names = ["kube-controller-manager", "kube-scheduler", "kubelet"];
+        names.iter().chain(MAINTAINERS).any(|name| *name == self.0)
     }
 }
 
@@ -112,7 +109,8 @@ impl Fingerprint {
 #[derive(Debug, Default)]
 pub(crate) struct Summary {
     pub fingerprint: Fingerprint,
-    pub has_owner: bool,
+    /// The object has an owner, or one of the [`MAINTAINERS`] holds a part of its content.
+    pub is_managed: bool,
     /// The value is an object whose status could be left out.
     pub is_readable: bool,
     /// The manager that has last taken a field outside the status.
@@ -198,7 +196,7 @@ impl Summary {
             match field.tag {
                 ANNOTATION if nested(entry, 1).is_some_and(|name| is_among(name, STATUS_ANNOTATIONS)) => {}
                 LABEL | ANNOTATION => field.hash(content),
-                OWNER => self.has_owner = true,
+                OWNER => self.is_managed = true,
                 MANAGER => {
                     let [name, time, subresource] =
                         [1, 4, 8].map(|tag| nested(entry, tag).unwrap_or_default());
@@ -221,8 +219,8 @@ impl Summary {
 
     fn of_json(object: JsonObject) -> Summary {
         let JsonObject { mut metadata, mut spec, rest, .. } = object;
-        let has_owner = !metadata.owner_references.is_empty();
-        let mut summary = Summary { has_owner, is_readable: true, ..Summary::default() };
+        let is_managed = !metadata.owner_references.is_empty();
+        let mut summary = Summary { is_managed, is_readable: true, ..Summary::default() };
         for entry in &metadata.managed_fields {
             let time = entry.time.as_ref().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
             let seconds = time.map_or(0, OffsetDateTime::unix_timestamp);
@@ -239,6 +237,7 @@ impl Summary {
     }
 
     fn note_manager(&mut self, name: &[u8], subresource: &[u8], seconds: u32) {
+        self.is_managed |= subresource.is_empty() && is_among(name, MAINTAINERS);
         match subresource {
             b"scale" if name == b"kubectl" => self.scaler = Some(Tool::named(b"kubectl scale")),
             b"scale" => self.scaler = Some(Tool::named(name)),

@@ -48,7 +48,7 @@ impl Example {
     }
 
     fn write(&mut self, mut thing: Thing) {
-        thing.resource = [DEPLOYMENTS, "configmaps", "secrets", "jobs"]
+        thing.resource = [DEPLOYMENTS, "configmaps", "secrets", "jobs", "clusterroles"]
             .into_iter()
             .find(|it| thing.key.contains(it))
             .unwrap_or_default();
@@ -203,6 +203,15 @@ fn an_empty_answer_names_its_period() {
         let found = example.run(&format!("list-changes {words}"));
         assert_says(&found, "from 2027-01-15T07:01:00.250Z to now; since= looks further back.");
     }
+}
+
+#[test]
+fn a_role_that_is_aggregated_twice_in_a_second_is_not_edited() {
+    let mut example = Example::new(Encrypted::Secrets);
+    for edits in 0..3 {
+        example.put("/registry/clusterroles/admin", edits, Some("clusterrole-aggregation-controller"));
+    }
+    assert!(!example.run("list-changes")["output"].contains("edited"));
 }
 
 #[test]
