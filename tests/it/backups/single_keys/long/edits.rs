@@ -11,7 +11,8 @@ use crate::sim::{Controllers, Kubernetes, Model, wait_until};
 fn manifests(stage: &str) -> String {
     let labels = json!({ "app": "web" });
     let pod = json!({ "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "web", "image": stage }] } });
-    let deployment = json!({ "replicas": 2, "selector": { "matchLabels": labels }, "template": pod });
+    // No pod becomes ready here, so a rolling update would never end.
+    let deployment = json!({ "strategy": { "type": "Recreate" }, "replicas": 2, "selector": { "matchLabels": labels }, "template": pod });
     let service = json!({ "selector": labels, "ports": [{ "name": stage, "port": 80 }] });
     let objects = [
         json!({ "apiVersion": "v1", "kind": "Secret", "stringData": { "stage": stage } }),
@@ -81,11 +82,10 @@ fn three_commands_undo_the_mistakes_of_kubectl_and_helm() {
 fn a_wrong_apply(model: &Model, kubernetes: &Kubernetes) {
     let before = contents(kubernetes, "shop");
     kubernetes.client(&format!("echo '{}' | kubectl -n shop apply -f -", manifests("staging")));
-    // No pod becomes ready, so the rollout stops after the first.
-    await_pods(kubernetes, "shop", &["live", "live", "staging"]);
+    await_pods(kubernetes, "shop", &["staging"; 2]);
     undo_edits(model, "4 edited, by kubectl-client-side-apply");
-    await_pods(kubernetes, "shop", &["live"; 2]);
     assert_eq!(contents(kubernetes, "shop"), before);
+    await_pods(kubernetes, "shop", &["live"; 2]);
 }
 
 fn a_scale_to_zero(model: &Model, kubernetes: &Kubernetes) {
@@ -117,7 +117,7 @@ fn an_uninstall(model: &Model, kubernetes: &Kubernetes, controllers: &mut Contro
     }
 
     kubernetes.client("helm -n blog upgrade web ./chart --set stage=staging");
-    await_pods(kubernetes, "blog", &["live", "live", "staging"]);
+    await_pods(kubernetes, "blog", &["staging"; 2]);
     let found = model.run_action(UNIT, &["list-changes", "namespace=blog"]);
     eprintln!("{}", text(&found["output"]));
     assert_eq!(text(&found["next"]).trim(), "helm rollback web 1 --namespace blog");
