@@ -134,6 +134,8 @@ pub(crate) struct Deletions {
     written_earlier: HashMap<u64, Written>,
     /// The deletion of each key that is deleted or marked.
     gone: HashMap<u64, i64>,
+    /// The deletion of each key that a client has created again.
+    recreated: HashMap<u64, i64>,
     families: HashMap<u64, Family>,
 }
 
@@ -143,6 +145,7 @@ impl Deletions {
         self.begun_at.get_or_insert(point.at);
         let key = hashed(&event.change.key);
         let cause = event.cause;
+        self.follow_recreated(key, comparison);
         let goes_on = self.update_earlier(point, key, event, comparison);
         if event.kind == ChangeKind::Put {
             return self.note_put(point, key, event);
@@ -166,6 +169,23 @@ impl Deletions {
         }
     }
 
+    /// A key that was created anew may still get its deleted value, from a client or from `restore-keys`.
+    fn follow_recreated(&mut self, key: u64, comparison: &Comparison) {
+        let Some(deletion) = self.recreated.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
+            return;
+        };
+        if comparison.after.is_some() {
+            deletion.balance ^= share(key, comparison.before) ^ share(key, comparison.after);
+        }
+        let is_put_back = comparison.effect == Effect::PutBack;
+        if is_put_back && deletion.count == 1 {
+            deletion.is_recreated = false;
+        }
+        if is_put_back || comparison.after.is_none() || deletion.balance == 0 {
+            self.recreated.remove(&key);
+        }
+    }
+
     /// Notes a change of a key that is deleted or marked. Returns whether it is a further step of the same deletion.
     fn update_earlier(&mut self, point: Point, key: u64, event: &Event<'_>, comparison: &Comparison) -> bool {
         let Some(deletion) = self.gone.get(&key).and_then(|begun| self.all.get_mut(begun)) else {
@@ -182,8 +202,12 @@ impl Deletions {
             _ => {
                 deletion.back += 1;
                 deletion.balance ^= share(key, comparison.after);
-                deletion.is_recreated |=
-                    deletion.kind == ChangeKind::Deleted && comparison.effect != Effect::PutBack;
+                if deletion.kind == ChangeKind::Deleted && comparison.effect != Effect::PutBack {
+                    deletion.is_recreated = true;
+                    if self.recreated.len() < WRITTEN_MAX {
+                        self.recreated.insert(key, deletion.first.revision);
+                    }
+                }
             }
         }
         self.gone.remove(&key);
@@ -324,6 +348,7 @@ impl Deletions {
             }
         }
         self.gone.retain(|_, begun| self.all.contains_key(begun));
+        self.recreated.retain(|_, begun| self.all.contains_key(begun));
     }
 }
 

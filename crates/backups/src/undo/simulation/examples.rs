@@ -155,8 +155,9 @@ fn a_deletion_comes_before_edits_and_two_edits_get_no_next() {
 fn a_key_that_was_created_anew_is_settled_only_with_its_earlier_content() {
     let mut example = Example::new(Encrypted::Secrets);
     example.delete(PRICES);
+    example.put(PRICES, 1, None);
     example.put(PRICES, 0, None);
-    assert!(!example.run("list-changes").contains_key("next"));
+    assert_says(&example.run("list-changes"), "no further deletion");
     let before = example.value(PASSWORD);
     example.delete(PASSWORD);
     example.put(PASSWORD, 1, None);
