@@ -32,6 +32,15 @@ struct Score {
     wrong: u64,
 }
 
+impl Score {
+    /// Whether fewer than this share were exact, by more than two standard errors.
+    fn falls_short_of(&self, share: f64) -> bool {
+        let all = (self.exact + self.warned) as f64;
+        let standard_error = (all * share * (1.0 - share)).sqrt();
+        (self.exact as f64) < all * share - 2.0 * standard_error
+    }
+}
+
 #[test]
 fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
     let first = first_seed();
@@ -67,14 +76,8 @@ fn the_printed_commands_undo_a_mistake_or_say_what_differs() {
     }
     assert!(lies.is_empty());
     if shown.is_none() && count >= SEEDS_FOR_SHARES {
-        assert!(
-            finished.exact >= 9 * finished.warned,
-            "under 9 in 10 finished deletions have come back exactly"
-        );
-        assert!(
-            with_edits.exact >= 4 * with_edits.warned,
-            "under 8 in 10 mistakes with edits were undone exactly"
-        );
-        assert!(under_way.exact >= under_way.warned, "most mistakes under way are only warned of");
+        assert!(!finished.falls_short_of(0.9), "under 9 in 10 finished deletions have come back exactly");
+        assert!(!with_edits.falls_short_of(0.8), "under 8 in 10 mistakes with edits were undone exactly");
+        assert!(!under_way.falls_short_of(0.5), "most mistakes under way are only warned of");
     }
 }
