@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod batches;
+pub(crate) mod deletion;
 mod depth;
 pub mod flaws;
 pub mod folders;
@@ -13,10 +14,12 @@ pub mod overview;
 pub(crate) mod retention;
 mod tiers;
 
+use std::collections::BTreeMap;
+
 use etcd_charm_ports::etcd::{MemberId, Minor, UsersVersion, Version};
 use serde::{Deserialize, Serialize};
 
-use crate::format::names::{Drill, Full, Origin, Point, Segment, TimelineId, Tip};
+use crate::format::names::{Drill, Expiry, Full, Origin, Point, Segment, TimelineId, Tip};
 use crate::time::Timestamp;
 
 /// The version of the store's layout that this charm writes, as recorded in each manifest.
@@ -39,6 +42,9 @@ pub struct Manifest {
     /// The state of etcd's users and roles in the snapshot; earlier charms did not record it.
     pub users: Option<UsersVersion>,
 }
+
+/// The manifests of those full backups of which they could be read.
+pub(crate) type Manifests = BTreeMap<Full, Manifest>;
 
 impl Manifest {
     pub fn minor(&self) -> Option<Minor> {
@@ -69,6 +75,8 @@ pub struct Source {
     pub is_lost: bool,
     /// The flaws that the operator has accepted, each by the last revision before it.
     pub accepted: Vec<i64>,
+    /// How far the change log has been deleted on time.
+    pub expiries: Vec<Expiry>,
     /// Listings [merge](folding) the segments.
     pub is_folded: bool,
 }
@@ -107,6 +115,11 @@ impl Source {
     pub fn failed_drill(&self, full: &Full) -> Option<&Drill> {
         let last = self.drills.iter().filter(|drill| drill.backup == full.id).max();
         last.filter(|drill| !drill.has_passed)
+    }
+
+    /// Whether all before this backup has once been older than the window, however long that is now.
+    pub(crate) fn has_expired_before(&self, full: &Full) -> bool {
+        self.expiries.iter().any(|expiry| expiry.covers(full))
     }
 
     /// Drops the empty timelines and sorts the others. Those of format 1 have nothing but their times to go by.
@@ -285,6 +298,11 @@ pub(crate) mod tests {
 
     pub fn source(timelines: impl Into<Vec<Timeline>>) -> Source {
         Source { name: "etcd-1".to_owned(), timelines: timelines.into(), ..Source::default() }
+    }
+
+    /// The same manifest for all full backups.
+    pub fn manifests(source: &Source) -> Manifests {
+        source.fulls().map(|full| (*full, crate::coordinator::tests::manifest())).collect()
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! - `role`: which unit writes the change log? This is the state machine; start here.
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
 //! - `jobs`: who does the long work, and when?
+//! - `pruning`: what is deleted, and when?
 //! - `trouble` and `report`: how healthy are the backups?
 
 pub(crate) mod clocks;
@@ -15,6 +16,7 @@ mod jobs;
 mod lag;
 pub mod lineage;
 mod listing_schedule;
+mod pruning;
 mod recording;
 mod report;
 mod role;

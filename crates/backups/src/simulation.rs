@@ -16,6 +16,7 @@ mod scenario;
 mod service;
 mod shelf;
 mod stage;
+mod store_rules;
 
 use self::oracle::Tally;
 use self::run::Mode;

@@ -77,6 +77,7 @@ fn holes(histories: &[History<'_>], start: Timestamp) -> Vec<Flaw> {
                 && from.revision > before.revision
                 && history >= before.history
                 && from.at > start
+                && !has_expired_before(histories, from)
             {
                 holes.push(Flaw { after: before.revision, until: from.revision, kind: FlawKind::Hole });
             }
@@ -87,6 +88,11 @@ fn holes(histories: &[History<'_>], start: Timestamp) -> Vec<Flaw> {
         }
     }
     holes
+}
+
+fn has_expired_before(histories: &[History<'_>], backup: Point) -> bool {
+    let Some(History { source, .. }) = histories.first() else { return false };
+    source.fulls().any(|full| full.id == backup && source.has_expired_before(full))
 }
 
 fn has_log(history: &History<'_>) -> bool {
@@ -119,7 +125,7 @@ fn lost_beginning(histories: &[History<'_>], first: Full, start: Timestamp) -> O
     let is_later = (earliest.timeline, earliest.id) > (first.timeline, first.id);
     let until = earliest.id.revision;
     let flaw = Flaw { after: until - 1, until, kind: FlawKind::LostBeginning };
-    (is_later && earliest.id.at > start).then_some(flaw)
+    (is_later && earliest.id.at > start && !has_expired_before(histories, earliest.id)).then_some(flaw)
 }
 
 /// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss
@@ -134,7 +140,7 @@ mod tests {
     use super::*;
     use crate::catalog::tests::{continuing, id, point, source, timeline};
     use crate::catalog::{Source, history};
-    use crate::format::names::Drill;
+    use crate::format::names::{Drill, Expiry};
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
         since(&history::all(source), None, Timestamp::from_secs(start_s))
@@ -152,6 +158,14 @@ mod tests {
         assert_eq!(words(&all, 10), ["the log lacks revisions 13 to 20"]);
         all.timelines.insert(1, continuing(5, timeline(id(2), &[], &[(6, 21)])));
         assert_eq!(words(&all, 0), [""; 0], "another unit has recorded them");
+    }
+
+    #[test]
+    fn log_that_has_expired_is_no_flaw_in_a_longer_window_and_a_clock_that_was_ahead_hides_no_hole() {
+        let mut all = source([timeline(id(1), &[1, 9, 20], &[(8, 12)])]);
+        assert_eq!(words(&all, 0).len(), 2);
+        all.expiries.push(Expiry { timeline: id(1), start: Point { revision: 9, at: Timestamp::MAX } });
+        assert_eq!(words(&all, 0), ["the log lacks revisions 13 to 20"]);
     }
 
     #[test]

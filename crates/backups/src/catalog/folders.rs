@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::{Source, Timeline};
 use crate::format::names::{
-    ACCEPTED, DAMAGED, Drill, Full, LOST, MEMBER, Origin, Point, Segment, TimelineId,
+    ACCEPTED, DAMAGED, Drill, Expiry, Full, LOST, MEMBER, Origin, Point, Segment, TimelineId,
 };
 use crate::store::{self, Store};
 
@@ -71,6 +71,7 @@ impl Folders for Store {
             members: after(MEMBER).filter_map(|id| id.parse().ok()).collect(),
             is_lost: objects.iter().any(|object| object == LOST),
             accepted: after(ACCEPTED).filter_map(|revision| revision.parse().ok()).collect(),
+            expiries: objects.iter().filter_map(|object| Expiry::parse(object)).collect(),
             is_folded: false,
         })
     }

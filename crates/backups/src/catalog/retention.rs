@@ -10,11 +10,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::options::Tiers;
 
 use super::history::{self, History};
-use super::{Source, Timeline, tiers};
-use crate::format::names::{DAMAGED, Drill, Full, Origin, Point, Segment, TimelineId};
+use super::{Manifests, Source, Timeline, tiers};
+use crate::format::names::{DAMAGED, Drill, Expiry, Full, MEMBER, Origin, Point, Segment, TimelineId};
 use crate::time::Timestamp;
 
 /// How many results of drills stay.
@@ -55,6 +56,10 @@ pub(crate) enum Expired {
     Segment(Segment),
     Origin(Origin),
     Drill(Drill),
+    /// The mark of a former member.
+    Member(MemberId),
+    /// A mark that a later one has outdated.
+    Expiry(Expiry),
 }
 
 impl Expired {
@@ -68,6 +73,17 @@ impl Expired {
             Expired::Segment(segment) => with_mark(segment.object(), segment.is_damaged),
             Expired::Origin(origin) => vec![origin.to_string()],
             Expired::Drill(drill) => vec![drill.to_string()],
+            Expired::Member(id) => vec![format!("{MEMBER}{id}")],
+            Expired::Expiry(expiry) => vec![expiry.to_string()],
+        }
+    }
+
+    /// The timeline whose data this is, unless it is only a mark.
+    pub fn timeline(&self) -> Option<TimelineId> {
+        match self {
+            Expired::Full(full) => Some(full.timeline),
+            Expired::Segment(segment) => Some(segment.timeline),
+            Expired::Origin(_) | Expired::Drill(_) | Expired::Member(_) | Expired::Expiry(_) => None,
         }
     }
 }
@@ -78,13 +94,13 @@ fn with_mark(object: String, is_damaged: bool) -> Vec<String> {
 }
 
 /// Everything in `source` that the policy does not keep.
-pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired> {
+pub fn expired(source: &Source, manifests: &Manifests, policy: Policy) -> impl Iterator<Item = Expired> {
     let mut usable = source.fulls().filter(|full| full.is_encrypted || !policy.encrypts);
     let drilled = usable.rfind(|full| passed_drill(source, full).is_some());
     let mut kept: BTreeSet<Full> = source.fulls().rev().take(policy.keep).copied().collect();
     kept.extend(history::newest(source).and_then(|history| history.whole_fulls().next_back().copied()));
     kept.extend(drilled);
-    kept.extend(tiers::kept(source, policy.tiers, policy.now));
+    kept.extend(tiers::kept(source, manifests, policy.tiers, policy.now));
 
     let bases = bases(source, policy);
     let mut expired = Vec::new();
@@ -92,7 +108,34 @@ pub fn expired(source: &Source, policy: Policy) -> impl Iterator<Item = Expired>
         expired.extend(of_timeline(source, timeline, bases.get(&timeline.id).copied(), &kept));
     }
     expired.extend(old_drills(source, drilled).into_iter().map(Expired::Drill));
+    expired.extend(old_expiries(source, policy).map(Expired::Expiry));
     expired.into_iter()
+}
+
+/// The mark that says how far this policy deletes the change log, unless the store has one that goes as far.
+pub fn expiry(source: &Source, policy: Policy) -> Option<Expiry> {
+    let (timeline, revision) = match policy.window {
+        Window::Unknown => return None,
+        Window::Since(timeline, full) => (timeline, full.revision),
+        Window::Off => {
+            let logged = source.timelines.iter().rfind(|timeline| !timeline.segments.is_empty())?;
+            (logged.id, logged.highest())
+        }
+    };
+    let expiry = Expiry { timeline, start: Point { revision, at: policy.start } };
+    source
+        .expiries
+        .iter()
+        .all(|stored| (stored.timeline, stored.start.revision) < (timeline, revision))
+        .then_some(expiry)
+}
+
+/// The marks before the last one that are a whole window old, so that a store that locks objects for less lets them go.
+fn old_expiries(source: &Source, policy: Policy) -> impl Iterator<Item = Expiry> {
+    let last = source.expiries.iter().max().copied();
+    let window = policy.now.since(policy.start);
+    let outdated = source.expiries.iter().copied().filter(move |expiry| Some(*expiry) != last);
+    outdated.filter(move |expiry| expiry.start.at.abs_diff(policy.start) >= window)
 }
 
 fn passed_drill<'a>(source: &'a Source, full: &Full) -> Option<&'a Drill> {
@@ -176,7 +219,7 @@ fn first_in_window(timeline: &Timeline, policy: Policy) -> Option<Point> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::tests::{continuing, id, point, source, timeline};
+    use crate::catalog::tests::{continuing, id, manifests, point, source, timeline};
 
     const ONLY_THE_LAST: Policy = Policy {
         keep: 1,
@@ -191,11 +234,11 @@ mod tests {
     fn gone(source: &Source, keep: usize, window: Window, encrypts: bool) -> (Vec<i64>, Vec<i64>) {
         let mut fulls = Vec::new();
         let mut segments = Vec::new();
-        for one in expired(source, Policy { keep, window, encrypts, ..ONLY_THE_LAST }) {
+        for one in expired(source, &manifests(source), Policy { keep, window, encrypts, ..ONLY_THE_LAST }) {
             match one {
                 Expired::Full(full) => fulls.push(full.id.revision),
                 Expired::Segment(segment) => segments.push(segment.last.revision),
-                Expired::Origin(_) | Expired::Drill(_) => {}
+                _ => {}
             }
         }
         (fulls, segments)
@@ -231,8 +274,15 @@ mod tests {
         all.drills.push(failed);
         all.drills.extend([Drill { backup: point(4000), has_passed: true, ..failed }; DRILLS]);
         let policy = Policy { tiers: Tiers { hourly: 2, ..Tiers::NONE }, ..ONLY_THE_LAST };
-        assert_eq!(Vec::from_iter(expired(&all, policy)), [Expired::Segment(all.timelines[0].segments[0])]);
-        assert_eq!(expired(&all, ONLY_THE_LAST).count(), 2, "the drill goes only after its backup");
+        assert_eq!(
+            Vec::from_iter(expired(&all, &manifests(&all), policy)),
+            [Expired::Segment(all.timelines[0].segments[0])]
+        );
+        assert_eq!(
+            expired(&all, &manifests(&all), ONLY_THE_LAST).count(),
+            2,
+            "the drill goes only after its backup"
+        );
     }
 
     #[test]

@@ -2,15 +2,46 @@
 //!
 //! A tier keeps the first backup of each of its last periods. It counts periods that have a backup, and measures no
 //! age. So neither an outage nor a jump of the clock empties it: however wrong a date is, it takes one place.
+//!
+//! After a change such as a restore or a new key, a period's first backup may be of no use. So the first one of the
+//! period's last [`Generation`] stays too.
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::ClusterId;
 use etcd_charm_rules::options::Tiers;
 use time::{Date, OffsetDateTime};
 
-use super::Source;
+use super::{Manifests, Source};
 use crate::format::names::Full;
 use crate::time::Timestamp;
+
+/// A database that clients have not filled yet is smaller than this.
+const UNUSED_BYTES: u64 = 128 << 10;
+
+/// What backups have in common if one can stand in for the other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Generation {
+    era: Option<u32>,
+    cluster: ClusterId,
+    /// The keys that open them, and the versions of etcd that read them.
+    scope: Option<u32>,
+    has_users: bool,
+    is_unused: bool,
+}
+
+impl Generation {
+    fn of(full: &Full, manifests: &Manifests) -> Option<Generation> {
+        let manifest = manifests.get(full)?;
+        Some(Generation {
+            era: full.timeline.era,
+            cluster: full.timeline.cluster,
+            scope: manifest.scope(),
+            has_users: manifest.users.is_some_and(|users| users.is_on),
+            is_unused: manifest.bytes < UNUSED_BYTES,
+        })
+    }
+}
 
 #[derive(Clone, Copy)]
 enum Period {
@@ -38,18 +69,24 @@ impl Period {
 }
 
 /// The full backups that some tier keeps. `now` is the earliest that the true time can be.
-pub(super) fn kept(source: &Source, tiers: Tiers, now: Timestamp) -> Vec<Full> {
+pub(super) fn kept(source: &Source, manifests: &Manifests, tiers: Tiers, now: Timestamp) -> Vec<Full> {
     let Tiers { hourly, daily, weekly, monthly, yearly } = tiers;
     let mut kept = Vec::new();
-    kept.extend(of_tier(source, Period::Hour, hourly, now));
-    kept.extend(of_tier(source, Period::Day, daily, now));
-    kept.extend(of_tier(source, Period::Week, weekly, now));
-    kept.extend(of_tier(source, Period::Month, monthly, now));
-    kept.extend(of_tier(source, Period::Year, yearly, now));
+    kept.extend(of_tier(source, manifests, Period::Hour, hourly, now));
+    kept.extend(of_tier(source, manifests, Period::Day, daily, now));
+    kept.extend(of_tier(source, manifests, Period::Week, weekly, now));
+    kept.extend(of_tier(source, manifests, Period::Month, monthly, now));
+    kept.extend(of_tier(source, manifests, Period::Year, yearly, now));
     kept
 }
 
-fn of_tier(source: &Source, period: Period, count: usize, now: Timestamp) -> Vec<Full> {
+fn of_tier(
+    source: &Source,
+    manifests: &Manifests,
+    period: Period,
+    count: usize,
+    now: Timestamp,
+) -> Vec<Full> {
     if count == 0 {
         return Vec::new();
     }
@@ -60,25 +97,37 @@ fn of_tier(source: &Source, period: Period, count: usize, now: Timestamp) -> Vec
     // If a period has not begun, either its backups' dates or this clock is wrong. It stays, and takes no place.
     let future = periods.split_off(&(period.number(now) + 1));
     let last = periods.into_values().rev().take(count);
-    last.chain(future.into_values()).flat_map(|fulls| first_ones(source, fulls)).collect()
+    last.chain(future.into_values()).flat_map(|fulls| first_ones(source, manifests, fulls)).collect()
 }
 
 /// The first of a period's backups by the order of the store, and the first by date. They differ if a clock was wrong,
 /// and either may then be the true one. A backup that has failed its drill gives way to any other.
-fn first_ones(source: &Source, mut fulls: Vec<Full>) -> Vec<Full> {
+fn first_ones(source: &Source, manifests: &Manifests, mut fulls: Vec<Full>) -> Vec<Full> {
     if fulls.iter().any(|full| source.failed_drill(full).is_none()) {
         fulls.retain(|full| source.failed_drill(full).is_none());
     }
     let by_date = fulls.iter().min_by_key(|full| full.id.at);
-    fulls.first().into_iter().chain(by_date).copied().collect()
+    let mut kept: Vec<Full> = fulls.first().into_iter().chain(by_date).copied().collect();
+    kept.extend(first_of_last_generation(&fulls, manifests));
+    // A backup whose manifest cannot be read may be the only one after a change.
+    kept.extend(fulls.last().filter(|last| !manifests.contains_key(last)));
+    kept
+}
+
+fn first_of_last_generation(fulls: &[Full], manifests: &Manifests) -> Option<Full> {
+    let last = fulls.iter().rev().find_map(|full| Generation::of(full, manifests))?;
+    fulls.iter().find(|full| Generation::of(full, manifests) == Some(last)).copied()
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
+    use etcd_charm_ports::etcd::UsersVersion;
+
     use super::*;
-    use crate::catalog::tests::{id, source, timeline};
+    use crate::catalog::Manifest;
+    use crate::catalog::tests::{id, manifests, source, timeline};
     use crate::format::names::Drill;
 
     /// 2026-01-01, a Thursday.
@@ -93,7 +142,7 @@ mod tests {
             let mut full = timeline(id(1), &[revision], &[]).fulls[0];
             full.id.at = now;
             source.timelines[0].fulls.push(full);
-            let kept = kept(&source, tiers, now);
+            let kept = kept(&source, &manifests(&source), tiers, now);
             source.timelines[0].fulls.retain(|full| kept.contains(full));
         }
         source.fulls().copied().collect()
@@ -122,13 +171,37 @@ mod tests {
         assert_eq!(revisions_left(&[10, 11, 12, 0, 1, 2, 3, 11, 12]), [1, 2, 3]);
     }
 
+    fn revisions_kept(source: &Source, manifests: &Manifests) -> Vec<i64> {
+        let mut kept = kept(source, manifests, THREE_DAYS, NEW_YEAR);
+        kept.dedup();
+        kept.iter().map(|full| full.id.revision).collect()
+    }
+
+    #[test]
+    fn the_first_backup_after_a_change_stays_too() {
+        let source = source([timeline(id(1), &[1, 2, 3, 4], &[])]);
+        let changes: [fn(&mut Manifest); 4] = [
+            |manifest| manifest.recipients.push("age1new".to_owned()),
+            |manifest| manifest.etcd_version = "3.4.1".to_owned(),
+            |manifest| manifest.users = Some(UsersVersion { is_on: true, revision: 9 }),
+            |manifest| manifest.bytes = UNUSED_BYTES,
+        ];
+        for change in changes {
+            let mut manifests = manifests(&source);
+            manifests.values_mut().skip(2).for_each(change);
+            assert_eq!(revisions_kept(&source, &manifests), [1, 3]);
+            manifests.pop_last();
+            assert_eq!(revisions_kept(&source, &manifests), [1, 3, 4], "the last is unknown");
+        }
+    }
+
     #[test]
     fn a_backup_that_is_damaged_or_has_failed_its_drill_gives_way() {
         let mut source = source([timeline(id(1), &[1, 2, 3, 4], &[])]);
         source.timelines[0].fulls[0].is_damaged = true;
         let backup = source.timelines[0].fulls[1].id;
         source.drills.push(Drill { backup, at: Timestamp::ZERO, scope: None, has_passed: false });
-        let mut kept = kept(&source, THREE_DAYS, NEW_YEAR);
+        let mut kept = kept(&source, &manifests(&source), THREE_DAYS, NEW_YEAR);
         kept.dedup();
         assert_eq!(kept, [source.timelines[0].fulls[2]]);
     }

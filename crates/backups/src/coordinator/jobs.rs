@@ -1,12 +1,11 @@
-//! Who takes full backups, deletes old ones, drills and reads back, and when. Pure.
+//! Who takes full backups, drills and reads back, and when. Pure.
 
 use std::time::Duration;
 
 use super::lineage::Lineage;
 use super::view::View;
 use super::{Coordinator, Member};
-use crate::catalog::retention::Policy;
-use crate::catalog::{self, Manifest, Source};
+use crate::catalog::{self, Manifest};
 use crate::format::names::{Drill, Point, TimelineId};
 use crate::time::ServiceTime;
 
@@ -71,6 +70,7 @@ pub(super) struct JobTimers {
     pub drill_due_since: Option<ServiceTime>,
     /// When this unit took its last few full backups, newest first.
     fulls_taken_at: Vec<ServiceTime>,
+    pub is_pruning_due: bool,
 }
 
 impl JobTimers {
@@ -89,7 +89,7 @@ struct Rank {
 
 impl Coordinator {
     /// The last listing's result and the member, if this unit can do a job now.
-    fn ready(&self) -> Option<(&View, &Member)> {
+    pub(super) fn ready(&self) -> Option<(&View, &Member)> {
         let view = self.view()?;
         let member = self.member.as_ref()?;
         let is_ready = self.may_write() && view.lineage.is_some() && !self.is_superseded();
@@ -199,30 +199,13 @@ impl Coordinator {
     }
 
     pub fn took_full(&mut self) {
+        self.jobs.is_pruning_due = true;
         self.jobs.fulls_taken_at.insert(0, self.now());
         self.jobs.fulls_taken_at.truncate(HOURLY_FULLS_MAX);
         // The objects that have failed a drill may be damaged. Reading them back at once marks those that are.
         if self.failed_drill().is_some() {
             self.saved.store.read_back_due = ServiceTime::ZERO;
         }
-    }
-
-    /// The policy by which old backups are deleted from `source`; `None` unless its newest timeline is this member's.
-    pub fn policy(&self, source: &Source) -> Option<Policy> {
-        let (view, _) = self.ready()?;
-        let newest = source.timelines.last().map(|timeline| timeline.id);
-        if !view.is_akin() || newest != view.newest {
-            return None;
-        }
-        let window = self.settings.log_window();
-        Some(Policy {
-            keep: self.settings.keep,
-            window: self.saved.window(window),
-            start: self.time().earliest - window,
-            tiers: self.settings.tiers,
-            now: self.time().earliest,
-            encrypts: !self.settings.recipients.is_empty(),
-        })
     }
 
     /// The last drill that counts: one of this history, with these recipients and this minor version.

@@ -5,6 +5,7 @@
 //! origin_TIMELINE_TIME-REVISION_FINGERPRINT[_LINK_PARENT]
 //! drill-TIME-BACKUP[_SCOPE].passed, .failed
 //! lost, accepted-REVISION                              losses, and those that the operator has accepted
+//! expired_TIMELINE_TIME-REVISION                       what is missing before this is no loss
 //! TIMELINE/full/BACKUP.db.zst[.age]                    BACKUP is TIME-REVISION
 //! TIMELINE/full/BACKUP.json                            written last: without it there is no backup
 //! TIMELINE/log/LAST-FIRST-FROM-TO[-FINGERPRINT-CRC].zst[.age]
@@ -151,6 +152,28 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "origin_{}_{}_{:016x}", self.timeline, self.point(), self.tip.fingerprint)?;
         self.parent.map_or(Ok(()), |parent| write!(f, "_{}_{parent}", self.link))
+    }
+}
+
+/// Where the change log's window began when old objects were deleted. Later ones are greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("expired_{timeline}_{start}")]
+pub struct Expiry {
+    pub timeline: TimelineId,
+    /// The first revision that the window needed by the landmarks, and when it began by the clock.
+    pub start: Point,
+}
+
+impl Expiry {
+    pub fn parse(name: &str) -> Option<Expiry> {
+        let (timeline, start) = name.strip_prefix("expired_")?.split_once('_')?;
+        Some(Expiry { timeline: TimelineId::parse(timeline)?, start: Point::parse(start)? })
+    }
+
+    /// Whether the backup is not after that beginning. The order of the store must agree, since a clock may be ahead.
+    pub fn covers(&self, full: &Full) -> bool {
+        (full.timeline, full.id.revision) <= (self.timeline, self.start.revision)
+            && full.id.at <= self.start.at
     }
 }
 
@@ -342,6 +365,8 @@ mod tests {
         let links = ["", "_follows_c-7", "_continues_c-7", "_continues"].map(link);
         let wanted = [Some((None, false)), Some((Some(old), false)), Some((Some(old), true)), None];
         assert_eq!(links.map(|origin| origin.map(|it| (it.parent, it.link == Link::Continues))), wanted);
+        let expiry = format!("expired_{new}_{TIME}-5");
+        assert_eq!(Expiry::parse(&expiry).unwrap().to_string(), expiry);
         assert!(is_source("etcd-6a5d2c1e-0") && !is_source("..") && !is_source("a/b"));
     }
 }

@@ -55,9 +55,7 @@ pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
                 Some(Job::Drill) => work(shared, lister, *task).await.context("cannot do a drill"),
                 Some(Job::Full(_)) => {
                     let taken = work(shared, lister, *task).await.context("cannot take a full backup");
-                    // Old backups are deleted after a failure too: a store that is full would otherwise stay so.
-                    shared.pruning_due.notify_one();
-                    taken
+                    taken.inspect_err(|_| shared.coordinator().full_backup_fails())
                 }
             };
             match shared.note(*task, outcome) {

@@ -1,55 +1,71 @@
 //! Deletes old backups. It runs beside the other jobs, so that no work on old objects delays a backup.
 
 use anyhow::{Context as _, Result};
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use etcd_charm_rules::options::Tiers;
 
+use super::SECOND;
 use super::lister::Lister;
 use super::shared::{Shared, Task};
-use crate::catalog::listing::Depth;
-use crate::catalog::retention::{self, Expired};
-use crate::catalog::{Source, batches};
-use crate::format::names::MEMBER;
-use crate::store::Writer;
-
-/// How many segments are deleted at a time.
-const AT_ONCE: usize = 8;
+use crate::catalog::deletion::{self, Deleter};
+use crate::catalog::listing::{self, Depth};
+use crate::catalog::retention::Expired;
+use crate::catalog::{Manifests, Source};
+use crate::format::names::Expiry;
+use crate::store::{Missing, Store, Writer, is_refusal};
 
 pub(super) async fn run(shared: &Shared, lister: &Lister<'_>) {
     loop {
-        shared.pruning_due.notified().await;
-        shared.note(Task::Prune, prune(shared, lister).await.context("cannot delete old backups"));
+        if shared.coordinator().begin_pruning() {
+            shared.note(Task::Prune, prune(shared, lister).await.context("cannot delete old backups"));
+        }
+        tokio::time::sleep(SECOND / 2).await;
     }
 }
 
-/// Deletes expired objects and the marks of former members, and only ever in this application's folder.
 async fn prune(shared: &Shared, lister: &Lister<'_>) -> Result<()> {
     let source = lister.audit(Depth::All).await?;
     let store = &*shared.store()?;
-    let Some(policy) = shared.coordinator().policy(&source) else { return Ok(()) };
+    let has_tiers = shared.settings.tiers != Tiers::NONE;
+    let manifests = if has_tiers { manifests(store, &source).await? } else { Manifests::new() };
+    let Some(pruning) = shared.coordinator().pruning(&source, &manifests) else { return Ok(()) };
     let writer = store.writer(&shared.settings);
-    let mut has_deleted = false;
-    for expired in retention::expired(&source, policy) {
-        batches::unfold(store, &source.name, expired, async |batch| delete(writer, &source, batch).await)
-            .await?;
-        has_deleted = true;
-    }
-    let members = shared.client().await?.members().await?;
-    for gone in source.members.iter().filter(|id| !members.iter().any(|member| member.id == **id)) {
-        writer.delete(&source.path(&format!("{MEMBER}{gone}"))).await?;
-    }
-    writer.sweep().await?;
-    if has_deleted {
+    let folder = OwnFolder { writer, source: &source };
+    let deleted = deletion::carry_out(store, &source.name, &pruning, &folder).await;
+    let swept = writer.sweep().await;
+    if !pruning.expired.is_empty() {
         lister.audit(Depth::LATEST).await?;
     }
-    Ok(())
+    deleted.and(swept)
 }
 
-async fn delete(writer: Writer<'_>, source: &Source, batch: Vec<Expired>) -> Result<()> {
-    let delete_one = async |expired: Expired| {
-        for object in expired.objects() {
-            writer.delete(&source.path(&object)).await?;
+/// One manifest that the store withholds, as an archive does, must not stop all pruning.
+async fn manifests(store: &Store, source: &Source) -> Result<Manifests> {
+    let mut manifests = Manifests::new();
+    for full in source.fulls() {
+        match listing::manifest(store, &source.name, full).await {
+            Ok(read) => manifests.extend(read.map(|manifest| (*full, manifest))),
+            Err(error) if is_refusal(&error) || error.is::<Missing>() => {}
+            Err(error) => return Err(error),
         }
-        anyhow::Ok(())
-    };
-    stream::iter(batch).map(delete_one).buffered(AT_ONCE).try_collect().await
+    }
+    Ok(manifests)
+}
+
+/// Nothing outside this application's folder is ever deleted.
+struct OwnFolder<'a> {
+    writer: Writer<'a>,
+    source: &'a Source,
+}
+
+impl Deleter for OwnFolder<'_> {
+    async fn mark(&self, expiry: Expiry) -> Result<()> {
+        self.writer.put(&self.source.path(&expiry.to_string()), Vec::new()).await
+    }
+
+    async fn delete(&self, expired: Expired) -> Result<()> {
+        for object in expired.objects() {
+            self.writer.delete(&self.source.path(&object)).await?;
+        }
+        Ok(())
+    }
 }

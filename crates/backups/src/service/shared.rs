@@ -11,7 +11,6 @@ use etcd_charm_ports::etcd::Client;
 use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
 use etcd_charm_rules::world::backups::{BackupReport, Settings};
-use tokio::sync::Notify;
 
 use super::spool::Spool;
 use super::state_file;
@@ -60,8 +59,6 @@ pub(super) struct Shared {
     pub places: Places,
     pub spool: Spool,
     pub is_stopping: Cell<bool>,
-    /// Wakes the loop that deletes old backups.
-    pub pruning_due: Notify,
     coordinator: RefCell<Coordinator>,
     store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
@@ -76,7 +73,6 @@ impl Shared {
         Ok(Shared {
             spool: Spool::open(places.work.join(SPOOL))?,
             is_stopping: Cell::new(false),
-            pruning_due: Notify::new(),
             coordinator: RefCell::new(coordinator),
             store: RefCell::default(),
             client: RefCell::default(),

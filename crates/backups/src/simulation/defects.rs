@@ -33,6 +33,12 @@ pub enum Defect {
     /// Retention keeps enough full backups, but none of the living cluster.
     RetentionDeletesTheLiving,
     TierIsOneShort,
+    /// Of the first day only the first backup stays, whatever follows it.
+    TiersKeepOnlyTheFirst,
+    RefusalEndsPruning,
+    ExpiryIsNotMarked,
+    /// A write that the store refuses fails, although the object has its bytes.
+    RepeatedWriteFails,
     WellUnlessCritical,
     CriticalUnlessWell,
     ServiceStaysStopped,
@@ -52,6 +58,7 @@ impl Trap {
 
     fn of(defect: Defect) -> Trap {
         let without_log = Deployment { window: Duration::ZERO, keep: 3, ..ONE_UNIT };
+        let short_log = Deployment { window: Duration::from_hours(1), keep: 1, ..ONE_UNIT };
         let unrecorded = [busy(10), Supervise(0, Stopped), busy(5), Compact, Heal, busy(20)];
         let outage = [busy(10), Store(Refuses), busy(40)];
         let after_wrong_clock = [Clock(0, -60_000), idle(5), Heal, Hours(2), busy(40)];
@@ -74,6 +81,20 @@ impl Trap {
                     Deployment { units: 3, keep: 1, tiers: Tiers { daily: 3, ..Tiers::NONE }, ..without_log };
                 let outvoted = [busy(5), Clock(0, 1_000_000_000), Hours(24), Hours(24), Hours(24)];
                 Trap::new(Lie::TierDeleted, daily, &outvoted)
+            }
+            Defect::TiersKeepOnlyTheFirst => {
+                let daily = Deployment { keep: 1, tiers: Tiers { daily: 3, ..Tiers::NONE }, ..without_log };
+                Trap::new(Lie::TierOutdated, daily, &[busy(20), Restore, busy(30), Hours(24), busy(5)])
+            }
+            Defect::RefusalEndsPruning => {
+                Trap::new(Lie::Hoarded, short_log, &[&[WriteOnce(20)], &day[..]].concat())
+            }
+            Defect::ExpiryIsNotMarked => {
+                let faults = [&day[..], &[LengthenWindow, Calm]].concat();
+                Trap::new(Lie::FalseLoss, Deployment { keep: 9, ..short_log }, &faults)
+            }
+            Defect::RepeatedWriteFails => {
+                Trap::new(Lie::Stuck, ONE_UNIT, &[WriteOnce(1), LoseAnswers, busy(20), Calm])
             }
             Defect::WellUnlessCritical => Trap::new(Lie::FalseGreen, ONE_UNIT, &outage),
             Defect::CriticalUnlessWell => Trap::new(Lie::FalseRed, ONE_UNIT, &unrecorded),

@@ -23,6 +23,15 @@ pub enum Fault {
     LoseObject(usize),
     LoseLastSegment(usize),
     Empty(usize),
+    /// From now on the stores overwrite nothing, and delete nothing for so many hours. This is never healed.
+    WriteOnce(u32),
+    /// One object of this unit's store cannot be deleted, until another is held.
+    Hold(usize),
+    LoseAnswers,
+    /// Full backups fail.
+    FillStores,
+    /// The operator makes the window thirty times as long.
+    LengthenWindow,
     Compact,
     /// A revision that is too large to be recorded.
     HugeWrite,
@@ -62,7 +71,7 @@ pub const fn idle(ticks: u32) -> Fault {
 pub fn draw(random: &mut fastrand::Rng, units: usize) -> Fault {
     let unit = random.usize(..units);
     let link = random.choice([Link::Refuses, Link::Hangs]).unwrap();
-    match random.u32(..35) {
+    match random.u32(..41) {
         0 => Fault::Kill(unit),
         1 | 2 => Fault::Supervise(unit, random.choice([Supervision::Stopped, Supervision::Dies]).unwrap()),
         3 => Fault::PowerOff(unit),
@@ -90,6 +99,11 @@ pub fn draw(random: &mut fastrand::Rng, units: usize) -> Fault {
         26..=29 => Fault::Heal,
         30 | 31 => Fault::Calm,
         32 => Fault::HugeWrite,
+        33 => Fault::WriteOnce(random.choice([0, 1, 30, 200]).unwrap()),
+        34 => Fault::Hold(unit),
+        35 | 36 => Fault::LoseAnswers,
+        37 => Fault::FillStores,
+        38 => Fault::LengthenWindow,
         _ => Fault::Days(random.usize(1..10)),
     }
 }

@@ -9,9 +9,9 @@ use super::defects::Defect;
 use super::faults::Fault;
 use super::oracle::{Oracle, Verdicts};
 use super::scenario::Scenario;
-use super::service::{Disk, Service};
+use super::service::{Disk, Round, Service};
 use super::shelf::Shelf;
-use super::stage::{HOUR, Link, MINUTE, Stage, Supervision, TICK};
+use super::stage::{DAY, HOUR, Link, MINUTE, Stage, Supervision, TICK};
 use crate::catalog::retention::Expired;
 
 /// Even after several faults at once, the log is steady again within about this time.
@@ -104,8 +104,8 @@ impl Run {
             self.tell(unit);
         }
         let supervision = if is_on { self.stage.machines[unit].service } else { Supervision::Stopped };
-        if let Some(before) = self.services[unit].turn(&mut self.stage, supervision != Supervision::Stopped) {
-            self.judge_pruning(unit, &before);
+        if let Some(round) = self.services[unit].turn(&mut self.stage, supervision != Supervision::Stopped) {
+            self.judge_pruning(unit, &round);
         }
         if supervision != Supervision::Runs {
             self.services[unit].kill();
@@ -123,7 +123,8 @@ impl Run {
         }
     }
 
-    fn judge_pruning(&mut self, unit: usize, before: &Shelf) {
+    fn judge_pruning(&mut self, unit: usize, round: &Round) {
+        let before = &round.before;
         let stage = &mut self.stage;
         let shelf = stage.shelf_of(unit);
         if stage.has(Defect::RetentionDeletesTheLiving) && stage.etcd.living().era > 0 {
@@ -137,6 +138,7 @@ impl Run {
             println!("unit {unit} prunes:\n{before}{after}");
         }
         self.oracle.check_retention(stage, before, after);
+        self.oracle.check_leftovers(stage, round, after);
     }
 
     fn suffer(&mut self, fault: Fault) {
@@ -179,6 +181,17 @@ impl Run {
             Fault::Empty(unit) => {
                 let shelf = stage.shelf_of(unit);
                 stage.shelves[shelf] = Shelf::default();
+            }
+            Fault::WriteOnce(hours) => stage.store_rules.immutable_for = Some(hours * HOUR),
+            Fault::Hold(unit) => {
+                let shelf = stage.shelf_of(unit);
+                stage.store_rules.held = stage.random.choice(stage.shelves[shelf].objects());
+            }
+            Fault::LoseAnswers => stage.store_rules.loses_answers = true,
+            Fault::FillStores => stage.store_rules.is_full = true,
+            Fault::LengthenWindow => {
+                stage.options.window = (stage.options.window * 30).min(365 * DAY);
+                services.iter_mut().for_each(Service::kill);
             }
             Fault::Compact => stage.etcd.clusters[living].compacted = stage.etcd.living().revision(),
             Fault::HugeWrite => {
@@ -291,6 +304,8 @@ impl Run {
 
     fn heal(&mut self) {
         self.gather();
+        self.stage.store_rules.loses_answers = false;
+        self.stage.store_rules.is_full = false;
         let stays_stopped = self.stage.has(Defect::ServiceStaysStopped);
         for unit in 0..self.services.len() {
             if !self.stage.machines[unit].is_on {
@@ -310,6 +325,7 @@ impl Run {
         self.heal();
         self.ticks(18);
         self.await_steady_log();
+        self.oracle.check_reported_holes(&self.stage, &self.services);
         self.oracle.check_loss(&self.stage, &self.services);
         for unit in 0..self.stage.shelves.len() {
             self.services[unit].create_backup(&self.stage, true);

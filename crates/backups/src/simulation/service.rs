@@ -1,6 +1,7 @@
 //! One unit's service: the real decisions, and in place of its loops one turn for each tick. Listings and full backups
 //! take time, so that other things happen between their beginning and their end.
 
+mod pruner;
 mod turn;
 
 use std::collections::BTreeMap;
@@ -8,9 +9,10 @@ use std::fmt;
 
 use etcd_charm_rules::world::backups::{BackupReport, BackupService};
 
+pub use self::pruner::Round;
 use self::turn::Turn;
 use super::cluster::State;
-use super::shelf::{Entry, Shelf};
+use super::shelf::Entry;
 use super::stage::Stage;
 use crate::catalog::Source;
 use crate::coordinator::clocks::ClockReading;
@@ -74,6 +76,8 @@ struct Process {
     watch: Option<Watch>,
     snapshot: Option<Snapshot>,
     compared_at: Timestamp,
+    /// When a full backup last failed.
+    failed_at: Timestamp,
     turns: u64,
 }
 
@@ -143,15 +147,15 @@ impl Service {
         self.action = snapshot(stage, self.unit, at, accepts_loss);
     }
 
-    /// `runs`: the service does, and not only an action. Returns the store as it was, if something was deleted.
-    pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Option<Shelf> {
+    /// `runs`: the service does, and not only an action. Returns its round of pruning, if something had expired.
+    pub fn turn(&mut self, stage: &mut Stage, runs: bool) -> Option<Round> {
         let unit = self.unit;
         let at = stage.shelf_of(self.unit);
         let mut shelf = std::mem::take(&mut stage.shelves[at]);
         let random = stage.random.fork();
         let mut turn = Turn { stage, unit, shelf: &mut shelf, disk: &mut self.disk, random };
         turn.place(&mut self.action);
-        let mut before = None;
+        let mut round = None;
         if runs {
             let process = self.process.get_or_insert_with(|| turn.start());
             process.coordinator.tick(turn.now());
@@ -159,7 +163,8 @@ impl Service {
             turn.list(process);
             turn.record(process);
             turn.upload(process);
-            before = turn.jobs(process);
+            turn.jobs(process);
+            round = turn.prune(process);
             process.turns += 1;
             if process.turns % 3 == 1 {
                 turn.save(process);
@@ -171,7 +176,7 @@ impl Service {
             self.reported_skew_ms = stage.machines[unit].skew_ms;
         }
         stage.shelves[at] = shelf;
-        before
+        round
     }
 }
 

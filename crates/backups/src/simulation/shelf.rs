@@ -1,6 +1,6 @@
 //! The model of a store, and what the actions make of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::ControlFlow;
 
@@ -66,11 +66,19 @@ pub struct Entry {
 }
 
 #[derive(Clone, Default)]
+struct StoredSegment {
+    entries: Vec<Entry>,
+    stored_at: Timestamp,
+}
+
+#[derive(Clone, Default)]
 pub struct Shelf {
     /// The names, as they are in the folders.
     pub names: Source,
     snapshots: BTreeMap<(TimelineId, Point), Backup>,
-    logs: BTreeMap<Segment, Vec<Entry>>,
+    logs: BTreeMap<Segment, StoredSegment>,
+    /// The states in the segments that a service has deleted.
+    pub pruned: BTreeSet<State>,
     /// In how many segments each state is.
     logged: BTreeMap<State, usize>,
 }
@@ -107,6 +115,7 @@ impl Folders for Shelf {
             members: self.names.members.clone(),
             is_lost: self.names.is_lost,
             accepted: self.names.accepted.clone(),
+            expiries: self.names.expiries.clone(),
             ..Source::default()
         })
     }
@@ -160,10 +169,10 @@ impl Shelf {
         fulls.dedup();
     }
 
-    pub fn put_segment(&mut self, segment: Segment, entries: Vec<Entry>) {
+    pub fn put_segment(&mut self, segment: Segment, entries: Vec<Entry>, stored_at: Timestamp) {
         if !self.logs.contains_key(&segment) {
             entries.iter().for_each(|entry| *self.logged.entry(entry.state).or_default() += 1);
-            self.logs.insert(segment, entries);
+            self.logs.insert(segment, StoredSegment { entries, stored_at });
             let segments = &mut self.folder(segment.timeline).segments;
             let place = segments.partition_point(|other| other.last.revision <= segment.last.revision);
             segments.insert(place, segment);
@@ -178,23 +187,48 @@ impl Shelf {
             }
             Expired::Segment(segment) => {
                 let segment = Segment { is_damaged: false, ..segment };
-                for entry in self.logs.remove(&segment).unwrap_or_default() {
+                for entry in self.logs.remove(&segment).unwrap_or_default().entries {
                     *self.logged.entry(entry.state).or_default() -= 1;
                 }
                 self.folder(segment.timeline).segments.retain(|other| *other != segment);
             }
             Expired::Origin(origin) => self.folder(origin.timeline).origin = None,
             Expired::Drill(drill) => self.names.drills.retain(|other| *other != drill),
+            Expired::Member(id) => self.names.members.retain(|other| *other != id),
+            Expired::Expiry(expiry) => self.names.expiries.retain(|other| *other != expiry),
         }
         self.names.sort();
     }
 
-    pub fn lose(&mut self, random: &mut fastrand::Rng) {
+    pub fn objects(&self) -> Vec<Expired> {
         let segments = self.logs.keys().copied().map(Expired::Segment);
         let origins = self.names.timelines.iter().filter_map(|it| it.origin).map(Expired::Origin);
-        let all: Vec<Expired> =
-            segments.chain(origins).chain(self.names.fulls().copied().map(Expired::Full)).collect();
-        if let Some(object) = random.choice(all) {
+        segments.chain(origins).chain(self.names.fulls().copied().map(Expired::Full)).collect()
+    }
+
+    /// When a segment or a full backup was stored, if it is there.
+    pub fn stored_at(&self, object: Expired) -> Option<Timestamp> {
+        match object {
+            Expired::Full(full) => Some(self.snapshots.get(&(full.timeline, full.id))?.stored_at),
+            Expired::Segment(segment) => {
+                Some(self.logs.get(&Segment { is_damaged: false, ..segment })?.stored_at)
+            }
+            _ => None,
+        }
+    }
+
+    /// Deletes an object for a service.
+    pub fn prune(&mut self, object: Expired) {
+        if let Expired::Segment(segment) = object
+            && let Some(stored) = self.logs.get(&segment)
+        {
+            self.pruned.extend(stored.entries.iter().map(|entry| entry.state));
+        }
+        self.delete(object);
+    }
+
+    pub fn lose(&mut self, random: &mut fastrand::Rng) {
+        if let Some(object) = random.choice(self.objects()) {
             self.delete(object);
         }
     }
@@ -234,7 +268,7 @@ impl Shelf {
         let mut path = vec![self.snapshots[&(plan.full.timeline, plan.full.id)].state];
         for segment in &plan.segments {
             let wanted = plan.full.id.revision + path.len() as i64..=plan.revision;
-            let all = (segment.first.revision..).zip(&self.logs[segment]);
+            let all = (segment.first.revision..).zip(&self.logs[segment].entries);
             path.extend(all.filter(|(number, _)| wanted.contains(number)).map(|(_, entry)| entry.state));
         }
         path
@@ -264,7 +298,7 @@ impl Shelf {
             for segment in by_time::to_read(&histories, at) {
                 read.insert(
                     segment,
-                    (segment.first.revision..).zip(&self.logs[&segment]).map(stretch).collect(),
+                    (segment.first.revision..).zip(&self.logs[&segment].entries).map(stretch).collect(),
                 );
             }
         }

@@ -8,6 +8,7 @@ use super::cluster::{Cluster, Etcd};
 use super::defects::Defect;
 use super::scenario::{Deployment, Scenario};
 use super::shelf::Shelf;
+use super::store_rules::StoreRules;
 use crate::time::{Timestamp, Uptime};
 
 /// The time between two turns of each service.
@@ -57,7 +58,8 @@ pub struct Stage {
     pub machines: Vec<Machine>,
     /// One for all machines, or one for each.
     pub shelves: Vec<Shelf>,
-    /// What the services go by. Only a defect makes it differ from what was promised.
+    pub store_rules: StoreRules,
+    /// What the services go by. Only a defect makes it less than what was promised.
     pub options: Deployment,
     pub defect: Option<Defect>,
 }
@@ -86,7 +88,16 @@ impl Stage {
         };
         let machines = vec![machine; options.units];
         let shelves = vec![Shelf::default(); options.stores];
-        Stage { random, now: BEGINNING, etcd, machines, shelves, options, defect }
+        Stage {
+            random,
+            now: BEGINNING,
+            etcd,
+            machines,
+            shelves,
+            store_rules: StoreRules::default(),
+            options,
+            defect,
+        }
     }
 
     pub fn has(&self, defect: Defect) -> bool {

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::verdicts::Lie;
+use super::verdicts::{Excuse, Lie, Verdict};
 use super::{DOUBT, Oracle};
+use crate::catalog::flaws::FlawKind;
+use crate::catalog::retention::Expired;
+use crate::coordinator::trouble::{Trouble, Warning};
 use crate::simulation::cluster::{Etcd, State};
 use crate::simulation::product;
+use crate::simulation::service::{Round, Service};
 use crate::simulation::shelf::Shelf;
 use crate::simulation::stage::Stage;
 
@@ -27,6 +31,41 @@ impl Oracle {
         });
     }
 
+    /// A round in which every call is answered leaves only what is locked.
+    pub fn check_leftovers(&mut self, stage: &Stage, round: &Round, after: &Shelf) {
+        let Stage { store_rules, now, .. } = stage;
+        if store_rules.loses_answers {
+            return;
+        }
+        let mut free =
+            after.objects().into_iter().filter(|object| !store_rules.is_locked(after, *object, *now));
+        let left = free.find(|object| round.expired.iter().any(|expired| includes(*expired, *object)));
+        self.verdicts.demand(Lie::Hoarded, left.is_none(), || format!("at {now} {left:?} stays"));
+    }
+
+    /// Called while no fault lasts.
+    pub fn check_reported_holes(&mut self, stage: &Stage, services: &[Service]) {
+        let Stage { etcd, now, .. } = stage;
+        for (unit, service) in services.iter().enumerate() {
+            let trouble = product::report(stage, service).and_then(|report| report.trouble);
+            let Some(Trouble::Warning(Warning::Losses(losses))) = trouble else { continue };
+            let shelf = &stage.shelves[stage.shelf_of(unit)];
+            for hole in losses.iter().filter(|loss| loss.kind == FlawKind::Hole) {
+                let mut states: Vec<State> = (0..etcd.states.len()).collect();
+                states.retain(|state| (hole.after + 1..=hole.until).contains(&etcd.states[*state].revision));
+                states.retain(|state| !shelf.has_logged(*state));
+                let has_expired =
+                    !states.is_empty() && states.iter().all(|state| shelf.pruned.contains(state));
+                let mut ends = shelf.backups().filter(|backup| backup.full.id.revision == hole.until);
+                let is_misdated = ends.any(|backup| self.clocks.may_have_misdated(backup.taken_at));
+                let verdict = Verdict::of(!has_expired).excuse(Excuse::ClockInDoubt, is_misdated);
+                self.verdicts.record(Lie::FalseLoss, verdict, || {
+                    format!("at {now} unit {unit} says that {hole}, of\n{shelf}")
+                });
+            }
+        }
+    }
+
     fn check_window(&mut self, stage: &Stage, before: &Shelf, after: &Shelf) {
         let Stage { etcd, now, .. } = stage;
         let left: BTreeSet<State> = product::list(stage, after).states().collect();
@@ -41,6 +80,19 @@ impl Oracle {
         self.verdicts.demand(Lie::Deleted, lost.is_none(), || {
             format!("at {now} revision {revision:?} is gone, of\n{before}")
         });
+    }
+}
+
+/// Whether the full backup or segment `object` is among what `expired` stands for.
+fn includes(expired: Expired, object: Expired) -> bool {
+    match (expired, object) {
+        (Expired::Segment(merged), Expired::Segment(one)) => {
+            merged.timeline == one.timeline
+                && merged.first.revision <= one.first.revision
+                && one.last.revision <= merged.last.revision
+        }
+        (Expired::Full(expired), Expired::Full(full)) => expired == full,
+        _ => false,
     }
 }
 

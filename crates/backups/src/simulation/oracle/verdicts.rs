@@ -21,6 +21,12 @@ pub enum Lie {
     Deleted,
     /// Retention has deleted the last backup of a period that a tier covers.
     TierDeleted,
+    /// Of a period that a tier covers, retention has left only backups from before a restore or a recovery.
+    TierOutdated,
+    /// Something has expired and the store would let it go, but it stays.
+    Hoarded,
+    /// Log that a service has deleted is reported as lost.
+    FalseLoss,
     /// The backups are reported as well, although the store lacks something.
     FalseGreen,
     /// The backups are reported as critical without a cause.

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::MemberId;
 use etcd_charm_rules::world::backups::Settings;
+use futures_util::FutureExt as _;
 
 use super::{Disk, Listing, Process, Servers, Snapshot, Watch, read_clock, servers, snapshot};
 use crate::catalog::listing::{self, Depth};
+use crate::catalog::retention::Expired;
 use crate::catalog::tests::at_once;
-use crate::catalog::{Source, Timeline, audit, batches, flaws, history, retention};
+use crate::catalog::{Source, Timeline, audit, flaws, history};
 use crate::coordinator::clocks::ClockReading;
 use crate::coordinator::lineage::{self, Lineage};
 use crate::coordinator::tests::{manifest, settings};
@@ -16,8 +18,11 @@ use crate::coordinator::{Audit, Coordinator, Disposition, Found, ListingStart, M
 use crate::format::names::{Drill, Point, Segment, Sums, Tip};
 use crate::restore::plan;
 use crate::simulation::cluster::Cluster;
+use crate::simulation::defects::Defect;
 use crate::simulation::shelf::{self, Entry, Shelf};
 use crate::simulation::stage::{Link, MINUTE, Stage, TICK};
+use crate::simulation::store_rules::refusal;
+use crate::store::writer::unless_stored;
 use crate::time::Timestamp;
 
 /// So many segments fill a unit's spool.
@@ -41,7 +46,7 @@ impl<'a> Turn<'a> {
         self.stage.member(self.unit)
     }
 
-    fn reaches_store(&self) -> bool {
+    pub fn reaches_store(&self) -> bool {
         self.stage.machines[self.unit].link == Link::Works
     }
 
@@ -77,6 +82,7 @@ impl<'a> Turn<'a> {
             watch: None,
             snapshot: None,
             compared_at: Timestamp::ZERO,
+            failed_at: Timestamp::ZERO,
             turns: 0,
         }
     }
@@ -231,19 +237,39 @@ impl<'a> Turn<'a> {
         }
         while let Some(origin) = process.coordinator.unsent_origin() {
             self.save(process);
-            self.shelf.folder(origin.timeline).origin = Some(origin);
+            let existed = self.shelf.folder(origin.timeline).origin.replace(origin).is_some();
+            if !self.is_written(existed) {
+                return;
+            }
             process.coordinator.note_sent(origin);
         }
         let mut due = self.spool();
         due.retain(|segment| process.coordinator.disposition(segment) == Disposition::Upload);
         // A backlog takes a while.
         for segment in due.into_iter().take(10) {
-            self.shelf.put_segment(segment, self.disk.spool.remove(&segment).unwrap());
+            let existed = self.shelf.stored_at(Expired::Segment(segment)).is_some();
+            self.shelf.put_segment(segment, self.disk.spool[&segment].clone(), self.stage.now);
+            if !self.is_written(existed) {
+                return;
+            }
+            self.disk.spool.remove(&segment);
         }
     }
 
+    /// Whether the service learns that the store has an object that it has sent. `existed`: the store had it before.
+    fn is_written(&mut self, existed: bool) -> bool {
+        let rules = &self.stage.store_rules;
+        let answer = if existed && rules.immutable_for.is_some() {
+            Err(refusal())
+        } else {
+            rules.answer(&mut self.random)
+        };
+        let compares = !self.stage.has(Defect::RepeatedWriteFails);
+        unless_stored(answer, std::future::ready(compares)).now_or_never().unwrap().is_ok()
+    }
+
     /// Like `Lister::audit`, without the regular listing that follows.
-    fn audit(&self, process: &mut Process, depth: Depth) -> Source {
+    pub fn audit(&self, process: &mut Process, depth: Depth) -> Source {
         let found = at_once(listing::folded(&*self.shelf, "", depth));
         let outcome = audit::correct(&mut process.known, found.clone());
         let audit = Audit { begun_at: process.coordinator.now(), pages: found.pages::<Shelf>(), outcome };
@@ -252,7 +278,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Lists what is new without any delay, as the jobs do between their steps.
-    fn list_now(&mut self, process: &mut Process) {
+    pub fn list_now(&mut self, process: &mut Process) {
         process.coordinator.list_again();
         let start = process.coordinator.begin_listing(&self.spool());
         let mut source = process.known.clone();
@@ -261,10 +287,11 @@ impl<'a> Turn<'a> {
         self.end_listing(process, start, source);
     }
 
-    pub fn jobs(&mut self, process: &mut Process) -> Option<Shelf> {
+    pub fn jobs(&mut self, process: &mut Process) {
         let is_due =
             process.coordinator.due_full_backup().is_some() || process.coordinator.due_drill(true).is_some();
-        if process.snapshot.is_none() && is_due && self.reaches_store() {
+        let has_paused = self.stage.now >= process.failed_at + MINUTE / 6;
+        if process.snapshot.is_none() && is_due && has_paused && self.reaches_store() {
             self.audit(process, Depth::LATEST);
             self.list_now(process);
             if process.coordinator.due_full_backup().is_some() {
@@ -273,27 +300,13 @@ impl<'a> Turn<'a> {
                 self.drill(process);
             }
         }
-        if !self.place(&mut process.snapshot) {
-            return None;
+        let was_waiting = process.snapshot.is_some();
+        if self.place(&mut process.snapshot) {
+            process.coordinator.took_full();
+        } else if was_waiting && process.snapshot.is_none() {
+            process.failed_at = self.stage.now;
+            process.coordinator.full_backup_fails();
         }
-        process.coordinator.took_full();
-        let source = self.audit(process, Depth::All);
-        self.list_now(process);
-        let expired: Vec<_> = retention::expired(&source, process.coordinator.policy(&source)?).collect();
-        if expired.is_empty() {
-            return None;
-        }
-        let before = self.shelf.clone();
-        for merged in expired {
-            let delete = async |batch: Vec<_>| {
-                batch.into_iter().for_each(|object| self.shelf.delete(object));
-                Ok(())
-            };
-            at_once(batches::unfold(&before, "", merged, delete));
-        }
-        self.audit(process, Depth::LATEST);
-        self.list_now(process);
-        Some(before)
     }
 
     /// Rebuilds the last revision that the store has, in place of waiting for the present one.
@@ -313,7 +326,7 @@ impl<'a> Turn<'a> {
         self.list_now(process);
     }
 
-    /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is in the store now.
+    /// Like the end of `Taker::take`, and of `create-backup`. Returns whether the backup is known to be in the store now.
     pub fn place(&mut self, waiting: &mut Option<Snapshot>) -> bool {
         let is_on =
             |it: &Snapshot| servers(self.stage, self.unit) == Some(it.servers) && self.reaches_store();
@@ -349,7 +362,13 @@ impl<'a> Turn<'a> {
                 origin.timeline
             }
         };
+        if self.stage.store_rules.is_full {
+            return false;
+        }
         self.shelf.put_full(timeline, snapshot.id, snapshot.state, snapshot.taken_at, self.stage.now);
+        if !self.is_written(false) {
+            return false;
+        }
         if snapshot.accepts_loss {
             self.shelf.names.accepted = flaws::accepted(&history::all(&self.shelf.list()));
             self.shelf.names.is_lost = false;
