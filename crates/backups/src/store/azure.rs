@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use etcd_charm_ports::juju::Proxies;
-use etcd_charm_rules::relations::azure::Container;
+use etcd_charm_rules::relations::azure::{AzureKey, Container};
 use object_store::StaticCredentialProvider;
-use object_store::azure::{AzureAccessKey, AzureCredential, MicrosoftAzureBuilder};
+use object_store::azure::{AzureAccessKey, AzureCredential, MicrosoftAzureBuilder, split_sas};
 
 use super::Store;
 use super::route::{Advice, LOCKED, Route, few_retries};
@@ -62,7 +62,10 @@ const ADVICE: Advice = Advice {
 
 pub(super) fn open(container: &Container, proxies: &Proxies) -> Result<Store> {
     let route = Route::new(&container.endpoint, proxies, &ADVICE)?;
-    let key = AzureCredential::AccessKey(AzureAccessKey::try_new(&container.key.0)?);
+    let key = match &container.key {
+        AzureKey::Account(key) => AzureCredential::AccessKey(AzureAccessKey::try_new(&key.0)?),
+        AzureKey::Signature(token) => AzureCredential::SASToken(split_sas(&token.0)?),
+    };
     let builder = MicrosoftAzureBuilder::new()
         .with_account(&container.account)
         .with_container_name(&container.name)

@@ -45,7 +45,7 @@ const ADVICE: Advice = Advice {
 
 pub(super) fn open(bucket: &Bucket, proxies: &Proxies) -> Result<Store> {
     let route = Route::new(&bucket.endpoint, proxies, &ADVICE)?;
-    let builder = AmazonS3Builder::new()
+    let mut builder = AmazonS3Builder::new()
         // Ceph signs the colon of `tenant:bucket` in this form, and the library signs the path as it is.
         .with_bucket_name(bucket.name.replace(':', "%3A"))
         .with_region(&bucket.region)
@@ -58,5 +58,8 @@ pub(super) fn open(bucket: &Bucket, proxies: &Proxies) -> Result<Store> {
         .with_disable_bulk_delete(true)
         .with_retry(few_retries())
         .with_http_connector(route.connector(&bucket.authorities)?);
+    if let Some(token) = &bucket.session_token {
+        builder = builder.with_token(&token.0);
+    }
     Store::remote(builder.build()?, &bucket.path, route)
 }

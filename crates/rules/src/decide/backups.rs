@@ -204,10 +204,11 @@ fn offered(w: &World, provider: &Related, kind: StoreKind) -> Result<Location, S
     };
     let keys = secret_id(bag).map_or(Ok(bag), |id| secret(w, id))?;
     let wished = wished_name(w);
-    Ok(match kind {
-        StoreKind::S3 => Location::Bucket(Box::new(Bucket::read(bag, keys, &wished)?)),
-        StoreKind::Azure => Location::Container(Box::new(Container::read(bag, keys, &wished)?)),
-    })
+    let location = match kind {
+        StoreKind::S3 => Bucket::read(bag, keys, &wished).map(Box::new).map(Location::Bucket),
+        StoreKind::Azure => Container::read(bag, keys, &wished).map(Box::new).map(Location::Container),
+    };
+    location.map_err(|why| why.to_string())
 }
 
 fn secret<'a>(w: &'a World, id: &str) -> Result<&'a Databag, String> {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::description::{Description, Part, Role};
-use super::object_storage::{Secret, folder, has_only, is_endpoint, key, require, text};
+use super::object_storage::{Secret, Unusable, folder, has_only, is_endpoint, key, require, text};
 use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
@@ -28,8 +28,19 @@ pub struct Container {
     pub name: String,
     /// A folder in the container, without slashes at its ends; may be empty.
     pub path: String,
-    /// The account key with which requests are signed, in base64.
-    pub key: Secret,
+    /// What authorizes the requests.
+    pub key: AzureKey,
+}
+
+/// A way into a storage account. Providers give only the first, which is stored as a plain text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum AzureKey {
+    /// The account's key, in base64.
+    Account(Secret),
+    /// A shared access signature, as the query of a URL.
+    #[serde(skip)]
+    Signature(Secret),
 }
 
 /// The changes to the application's databag with which the leader asks for a container. One that is configured in the
@@ -45,11 +56,16 @@ pub fn request(container: String, has_secrets: bool) -> Changes {
 impl Container {
     /// Reads the provider's databag. `keys` has the account key, and is either a secret's content or that same databag.
     /// `wished` is the container that was asked for, which counts if the provider names none.
-    pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Container, String> {
+    pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Container, Unusable> {
         let key = key(keys, "secret-key")?;
         if BASE64_STANDARD.decode(&key.0).is_err() {
-            return Err("its secret-key is not a storage account's access key: correct it there".to_owned());
+            return Err(Unusable::NotAnAccountKey);
         }
+        Container::with_key(bag, AzureKey::Account(key), wished)
+    }
+
+    /// Like [`Container::read`], with a key from elsewhere.
+    pub fn with_key(bag: &Databag, key: AzureKey, wished: &str) -> Result<Container, Unusable> {
         let account = text(bag, "storage-account").unwrap_or_default();
         require("storage-account", has_only(&account, ""))?;
         let name = text(bag, "container").unwrap_or(wished.to_owned());
@@ -62,7 +78,7 @@ impl Container {
 
 /// The URL of the account's blob service. The integrator gives the container's instead, by default in Hadoop's form:
 /// `abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/`.
-fn blob_service(given: &str, account: &str, container: &str) -> Result<String, String> {
+fn blob_service(given: &str, account: &str, container: &str) -> Result<String, Unusable> {
     let (scheme, rest) = given.split_once("://").unwrap_or(("https", given));
     let scheme = scheme.to_lowercase();
     let scheme = match scheme.as_str() {
@@ -84,7 +100,7 @@ fn blob_service(given: &str, account: &str, container: &str) -> Result<String, S
 mod tests {
     use super::*;
 
-    fn read(pairs: &[(&str, &str)]) -> Result<Container, String> {
+    fn read(pairs: &[(&str, &str)]) -> Result<Container, Unusable> {
         let usual = [("storage-account", "shop"), ("secret-key", "aGlkZGVu\n")];
         let bag: Databag =
             usual.iter().chain(pairs).map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -127,9 +143,9 @@ mod tests {
             ("container", "a/b"),
             ("path", "a/../b"),
         ] {
-            assert_eq!(read(&[(key, value)]), Err(format!("its {key} cannot be used: correct it there")));
+            assert_eq!(read(&[(key, value)]), Err(Unusable::Option(key)));
         }
-        assert!(read(&[("secret-key", "")]).unwrap_err().contains("no keys yet"));
-        assert!(read(&[("secret-key", "sv=2024&sig=a")]).unwrap_err().contains("access key"));
+        assert!(read(&[("secret-key", "")]).unwrap_err().to_string().contains("no keys yet"));
+        assert!(read(&[("secret-key", "sv=2024&sig=a")]).unwrap_err().to_string().contains("access key"));
     }
 }

@@ -18,6 +18,20 @@ pub enum StoreKind {
 #[debug("Secret(…)")]
 pub struct Secret(pub String);
 
+/// Why a provider's options name no store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub enum Unusable {
+    /// A key is missing.
+    #[display("it has given no keys yet: see its status")]
+    NoKeys,
+    /// Azure's key is not in base64.
+    #[display("its secret-key is not a storage account's access key: correct it there")]
+    NotAnAccountKey,
+    /// The option of this name has a value that cannot work.
+    #[display("its {_0} cannot be used: correct it there")]
+    Option(&'static str),
+}
+
 /// The id of the Juju secret with the store's keys; `None` if they are in the databag itself.
 pub fn secret_id(bag: &Databag) -> Option<&str> {
     bag.get("secret-extra").map(|id| id.trim()).filter(|id| id.starts_with("secret:"))
@@ -29,13 +43,13 @@ pub(super) fn text(bag: &Databag, key: &str) -> Option<String> {
 }
 
 /// A missing key is an error, because a client without one would ask the cloud's metadata service.
-pub(super) fn key(keys: &Databag, name: &str) -> Result<Secret, String> {
-    let key = text(keys, name).ok_or("it has given no keys yet: see its status")?;
+pub(super) fn key(keys: &Databag, name: &str) -> Result<Secret, Unusable> {
+    let key = text(keys, name).ok_or(Unusable::NoKeys)?;
     Ok(Secret(key))
 }
 
 /// The folder in the store, without slashes at its ends; it may be empty.
-pub(super) fn folder(bag: &Databag) -> Result<String, String> {
+pub(super) fn folder(bag: &Databag) -> Result<String, Unusable> {
     let path = text(bag, "path").unwrap_or_default();
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let has_dots = parts.iter().any(|part| matches!(*part, "." | ".."));
@@ -43,8 +57,8 @@ pub(super) fn folder(bag: &Databag) -> Result<String, String> {
     Ok(parts.join("/"))
 }
 
-pub(super) fn require(option: &str, is_usable: bool) -> Result<(), String> {
-    if is_usable { Ok(()) } else { Err(format!("its {option} cannot be used: correct it there")) }
+pub(super) fn require(option: &'static str, is_usable: bool) -> Result<(), Unusable> {
+    if is_usable { Ok(()) } else { Err(Unusable::Option(option)) }
 }
 
 /// Whether the text is not empty, and has only ASCII letters, digits and the characters in `more`.

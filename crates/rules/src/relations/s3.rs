@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::description::{Description, Part, Role};
-use super::object_storage::{Secret, folder, has_only, is_endpoint, key, require, text};
+use super::object_storage::{Secret, Unusable, folder, has_only, is_endpoint, key, require, text};
 use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
@@ -36,6 +36,9 @@ pub struct Bucket {
     pub access_key: Secret,
     /// The secret part of that key.
     pub secret_key: Secret,
+    /// The token that belongs to a temporary key. No provider gives one.
+    #[serde(skip)]
+    pub session_token: Option<Secret>,
 }
 
 /// The changes to the application's databag with which the leader asks for a bucket. A bucket that is configured in the
@@ -52,7 +55,7 @@ impl Bucket {
     /// Reads the provider's databag. `keys` has the access keys, and is either a secret's content or that same databag.
     /// `wished` is the bucket that was asked for, which counts if the provider names none. An error names the
     /// provider's option to correct.
-    pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Bucket, String> {
+    pub fn read(bag: &Databag, keys: &Databag, wished: &str) -> Result<Bucket, Unusable> {
         let access_key = key(keys, "access-key")?;
         let secret_key = key(keys, "secret-key")?;
         let name = text(bag, "bucket").unwrap_or(wished.to_owned());
@@ -79,7 +82,7 @@ impl Bucket {
         };
         let is_missing = is_in_host_name && !host.starts_with(&format!("{name}."));
         let chain = text(bag, "tls-ca-chain").map(|chain| serde_json::from_str::<Vec<String>>(&chain));
-        let chain = chain.transpose().map_err(|_| "its tls-ca-chain cannot be used: correct it there")?;
+        let chain = chain.transpose().map_err(|_| Unusable::Option("tls-ca-chain"))?;
         Ok(Bucket {
             endpoint: if is_missing {
                 format!("{scheme}://{name}.{host}")
@@ -93,6 +96,7 @@ impl Bucket {
             authorities: chain.unwrap_or_default().join("\n"),
             access_key,
             secret_key,
+            session_token: None,
         })
     }
 }
@@ -120,7 +124,7 @@ fn regional(host: &str, region: Option<String>) -> (String, String) {
 mod tests {
     use super::*;
 
-    fn read(pairs: &[(&str, &str)]) -> Result<Bucket, String> {
+    fn read(pairs: &[(&str, &str)]) -> Result<Bucket, Unusable> {
         let keys = [("access-key", "a"), ("secret-key", "s\n")];
         let bag: Databag =
             keys.iter().chain(pairs).map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -174,8 +178,8 @@ mod tests {
             ("tls-ca-chain", "x"),
         ];
         for (key, value) in all {
-            assert_eq!(read(&[(key, value)]), Err(format!("its {key} cannot be used: correct it there")));
+            assert_eq!(read(&[(key, value)]), Err(Unusable::Option(key)));
         }
-        assert!(read(&[("secret-key", "")]).unwrap_err().contains("no keys yet"));
+        assert!(read(&[("secret-key", "")]).unwrap_err().to_string().contains("no keys yet"));
     }
 }
