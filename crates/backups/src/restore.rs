@@ -7,5 +7,6 @@ pub mod plan;
 pub mod rebuild;
 pub mod refusal;
 pub mod request;
+pub mod snapshot_file;
 pub mod target;
 pub mod users;

@@ -8,10 +8,12 @@ use etcd_charm_ports::host::disk;
 use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
 use etcd_charm_rules::world::room::for_member;
 
-/// Fails unless this many bytes can be written to the directory, and a member's WAL could still grow beside them.
+/// Fails unless this many bytes can be written to the directory, and, on a machine with a member, its WAL could still
+/// grow beside them.
 pub(super) fn check(directory: &Path, bytes: u64) -> Result<()> {
     directory.metadata().with_context(|| format!("cannot use the directory {}", directory.display()))?;
-    disk::check(directory, for_member(bytes, 0), "free some space, or enlarge that disk")
+    let needed = if data_disk().is_some() { for_member(bytes, 0) } else { bytes };
+    disk::check(directory, needed, "free some space, or enlarge that disk")
 }
 
 /// Fails unless this many bytes can stay in the directory for good. On etcd's own disk a whole quota must stay free:

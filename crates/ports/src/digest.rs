@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
-use ring::digest::Algorithm;
+use ring::digest::{Algorithm, Digest};
 pub use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256};
 
 /// The SHA-256 of these bytes.
@@ -12,6 +12,15 @@ pub fn sha256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
 
 /// Reads to the end, and returns the size and the digest as text. `tell` gets the number of bytes so far.
 pub fn of_all(kind: &'static Algorithm, from: impl Read, tell: impl Fn(u64)) -> io::Result<(u64, String)> {
+    raw_of_all(kind, from, tell).map(|(bytes, sum)| (bytes, hex(sum)))
+}
+
+/// Like [`of_all`], with the digest as bytes.
+pub fn raw_of_all(
+    kind: &'static Algorithm,
+    from: impl Read,
+    tell: impl Fn(u64),
+) -> io::Result<(u64, Digest)> {
     // Unpacking is slower in pieces smaller than gzip's window of 32 KiB.
     let (mut from, mut sum, mut bytes) = (BufReader::with_capacity(256 << 10, from), Context::new(kind), 0);
     while let count @ 1.. = from.fill_buf()?.len() {
@@ -20,7 +29,7 @@ pub fn of_all(kind: &'static Algorithm, from: impl Read, tell: impl Fn(u64)) -> 
         bytes += count as u64;
         tell(bytes);
     }
-    Ok((bytes, hex(sum.finish())))
+    Ok((bytes, sum.finish()))
 }
 
 /// Bytes in lower-case hexadecimal, as `sha256sum` prints them.

@@ -7,7 +7,7 @@ mod memory;
 mod names;
 mod network;
 mod parse;
-mod proxies;
+pub mod proxies;
 mod shown;
 mod status;
 mod tools;

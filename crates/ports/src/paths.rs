@@ -53,6 +53,8 @@ pub const LOGS: &str = "/var/log/etcd-charm";
 
 /// The files of the backup service; `templates/etcd-backup.service` names them too.
 pub mod backups {
+    /// The command line that reads a store.
+    pub const TOOL: &str = "/usr/local/bin/etcd-backupctl";
     /// What hooks tell the service, including the store's keys.
     pub const SETTINGS: &str = "/var/lib/etcd-charm/backups/settings.json";
     /// Where it may write: segments that wait for the store, and unfinished work.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::history::{History, Span};
+use super::Source;
+use super::history::{self, History, Span};
 use crate::format::names::{Full, Point, TimelineId};
 use crate::time::Timestamp;
 
@@ -128,6 +129,27 @@ fn lost_beginning(histories: &[History<'_>], first: Full, start: Timestamp) -> O
     (is_later && earliest.id.at > start && !has_expired_before(histories, earliest.id)).then_some(flaw)
 }
 
+/// The flaws that the store alone shows, whatever the window is, except those that the operator has accepted. The log
+/// after the last full backup counts too.
+pub(crate) fn evident(source: &Source) -> Vec<Flaw> {
+    let histories = history::all(source);
+    let mut flaws = since(&histories, None, Timestamp::ZERO);
+    // Earlier charms did not mark what had expired, but they too deleted the log from its beginning.
+    if source.expiries.is_empty() {
+        let first = histories.iter().flat_map(History::segments).map(|segment| segment.last.revision).min();
+        flaws.retain(|flaw| flaw.kind != FlawKind::Hole || first.is_some_and(|first| first < flaw.until));
+    }
+    if let Some(last) = histories.iter().find(|history| !history.fulls.is_empty())
+        && last.last_restorable() < last.timeline.highest()
+    {
+        let after = last.last_restorable();
+        let resumed = last.segments().map(|segment| segment.first.revision - 1).find(|end| *end > after);
+        flaws.push(Flaw { after, until: resumed.unwrap_or(last.timeline.highest()), kind: FlawKind::Hole });
+    }
+    flaws.retain(|flaw| !source.accepted.contains(&flaw.after));
+    flaws
+}
+
 /// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss
 /// of all before the first backup, which only some units may know of.
 pub fn accepted(histories: &[History<'_>]) -> Vec<i64> {
@@ -139,7 +161,6 @@ pub fn accepted(histories: &[History<'_>]) -> Vec<i64> {
 mod tests {
     use super::*;
     use crate::catalog::tests::{continuing, id, point, source, timeline};
-    use crate::catalog::{Source, history};
     use crate::format::names::{Drill, Expiry};
 
     fn words(source: &Source, start_s: u64) -> Vec<String> {
@@ -166,6 +187,17 @@ mod tests {
         assert_eq!(words(&all, 0).len(), 2);
         all.expiries.push(Expiry { timeline: id(1), start: Point { revision: 9, at: Timestamp::MAX } });
         assert_eq!(words(&all, 0), ["the log lacks revisions 13 to 20"]);
+    }
+
+    #[test]
+    fn without_a_window_only_a_missing_beginning_passes_for_expired() {
+        let mut all = source([timeline(id(1), &[1, 9, 20], &[(8, 12), (21, 22), (25, 30)])]);
+        assert_eq!(
+            evident(&all).iter().map(|flaw| flaw.after..flaw.until).collect::<Vec<_>>(),
+            [12..20, 22..24]
+        );
+        all.accepted = vec![12, 22];
+        assert_eq!(evident(&all), []);
     }
 
     #[test]

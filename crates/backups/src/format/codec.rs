@@ -86,6 +86,11 @@ impl Keys {
                 (String::from_utf8_lossy(&bytes).into_owned(), path.as_str())
             }
         };
+        Keys::parse(&text, place)
+    }
+
+    /// Like [`Keys::load`], for a text that was read from `place`.
+    pub fn parse(text: &str, place: &str) -> Result<Keys> {
         // Keys are ASCII, so UTF-16 only puts zeros between their letters. In a JSON export, `\n` stands right
         // before a key.
         let text = text.replace('\0', "").to_ascii_uppercase();

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_ports::etcd::Revision;
 use etcd_charm_ports::host::files;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 use super::by_time::Stretch;
 use super::plan::Plan;
 use super::refusal::BadRequest;
-use crate::format::codec::Keys;
+use crate::format::codec::{Keys, OtherKey};
 use crate::format::names::{Point, Segment};
 use crate::format::segment;
 use crate::progress::Progress;
@@ -131,7 +131,8 @@ impl Reader<'_> {
             let name = format!("{source}/{}", segment.object());
             spawn_blocking(move || {
                 let read =
-                    segment::read(BufReader::with_capacity(1 << 17, File::open(path)?), &segment, &keys);
+                    segment::read(BufReader::with_capacity(1 << 17, File::open(&path)?), &segment, &keys);
+                let read = read.map_err(|error| blame(error, has_changed(&path, &segment)));
                 let mut revisions = read.context(Unsound(format!("cannot use {name}")))?;
                 revisions.retain(|it| (first..=last).contains(&it.number));
                 anyhow::Ok(revisions)
@@ -146,6 +147,16 @@ impl Reader<'_> {
         }
         Ok(())
     }
+}
+
+/// Why an object does not open. Damage to an encrypted one's header looks like another key, but changes its checksum.
+pub(super) fn blame(error: Error, has_changed: bool) -> Error {
+    if has_changed && error.is::<OtherKey>() { Error::msg("its checksum is wrong") } else { error }
+}
+
+fn has_changed(path: &Path, segment: &Segment) -> bool {
+    let found = std::fs::read(path).ok().map(|bytes| crc32c::crc32c(&bytes));
+    segment.sums.zip(found).is_some_and(|(sums, found)| sums.crc32c != found)
 }
 
 fn stretch(revision: &Revision, segment: &Segment) -> Stretch {

@@ -14,7 +14,7 @@ use etcd_charm_ports::etcd::{self, Client, Purpose, Revision, Survey, Version};
 use etcd_charm_ports::host::files;
 use tokio::task::spawn_blocking;
 
-use super::log_reader::{Reader, STEP, Unsound, parts};
+use super::log_reader::{Reader, STEP, Unsound, blame, parts};
 use super::plan::Plan;
 use super::refusal::BadRequest;
 use crate::catalog::{Manifest, listing};
@@ -110,7 +110,8 @@ pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Resu
     room::check(reader.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
     let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(reader.scratch_dir)?);
     let downloading = |done| reader.progress.bytes("downloading the full backup", done, bytes);
-    reader.store.download(&name, &mut object, bytes, downloading).await?;
+    let sum = reader.store.download(&name, &mut object, bytes, downloading).await?;
+    let has_changed = manifest.crc32c.is_some_and(|written| written != sum);
 
     reader.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
     let mut object = object.into_inner()?;
@@ -125,9 +126,11 @@ pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Resu
         ensure!(etcd::describe(&path)?.revision == full.id.revision, "it has another revision than its name");
         Ok(())
     });
-    unpacked.await?.map_err(|error| match is_disk_full(&error) {
-        true => error.context(format!("cannot unpack {name}")),
-        false => error.context(Unsound(format!("{name} is damaged"))),
+    unpacked.await?.map_err(|error| {
+        if is_disk_full(&error) {
+            return error.context(format!("cannot unpack {name}"));
+        }
+        blame(error, has_changed).context(Unsound(format!("{name} is damaged")))
     })
 }
 

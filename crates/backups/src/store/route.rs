@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use etcd_charm_ports::juju::Proxies;
 use etcd_charm_ports::network;
 use object_store::client::{HttpClient, HttpConnector};
@@ -123,7 +123,7 @@ pub(super) fn few_retries() -> RetryConfig {
 }
 
 /// The model's proxy for this endpoint, as Go programs choose it.
-fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
+fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>, BadRoute> {
     let host = endpoint.host_str().unwrap_or_default();
     let port = endpoint.port_or_known_default().unwrap_or(0);
     let is_loopback =
@@ -133,13 +133,13 @@ fn proxy(endpoint: &Url, proxies: &Proxies) -> Result<Option<Url>> {
         Url::parse(&if text.contains("://") { text.clone() } else { format!("http://{text}") })
     };
     let used = if is_loopback || proxies.exempts(host, port) { None } else { given.as_ref() };
-    used.map(parse).transpose().ok().context(BadRoute::Proxy)
+    used.map(parse).transpose().or(Err(BadRoute::Proxy))
 }
 
 fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
     let provider = Arc::new(etcd_charm_ports::tls::provider());
     let given = CertificateDer::pem_slice_iter(authorities.as_bytes()).collect::<Result<Vec<_>, _>>();
-    let given = given.context(BadRoute::Authorities)?;
+    let given = given.or(Err(BadRoute::Authorities))?;
     let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone());
     let tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()?
@@ -152,7 +152,7 @@ fn http(authorities: &str, proxy: Option<Url>) -> Result<reqwest::Client> {
     // A signature holds for one address only.
     builder = builder.redirect(redirect::Policy::none()).no_proxy();
     if let Some(proxy) = proxy {
-        builder = builder.proxy(Proxy::all(proxy).ok().context(BadRoute::Proxy)?);
+        builder = builder.proxy(Proxy::all(proxy).or(Err(BadRoute::Proxy))?);
     }
     Ok(builder.build()?)
 }

@@ -35,7 +35,8 @@ impl Daemon {
         Service::new(self.name)
     }
 
-    fn program(self) -> String {
+    /// The path of its copy.
+    pub fn program(self) -> String {
         format!("{}/dispatch", self.home)
     }
 

@@ -44,7 +44,7 @@ impl Proxies {
 
 /// The older settings `http-proxy` and so on are in the environment of every program that a hook starts. Juju
 /// does not allow both kinds in one model.
-pub(super) fn read(var: impl Fn(&str) -> Option<String>) -> Proxies {
+pub fn read(var: impl Fn(&str) -> Option<String>) -> Proxies {
     let url = |name: &str| var(name).and_then(|text| address(&text));
     let hosts = |name: &str| var(name).and_then(|text| list(&text));
     let charm = Proxies {

@@ -1,0 +1,54 @@
+//! `etcd-backupctl list-changes`.
+
+use anyhow::Result;
+use etcd_charm_ports::clock;
+
+use super::Output;
+use super::arguments::ListChanges;
+use super::failure::usage;
+use super::session::{Scratch, Session, USUAL_OUTPUT};
+use crate::restore::request;
+use crate::restore::target::{Target, Until};
+use crate::time::Timestamp;
+use crate::undo::command::{self, Wording};
+use crate::undo::keys::selection::Selection;
+use crate::undo::list_changes::{self, Query};
+
+pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Output> {
+    let selection = Selection::parse(text(&given.prefix), text(&given.namespace), text(&given.key))
+        .map_err(|error| usage(format!("--{}: {error}", error.parameter())))?;
+    let now = Timestamp::from_millis(clock::now_ms());
+    let query = Query::parse(selection, &given.since, text(&given.until), now)
+        .map_err(|error| usage(format!("--{}: {error}", error.parameter())))?;
+    let source = request::find(&session.store, session.whose(), None, query.depth()).await?;
+    let scratch = Scratch::temporary()?;
+    let commands = Commands { session, source: &source.name };
+    let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
+    listing.lines.extend(listing.next.map(|command| format!("next: {command}")));
+    Ok(Output { lines: listing.lines, ..Output::default() })
+}
+
+fn text(option: &Option<String>) -> &str {
+    option.as_deref().unwrap_or_default()
+}
+
+/// Without a cluster, the way back is a snapshot of all keys before the change.
+struct Commands<'a> {
+    session: &'a Session<'a>,
+    source: &'a str,
+}
+
+impl Wording for Commands<'_> {
+    fn parameter(&self, name: &str) -> String {
+        format!("--{name} ")
+    }
+
+    fn way_back(&self, target: &command::Target, _overwrite: bool) -> Option<String> {
+        let target = Target { until: Until::Revision(target.revision), backup: None };
+        Some(self.session.restore_command(self.source, target, USUAL_OUTPUT))
+    }
+
+    fn before_hole(&self, revision: i64) -> String {
+        format!("give restore --revision {revision}")
+    }
+}

@@ -1,0 +1,45 @@
+//! `etcd-backupctl list`.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::arguments::List;
+use super::session::Session;
+use super::{Output, failure};
+use crate::catalog::inventory::Inventory;
+use crate::catalog::listing::{self, Depth};
+use crate::restore::refusal::BadRequest;
+use crate::restore::request;
+
+pub(super) async fn run(session: &Session<'_>, given: &List) -> Result<Output> {
+    let store = &session.store;
+    let mut output = Output::default();
+    let mut all = Vec::new();
+    store.progress().say("listing the store");
+    if given.store.source.is_some() {
+        let source = request::find(store, session.whose(), None, Depth::All).await?;
+        all.push(Inventory::of(store, source).await);
+    } else {
+        // A source that cannot be read fails the command, but must not hide the others.
+        for name in listing::sources(store).await? {
+            match listing::source(store, &name, Depth::All).await {
+                Ok(source) => all.push(Inventory::of(store, source).await),
+                Err(error) => {
+                    let earlier = output.failure.replace(error.context(format!("{name} is not shown")));
+                    output.warnings.extend(earlier.as_ref().map(failure::in_words));
+                }
+            }
+        }
+    }
+    all.retain(|inventory| !inventory.is_empty());
+    if all.is_empty() && output.failure.is_none() {
+        output.warnings.push(BadRequest::NoSource.to_string());
+    }
+    if given.json {
+        let sources: Value = all.iter().map(Inventory::to_json).collect();
+        output.lines.push(format!("{:#}", json!({"sources": sources})));
+    } else {
+        output.lines.extend(all.iter().flat_map(|inventory| inventory.lines(None)));
+    }
+    Ok(output)
+}

@@ -1,0 +1,105 @@
+//! What all commands share: the store, the private keys, and a place for unfinished files.
+
+use std::fs::{File, Permissions};
+use std::io::Read as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::host::directory;
+use etcd_charm_ports::juju::proxies;
+use etcd_charm_rules::options::PRIVATE_KEY;
+use tempfile::TempDir;
+
+use super::arguments::StoreOptions;
+use super::failure::usage;
+use super::{NAME, location};
+use crate::format::codec::Keys;
+use crate::front::Front;
+use crate::restore::log_reader::Reader;
+use crate::restore::request::Whose;
+use crate::restore::target::Target;
+use crate::store::Store;
+
+/// The most bytes that are read of a file with keys.
+const IDENTITY_MAX: u64 = 1 << 20;
+/// The output in a printed command, if the operator has named none.
+pub(super) const USUAL_OUTPUT: &str = "snapshot.db";
+
+pub(super) struct Session<'a> {
+    pub store: Store,
+    keys: Keys,
+    given: &'a StoreOptions,
+}
+
+impl Session<'_> {
+    /// Checks the options and the environment, without connecting yet.
+    pub fn open(given: &StoreOptions) -> Result<Session<'_>> {
+        let environment = location::environment();
+        let location = location::parse(&given.address, &environment)?;
+        let keys = given.identity.as_deref().map(read_keys).transpose();
+        let keys = keys.map_err(|error| usage(format!("--identity: {error:#}")))?.unwrap_or_default();
+        let proxies = proxies::read(|name| environment.get(name).cloned());
+        Ok(Session { store: Store::open(&location, &proxies)?, keys, given })
+    }
+
+    pub fn whose(&self) -> Whose<'_> {
+        self.given.source.as_deref().map_or(Whose::Only, Whose::Named)
+    }
+
+    pub fn reader<'a>(&'a self, scratch: &'a Scratch) -> Reader<'a> {
+        Reader {
+            store: &self.store,
+            keys: &self.keys,
+            scratch_dir: scratch.0.path(),
+            progress: self.store.progress(),
+        }
+    }
+
+    /// The command that restores this target.
+    pub fn restore_command(&self, source: &str, target: Target, output: &str) -> String {
+        let mut command = format!("{NAME} restore {} --source {source}", quoted(&self.given.address));
+        command.extend(self.given.identity.as_ref().map(|file| format!(" --identity {}", quoted(file))));
+        format!("{command}{} --output {}", target.in_words(Front::CommandLine), quoted(output))
+    }
+}
+
+/// A path or an address as one word for a shell, which no program takes for an option.
+pub(super) fn quoted(path: &str) -> String {
+    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
+    // Only a zero byte cannot be quoted, and no argument has one.
+    shlex::try_quote(&path).unwrap_or_default().into_owned()
+}
+
+/// The file may be a pipe from a password manager.
+fn read_keys(path: &str) -> Result<Keys> {
+    ensure!(!path.contains(PRIVATE_KEY), "give the name of a file, and not the key itself");
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(IDENTITY_MAX).read_to_end(&mut bytes));
+    read.with_context(|| format!("cannot read {path}"))?;
+    Keys::parse(&String::from_utf8_lossy(&bytes), path)
+}
+
+/// A private directory, which is removed when it is dropped.
+pub(super) struct Scratch(TempDir);
+
+impl Scratch {
+    pub fn inside(parent: &Path) -> Result<Scratch> {
+        let made = tempfile::Builder::new()
+            .prefix(&format!("{NAME}-"))
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(parent);
+        made.map(Scratch).with_context(|| format!("cannot write in {}", parent.display()))
+    }
+
+    pub fn temporary() -> Result<Scratch> {
+        Scratch::inside(&std::env::temp_dir()).context("TMPDIR")
+    }
+}
+
+impl Drop for Scratch {
+    /// After an interruption a thread may still create one file, which makes this fail. `TempDir` then tries again.
+    fn drop(&mut self) {
+        let _ = directory::remove_if_exists(self.0.path());
+    }
+}
