@@ -1,5 +1,7 @@
-//! `dispatch`: the program that Juju runs for every hook and action of the etcd charm.
+//! `dispatch`: the program that Juju runs for every hook and action of the etcd charm. Under the name
+//! `etcd-backupctl` it is that command line.
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
@@ -7,12 +9,15 @@ use anyhow::{Context as _, Result};
 use etcd_charm::event::Event;
 use etcd_charm::juju::{self, Context, LogBuffer, StandardOutput, Tools};
 use etcd_charm::{actions, monitor, reconcile};
-use etcd_charm_backups::service;
+use etcd_charm_backups::{cli, service};
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 fn main() -> ExitCode {
+    if std::env::args_os().next().is_some_and(|program| Path::new(&program).ends_with(cli::NAME)) {
+        return cli::main();
+    }
     // Each process does one short task, so no worker threads are needed.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = runtime.context("cannot start the runtime").and_then(|runtime| {

@@ -1,11 +1,12 @@
 //! Sets up and removes the backup service.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
 use crate::host::{self, directory, files, record};
-use crate::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, WAITING, WORK};
+use crate::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK};
 use crate::world::backups::{Location, Settings};
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.
@@ -18,12 +19,26 @@ pub(super) async fn start(settings: &Settings) -> Result<()> {
         files::make_dir(WORK, 0o700).with_context(|| format!("cannot create {WORK}"))?;
         move_log(WAITING, WORK)?;
         drop_waiting_log()?;
+        // Backups must go on where /usr is read-only.
+        if let Err(error) = install_tool() {
+            tracing::warn!(%error, "cannot install {TOOL}");
+        }
         // The service's last report was about other settings.
         files::remove_if_exists(Path::new(REPORTS).join(REPORT))?;
         record::write(SETTINGS, settings)
     };
     // The trial run uses a unit file without the directory: a share that hangs would hold up the hook.
     host::BACKUPS.start(&unit(share), &unit(None), prepare).await
+}
+
+/// Gives the service's program the name under which it is the command line. Only root could follow a symbolic link.
+fn install_tool() -> std::io::Result<()> {
+    let program = host::BACKUPS.program();
+    files::remove_if_exists(TOOL)?;
+    if std::fs::hard_link(&program, TOOL).is_err() {
+        files::write_atomic(TOOL, &std::fs::read(&program)?, 0o755)?;
+    }
+    std::fs::set_permissions(TOOL, std::fs::Permissions::from_mode(0o755))
 }
 
 /// Stops the backup service, if there is one, so that not even a boot starts it with its present settings.
@@ -55,6 +70,9 @@ fn unit(directory: Option<&str>) -> String {
 /// reached the store is kept for the next store.
 pub(super) async fn remove(keeps_log: bool) -> Result<()> {
     record::remove(SETTINGS)?;
+    if let Err(error) = files::remove_if_exists(TOOL) {
+        tracing::warn!(%error, "cannot remove {TOOL}");
+    }
     let keep = || {
         let waits = keeps_log && !files::list(Path::new(WORK).join(SPOOL))?.is_empty();
         if waits { move_log(WORK, WAITING) } else { Ok(()) }
