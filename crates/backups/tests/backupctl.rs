@@ -142,6 +142,8 @@ fn the_changes_lead_to_the_state_before_a_deletion() {
     assert!(!listed.contains("juju"), "{listed}");
     home.run(next(&listed));
     assert_eq!(home.take("snapshot.db"), (5, 3));
+    let too_late = home.run("etcd-backupctl list-changes store -i key --since 1s 2>&1");
+    assert!(too_late.contains("nothing after 2026-12-30T00:36:50.912Z"), "{too_late}");
     home.fails(&format!("{changes} --until soon"), 2, "--until: \"soon\"; accepted");
 }
 
@@ -161,8 +163,7 @@ fn wrong_arguments_are_named_and_leave_nothing() {
     home.fails(RESTORE, 2, "out/s.db already exists");
     assert_eq!(home.run("cat out/s.db && rm out/s.db"), "mine\n");
 
-    fs::write(home.0.path().join("key"), age::pq::Identity::generate().to_string().expose_secret())
-        .unwrap();
+    fs::write(home.0.path().join("key"), age::pq::Identity::generate().to_string().expose_secret()).unwrap();
     home.fails(RESTORE, 2, "none of the given private keys opens it");
     home.fails(VERIFY, 2, "none of the given private keys opens it");
     home.fails(&format!("{RESTORE} --revision 3"), 2, "--identity");

@@ -7,6 +7,7 @@ use super::Output;
 use super::arguments::ListChanges;
 use super::failure::usage;
 use super::session::{Scratch, Session, USUAL_OUTPUT};
+use crate::catalog::Timeline;
 use crate::restore::request;
 use crate::restore::target::{Target, Until};
 use crate::time::Timestamp;
@@ -25,7 +26,12 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
     let commands = Commands { session, source: &source.name };
     let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
     listing.lines.extend(listing.next.map(|command| format!("next: {command}")));
-    Ok(Output { lines: listing.lines, ..Output::default() })
+    // The cluster of this store may have been gone for longer than the usual period.
+    let last = source.timelines.iter().flat_map(Timeline::points).map(|point| point.at).max();
+    let early_end = last.filter(|last| last < query.period.start());
+    let warning =
+        early_end.map(|last| format!("the store has nothing after {last}: give an earlier --since"));
+    Ok(Output { lines: listing.lines, warnings: Vec::from_iter(warning), failure: None })
 }
 
 fn text(option: &Option<String>) -> &str {
