@@ -6,12 +6,14 @@ mod format_1;
 mod single_keys;
 mod truth;
 mod way_back;
+mod without_juju;
 
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
 
+use self::without_juju::{Moment, read_only_keys};
 use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
@@ -40,13 +42,17 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     let home = tempfile::tempdir().unwrap();
     let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
     let objects = home.path().join("objects.tar");
-    let (source, lease) = the_old_model(recipient.trim(), &objects);
+    let Lost { source, lease, moment } = the_old_model(recipient.trim(), &objects);
 
     let model = cluster(COMING, 1, &[]);
     model.make_bucket(Bucket::MinioOnTrack2, Some(&objects));
     model.settle(1);
     let listed = model.await_backups("etcd/0", "(this application)");
     assert!(listed.contains(&format!("source {source}\n")) && listed.contains("encrypted"), "{listed}");
+    let only = model.run_action("etcd/0", &["list-backups", &format!("source={source}")]);
+    assert!(text(&only["output"]).starts_with(&format!("source {source}\n")), "{only}");
+    let store = format!("s3://backups/prod --source {source}");
+    moment.assert_restored(&model, &home.path().join("key"), &read_only_keys(&model), &store);
     let refused =
         |words: &[&str]| model.failing_action("etcd/0", &[&["restore", "revision=latest"], words].concat());
     assert!(refused(&[]).contains(&format!("has no keys: name another in source= ({source})")));
@@ -73,7 +79,8 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     let restored_data = now.split("\nsource ").next().unwrap().rsplit("  timeline ").next().unwrap();
     assert!(restored_data.contains("  encrypted") && !restored_data.contains("PLAIN"), "{now}");
     model.remove_relation("etcd", "s3-integrator");
-    let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service 2>/dev/null; true";
+    let left = "ls -d /var/lib/etcd-charm/backups /etc/systemd/system/etcd-backup.service \
+                /usr/local/bin/etcd-backupctl 2>/dev/null; true";
     wait_until("the service and its keys to go", || model.shell("etcd/0", left).is_empty());
     assert!(
         text(&model.run_action("etcd/0", &["health"])["backups"]["state"]).contains("there are no backups")
@@ -81,8 +88,14 @@ fn a_new_model_restores_everything_with_only_the_bucket_and_the_key() {
     model.assert_no_hook_failed();
 }
 
-/// Returns its folder in the store, and a lease that it has.
-fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
+/// What is known of a model that is gone.
+struct Lost {
+    source: String,
+    lease: String,
+    moment: Moment,
+}
+
+fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     let model = cluster(PRESENT, 3, &[&format!("backup_recipients={recipient}")]);
     model.deploy_charm("nrpe", "nrpe");
     model.integrate("etcd", "nrpe").make_bucket(Bucket::MinioOnTrack2, None);
@@ -104,13 +117,14 @@ fn the_old_model(recipient: &str, objects: &Path) -> (String, String) {
     wait_until("a good report", || model.shell(&unit, NAGIOS).starts_with("OK: last backup: "));
     model.assert_no_hook_failed();
 
+    let moment = Moment::after(&model, &put(&model, "first 1"));
     let lease = model.etcdctl("etcd/0", "lease grant 3000").split(' ').nth(1).unwrap().to_owned();
     let revision = put(&model, &format!("last 3 --lease {lease}"));
     assert!(!model.await_backups("etcd/0", &format!("to {revision},")).contains("hole"));
     let source = text(&model.run_action("etcd/0", &["list-backups"])["source"]).to_owned();
     model.kill_machines(model.units("etcd"));
     model.carry_away_objects(objects);
-    (source, lease)
+    Lost { source, lease, moment }
 }
 
 mod full {

@@ -3,19 +3,21 @@
 mod long {
     use std::path::Path;
 
+    use crate::backups::without_juju::Moment;
     use crate::backups::{cluster, put, text};
-    use crate::sim::{Model, given, wait_until};
+    use crate::sim::{Model, given, run_script, wait_until};
     use crate::{COMING, PRESENT};
 
     const UNIT: &str = "etcd/0";
     const INTEGRATOR: &str = "azure-storage-integrator";
     const KEY: &str = "dGhlIGFjY291bnQncyBrZXkh";
+    const IDENTITY: &str = "backup_identity=/root/key";
     /// Random values make a full backup that is too large for one request.
-    const FILL: &str = ". /etc/profile.d/etcd.sh; for n in $(seq 7); do head -c 1000000 /dev/urandom | etcdctl put large-$n; done";
+    const FILL: &str = ". /etc/profile.d/etcd.sh; for n in $(seq 8); do head -c 900000 /dev/urandom | base64 -w0 | etcdctl put large-$n; done";
     const LARGE_VALUES: &str = ". /etc/profile.d/etcd.sh; etcdctl get --prefix large- | cksum";
 
-    fn azurite(model: &Model, verb: &str) {
-        model.shell(UNIT, &format!("bash -s {verb} {KEY} <<'SCRIPT'\n{}SCRIPT", include_str!("azurite.sh")));
+    fn azurite(model: &Model, verb: &str) -> String {
+        model.shell(UNIT, &format!("bash -s {verb} {KEY} <<'SCRIPT'\n{}SCRIPT", include_str!("azurite.sh")))
     }
 
     fn copy_to_unit(model: &Model, file: &Path) {
@@ -40,6 +42,10 @@ mod long {
         model.integrate("etcd", INTEGRATOR);
     }
 
+    fn give_identity(model: &Model, key: &Path) {
+        model.run(&["scp", &key.display().to_string(), &format!("{UNIT}:/root/key")]);
+    }
+
     fn give_key(model: &Model, key: &str) {
         model.run(&["config", INTEGRATOR, &format!("secret-key={key}")]);
     }
@@ -50,8 +56,12 @@ mod long {
 
     #[test]
     fn a_new_model_restores_a_lost_cluster_by_time_from_azure() {
-        let old = cluster(PRESENT, 1, &[]);
+        let home = tempfile::tempdir().unwrap();
+        let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
+        let key = home.path().join("key");
+        let old = cluster(PRESENT, 1, &[&format!("backup_recipients={}", recipient.trim()), IDENTITY]);
         old.settle(1);
+        give_identity(&old, &key);
         old.shell(UNIT, FILL);
         let large_values = old.shell(UNIT, LARGE_VALUES);
         relate_store(&old);
@@ -64,25 +74,35 @@ mod long {
         old.await_backups(UNIT, "last drill passed");
 
         let wanted = put(&old, "state wanted");
-        old.await_backups(UNIT, &format!("to {wanted},"));
-        let time = format!("time={}", old.shell(UNIT, "date --rfc-3339=ns").trim());
+        let moment = Moment::after(&old, &wanted);
+        let time = format!("time={}", moment.time);
         let mistake = put(&old, "state mistaken");
         old.await_backups(UNIT, &format!("to {mistake},"));
         let source = format!("source={}", text(&old.run_action(UNIT, &["list-backups"])["source"]));
         old.assert_no_hook_failed();
-        let home = tempfile::tempdir().unwrap();
         let blobs = home.path().join("blobs.tar");
         old.shell(UNIT, "systemctl stop azurite && tar -C /srv -cf /tmp/blobs.tar blobs");
         old.run(&["scp", &format!("{UNIT}:/tmp/blobs.tar"), &blobs.display().to_string()]);
         drop(old);
 
-        let new = cluster(COMING, 1, &[]);
+        let new = cluster(COMING, 1, &[IDENTITY]);
         new.settle(1);
+        give_identity(&new, &key);
         copy_to_unit(&new, &blobs);
         new.shell(UNIT, "tar -C /srv -xf /tmp/blobs.tar");
         relate_store(&new);
         give_key(&new, KEY);
         new.await_backups(UNIT, "(this application)");
+        let account = "AZURE_STORAGE_ACCOUNT=shop AZURE_STORAGE_SERVICE_ENDPOINT=http://127.0.0.1:10000/shop";
+        let signature = format!("AZURE_STORAGE_SAS_TOKEN='{}'", azurite(&new, "sign").trim());
+        for access in [format!("AZURE_STORAGE_KEY={KEY}"), signature] {
+            moment.assert_restored(
+                &new,
+                &key,
+                &format!("{account} {access}"),
+                &format!("az://backups/prod --{source}"),
+            );
+        }
         let restored = new.run_action(UNIT, &["restore", &time, &source]);
         assert_eq!(restored["restore"]["source-revision"], wanted);
         assert_eq!(new.get(UNIT, "state"), "wanted");

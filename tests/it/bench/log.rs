@@ -18,6 +18,10 @@ const TIMED: u32 = 10_000;
 const WEEK_SEGMENTS: u32 = 151_200;
 const WEEK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/bench/week.py");
 
+/// Python: runs its arguments, and prints their peak of memory.
+const PEAK_KIB: &str = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True); \
+                        print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
+
 const BARE_LOOP: &str = "scratch --unsafe-no-fsync --snapshot-count 10000 --max-wals 1; \
                          ./load fast https://127.0.0.1:3379 1 1 >/dev/null; begun=$(date +%s%N); \
                          ./load fast https://127.0.0.1:3379";
@@ -40,6 +44,11 @@ fn a_restore_from_a_short_log_is_timed_beside_writing_it() {
     let replaying = median((0..3).map(|_| seconds(check)));
     let row = row("rebuilding 60,000 revisions", "s", &[(replaying, writing)]);
     tell("a short log", &COLUMNS, &[row]);
+}
+
+#[test]
+fn backupctl_is_timed_beside_unpacking_the_same_objects() {
+    tell("a restore without Juju", &COLUMNS, &to_a_file());
 }
 
 #[test]
@@ -111,6 +120,18 @@ pub fn move_store_away(model: &Model, delay_ms: u32) -> std::process::Child {
     relay
 }
 
+/// Returns the last revision, once the store has it.
+fn write_a_million(model: &Model) -> String {
+    copy_load(model, UNIT);
+    let mut last = String::new();
+    for _ in 0..REVISIONS / AT_A_TIME {
+        last = load(model, "fast", &format!("{AT_A_TIME} 256"));
+        stored(model, &last);
+        model.etcdctl(UNIT, &format!("--command-timeout 120s compact {last}"));
+    }
+    last
+}
+
 fn a_long_log() -> Vec<Vec<String>> {
     let home = tempfile::tempdir().unwrap();
     let recipient = run_script(home.path(), "age-keygen -o key 2>/dev/null; age-keygen -y key", &[]);
@@ -122,13 +143,7 @@ fn a_long_log() -> Vec<Vec<String>> {
     model.await_backups(UNIT, "encrypted");
     let backup = model.run_action(UNIT, &["create-backup"])["backup"].clone();
     let id = format!("backup-id={}", backup["id"].as_str().unwrap());
-    copy_load(&model, UNIT);
-    let mut last = String::new();
-    for _ in 0..REVISIONS / AT_A_TIME {
-        last = load(&model, "fast", &format!("{AT_A_TIME} 256"));
-        stored(&model, &last);
-        model.etcdctl(UNIT, &format!("--command-timeout 120s compact {last}"));
-    }
+    let last = write_a_million(&model);
     let revision = format!("revision={last}");
     load(&model, "fill", "1000000 1");
     let many = format!("revision={}", put(&model, "after all"));
@@ -230,5 +245,33 @@ fn large_deletion(kind: Kind) -> Vec<Vec<String>> {
         alone(&format!("until the store lists it, etcd {version}"), median(delays), "s"),
         row(&format!("the server's processor time, etcd {version}"), "s", &costs),
         memory(&model, &format!("recording it after a restart, etcd {version}")),
+    ]
+}
+
+fn to_a_file() -> Vec<Vec<String>> {
+    let model = with_directory();
+    let recipient = model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null; age-keygen -y /root/key");
+    model.configure(&format!("backup_recipients={}", recipient.trim())).await_backups(UNIT, "encrypted");
+    let backup = model.run_action(UNIT, &["create-backup"])["backup"].clone();
+    let last = write_a_million(&model);
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    let tool = format!(
+        "rm -f /root/s.db; python3 -c '{PEAK_KIB}' etcd-backupctl restore /srv/backups --identity /root/key \
+         --backup {} --revision {last} --output /root/s.db | tail -1",
+        backup["id"]
+    );
+    let by_hand = format!(
+        "cd /srv/backups; for object in {} */*/log/*.age; do age -d -i /root/key $object; done | zstd -qd >/dev/null",
+        backup["object"]
+    );
+    let mut pairs = Vec::new();
+    let mut peak_kib = String::new();
+    for _ in 0..3 {
+        let restoring = seconds(|| peak_kib = model.shell(UNIT, &tool));
+        pairs.push((restoring, seconds(|| model.shell(UNIT, &by_hand))));
+    }
+    vec![
+        row("`etcd-backupctl restore` of a million revisions", "s", &pairs),
+        alone("memory of `etcd-backupctl`", peak_kib.trim().parse::<f64>().unwrap() / 1024.0, "MiB"),
     ]
 }
