@@ -229,8 +229,9 @@ options:
     default: ""
     description: |
       Older full backups to keep beyond backup_keep, such as daily=14,weekly=8,monthly=12; there are also hourly and
-      yearly. Each tier keeps the first backup of so many of the last periods that have one, in UTC, up to 1000. They
-      have no change log, and keep their encryption or lack of it. Empty: none.
+      yearly. Each tier keeps the first backup of so many of the last periods that have one, in UTC, up to 1000, and
+      one more after a change such as a restore or a new key. They have no change log, and keep their encryption or lack
+      of it. Empty: none.
   backup_log_window:
     type: string
     default: 7d
