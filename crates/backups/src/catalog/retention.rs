@@ -114,20 +114,16 @@ pub fn expired(source: &Source, manifests: &Manifests, policy: Policy) -> impl I
 
 /// The mark that says how far this policy deletes the change log, unless the store has one that goes as far.
 pub fn expiry(source: &Source, policy: Policy) -> Option<Expiry> {
-    let (timeline, revision) = match policy.window {
+    let needed = match policy.window {
         Window::Unknown => return None,
-        Window::Since(timeline, full) => (timeline, full.revision),
+        Window::Since(timeline, start) => Expiry { timeline, start },
         Window::Off => {
             let logged = source.timelines.iter().rfind(|timeline| !timeline.segments.is_empty())?;
-            (logged.id, logged.highest())
+            Expiry { timeline: logged.id, start: logged.points().max()? }
         }
     };
-    let expiry = Expiry { timeline, start: Point { revision, at: policy.start } };
-    source
-        .expiries
-        .iter()
-        .all(|stored| (stored.timeline, stored.start.revision) < (timeline, revision))
-        .then_some(expiry)
+    let start = Point { at: needed.start.at.max(policy.start), ..needed.start };
+    source.expiries.iter().all(|stored| *stored < needed).then_some(Expiry { start, ..needed })
 }
 
 /// The marks before the last one that are a whole window old, so that a store that locks objects for less lets them go.

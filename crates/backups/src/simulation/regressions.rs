@@ -103,3 +103,10 @@ fn a_hole_that_a_late_upload_has_filled_is_not_reported_after_accept_loss() {
     let deployment = Deployment { keep: 4, window: Duration::from_hours(24), ..THREE_UNITS };
     assert_true(deployment, &[&recovered[..], &outage].concat());
 }
+
+/// An idle cluster has several full backups of one revision, and the window moves from one to the next.
+#[test]
+fn a_longer_window_reports_no_loss_before_a_later_backup_of_the_same_revision() {
+    let faults = [idle(20), Pass { ticks: 20, busy: 1 }, Days(4), LengthenWindow, LengthenWindow, Calm];
+    assert_true(Deployment { keep: 3, window: 10 * MINUTE, ..THREE_UNITS }, &faults);
+}
