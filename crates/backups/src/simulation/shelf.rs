@@ -77,8 +77,10 @@ pub struct Shelf {
     pub names: Source,
     snapshots: BTreeMap<(TimelineId, Point), Backup>,
     logs: BTreeMap<Segment, StoredSegment>,
-    /// The states in the segments that a service has deleted.
-    pub pruned: BTreeSet<State>,
+    /// The states in the segments that a service has deleted, and when it did.
+    pub pruned: BTreeMap<State, Timestamp>,
+    /// The revisions of the full backups and origins that the store has lost.
+    pub lost: BTreeSet<i64>,
     /// In how many segments each state is.
     logged: BTreeMap<State, usize>,
 }
@@ -218,17 +220,22 @@ impl Shelf {
     }
 
     /// Deletes an object for a service.
-    pub fn prune(&mut self, object: Expired) {
+    pub fn prune(&mut self, object: Expired, now: Timestamp) {
         if let Expired::Segment(segment) = object
             && let Some(stored) = self.logs.get(&segment)
         {
-            self.pruned.extend(stored.entries.iter().map(|entry| entry.state));
+            self.pruned.extend(stored.entries.iter().map(|entry| (entry.state, now)));
         }
         self.delete(object);
     }
 
     pub fn lose(&mut self, random: &mut fastrand::Rng) {
         if let Some(object) = random.choice(self.objects()) {
+            self.lost.extend(match object {
+                Expired::Full(full) => Some(full.id.revision),
+                Expired::Origin(origin) => Some(origin.tip.revision),
+                _ => None,
+            });
             self.delete(object);
         }
     }
@@ -256,7 +263,7 @@ impl Shelf {
         self.snapshots.values().map(|backup| backup.state)
     }
 
-    pub fn backups(&self) -> impl Iterator<Item = &Backup> {
+    pub fn backups(&self) -> impl Iterator<Item = &Backup> + Clone {
         self.snapshots.values()
     }
 

@@ -51,12 +51,18 @@ impl Oracle {
             let Some(Trouble::Warning(Warning::Losses(losses))) = trouble else { continue };
             let shelf = &stage.shelves[stage.shelf_of(unit)];
             for hole in losses.iter().filter(|loss| loss.kind == FlawKind::Hole) {
+                // Without such an object, the log after it is lost too.
+                if shelf.lost.range(hole.after..=hole.until).next().is_some() {
+                    continue;
+                }
                 let mut states: Vec<State> = (0..etcd.states.len()).collect();
                 states.retain(|state| (hole.after + 1..=hole.until).contains(&etcd.states[*state].revision));
                 states.retain(|state| !shelf.has_logged(*state));
-                let has_expired =
-                    !states.is_empty() && states.iter().all(|state| shelf.pruned.contains(state));
+                let pruned: Option<Vec<_>> = states.iter().map(|state| shelf.pruned.get(state)).collect();
+                let pruned_at = pruned.into_iter().flatten().max();
                 let mut ends = shelf.backups().filter(|backup| backup.full.id.revision == hole.until);
+                // A cluster that is set back into expired log has a true hole until its next full backup.
+                let has_expired = ends.clone().any(|backup| Some(&backup.stored_at) <= pruned_at);
                 let is_misdated = ends.any(|backup| self.clocks.may_have_misdated(backup.taken_at));
                 let verdict = Verdict::of(!has_expired).excuse(Excuse::ClockInDoubt, is_misdated);
                 self.verdicts.record(Lie::FalseLoss, verdict, || {

@@ -61,7 +61,7 @@ impl Deleter for RefCell<&mut Turn<'_>> {
         if stage.store_rules.is_locked(shelf, expired, stage.now) {
             return Err(if stage.has(Defect::RefusalEndsPruning) { anyhow!("locked") } else { refusal() });
         }
-        shelf.prune(expired);
+        shelf.prune(expired, stage.now);
         stage.store_rules.answer(random)
     }
 }
