@@ -18,6 +18,8 @@ use crate::time::Timestamp;
 
 /// A database that clients have not filled yet is smaller than this.
 const UNUSED_BYTES: u64 = 128 << 10;
+/// A new cluster stays below this revision while only the charm's locks write to it.
+const UNUSED_REVISIONS: i64 = 32;
 
 /// What backups have in common if one can stand in for the other.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,7 +29,10 @@ struct Generation {
     /// The keys that open them, and the versions of etcd that read them.
     scope: Option<u32>,
     has_users: bool,
-    is_unused: bool,
+    /// No manifest counts the keys, so each of these three tells an empty cluster from some that have data.
+    is_small: bool,
+    is_unwritten: bool,
+    has_few_revisions: bool,
 }
 
 impl Generation {
@@ -38,7 +43,9 @@ impl Generation {
             cluster: full.timeline.cluster,
             scope: manifest.scope(),
             has_users: manifest.users.is_some_and(|users| users.is_on),
-            is_unused: manifest.bytes < UNUSED_BYTES,
+            is_small: manifest.bytes < UNUSED_BYTES,
+            is_unwritten: full.id.revision <= 1,
+            has_few_revisions: full.id.revision < UNUSED_REVISIONS,
         })
     }
 }
@@ -192,6 +199,14 @@ mod tests {
             assert_eq!(revisions_kept(&source, &manifests), [1, 3]);
             manifests.pop_last();
             assert_eq!(revisions_kept(&source, &manifests), [1, 3, 4], "the last is unknown");
+        }
+    }
+
+    #[test]
+    fn an_empty_cluster_does_not_stand_for_a_small_one() {
+        for revisions in [[1, 2, 3], [5, 500, 501]] {
+            let source = source([timeline(id(1), &revisions, &[])]);
+            assert_eq!(revisions_kept(&source, &manifests(&source)), revisions[..2]);
         }
     }
 
