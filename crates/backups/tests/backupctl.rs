@@ -183,6 +183,9 @@ fn a_hole_is_never_crossed() {
     home.run("rm store/*/*/log/0000000000000000006-*");
     home.fails(RESTORE, 3, "--revision 5 is the last before it");
     home.fails(VERIFY, 3, "the log lacks revisions 6 to 6");
+    let changes = home
+        .run("etcd-backupctl list-changes store -i key --since 2026-12-30T00:00:00Z --key /shop/mode 2>&1");
+    assert!(changes.contains("lacks revisions 6 to 6") && !changes.contains("--revision 6"), "{changes}");
     home.run(&format!("{VERIFY} --backup {FIRST_BACKUP} && rm store/*/*/log/0000000000000000003-*"));
     home.fails(&format!("{VERIFY} --backup {FIRST_BACKUP}"), 3, "the log lacks revisions 3 to 4");
 }
@@ -197,6 +200,16 @@ fn damaged_objects_are_named_and_an_earlier_backup_gets_around_one() {
     home.fails(VERIFY, 3, "found 2 problems");
     home.run(&format!("{RESTORE} --backup {FIRST_BACKUP} --revision 6"));
     assert_eq!(home.take("out/s.db"), (6, 1));
+}
+
+#[test]
+fn verify_warns_of_what_may_be_a_loss() {
+    for (gone, words) in
+        [("log", "2 to 4: they have expired, or are lost"), ("full/*-4.json", "manifest is lost")]
+    {
+        let said = Home::new().run(&format!("rm -r store/*/*/{gone} && {VERIFY} 2>&1"));
+        assert!(said.contains(words) && said.contains("last: revision "), "{said}");
+    }
 }
 
 #[test]

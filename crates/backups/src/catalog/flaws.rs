@@ -139,15 +139,18 @@ pub(crate) fn evident(source: &Source) -> Vec<Flaw> {
         let first = histories.iter().flat_map(History::segments).map(|segment| segment.last.revision).min();
         flaws.retain(|flaw| flaw.kind != FlawKind::Hole || first.is_some_and(|first| first < flaw.until));
     }
-    if let Some(last) = histories.iter().find(|history| !history.fulls.is_empty())
-        && last.last_restorable() < last.timeline.highest()
-    {
-        let after = last.last_restorable();
-        let resumed = last.segments().map(|segment| segment.first.revision - 1).find(|end| *end > after);
-        flaws.push(Flaw { after, until: resumed.unwrap_or(last.timeline.highest()), kind: FlawKind::Hole });
-    }
+    flaws.extend(after_last_backup(&histories));
     flaws.retain(|flaw| !source.accepted.contains(&flaw.after));
     flaws
+}
+
+/// The first hole that no full backup follows.
+pub(crate) fn after_last_backup(histories: &[History<'_>]) -> Option<Flaw> {
+    let last = histories.iter().find(|history| !history.fulls.is_empty())?;
+    let after = last.last_restorable();
+    let resumed = last.segments().map(|segment| segment.first.revision - 1).find(|end| *end > after);
+    let until = resumed.unwrap_or(last.timeline.highest());
+    (until > after).then_some(Flaw { after, until, kind: FlawKind::Hole })
 }
 
 /// The revisions by which the operator's acceptance of all losses is recorded: one for every flaw, and one for the loss

@@ -8,7 +8,7 @@ use crate::restore::target::{LATEST, Until};
 const OVERVIEW: &str = "\
 Examples:
   etcd-backupctl list s3://etcd-backups/prod
-  etcd-backupctl restore /srv/backups --identity backup.key --time '30m ago' --output snapshot.db
+  etcd-backupctl restore /srv/backups --identity backup.key --output snapshot.db
 
 Environment:
   s3://  AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; if needed, AWS_SESSION_TOKEN, AWS_REGION,

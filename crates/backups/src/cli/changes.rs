@@ -7,9 +7,10 @@ use super::Output;
 use super::arguments::ListChanges;
 use super::failure::usage;
 use super::session::{Scratch, Session, USUAL_OUTPUT};
-use crate::catalog::Timeline;
-use crate::restore::request;
+use crate::catalog::history::{self, History};
+use crate::catalog::{Timeline, flaws};
 use crate::restore::target::{Target, Until};
+use crate::restore::{plan, request};
 use crate::time::Timestamp;
 use crate::undo::command::{self, Wording};
 use crate::undo::keys::selection::Selection;
@@ -23,7 +24,7 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
         .map_err(|error| usage(format!("--{}: {error}", error.parameter())))?;
     let source = request::find(&session.store, session.whose(), None, query.depth()).await?;
     let scratch = Scratch::temporary()?;
-    let commands = Commands { session, source: &source.name };
+    let commands = Commands { session, histories: history::all(&source) };
     let mut listing = list_changes::run(session.reader(&scratch), &source, None, &query, &commands).await?;
     listing.lines.extend(listing.next.map(|command| format!("next: {command}")));
     // The cluster of this store may have been gone for longer than the usual period.
@@ -31,7 +32,12 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
     let early_end = last.filter(|last| last < query.period.start());
     let warning =
         early_end.map(|last| format!("the store has nothing after {last}: give an earlier --since"));
-    Ok(Output { lines: listing.lines, warnings: Vec::from_iter(warning), failure: None })
+    let mut warnings = Vec::from_iter(warning);
+    let hole = flaws::after_last_backup(&commands.histories);
+    warnings.extend(hole.map(|hole| {
+        format!("{hole}, whose changes are not shown; --revision {} is the last before them", hole.after)
+    }));
+    Ok(Output { lines: listing.lines, warnings, failure: None })
 }
 
 fn text(option: &Option<String>) -> &str {
@@ -41,7 +47,7 @@ fn text(option: &Option<String>) -> &str {
 /// Without a cluster, the way back is a snapshot of all keys before the change.
 struct Commands<'a> {
     session: &'a Session<'a>,
-    source: &'a str,
+    histories: Vec<History<'a>>,
 }
 
 impl Wording for Commands<'_> {
@@ -50,8 +56,9 @@ impl Wording for Commands<'_> {
     }
 
     fn way_back(&self, target: &command::Target, _overwrite: bool) -> Option<String> {
+        let plan = plan::of_revision(&self.histories, target.revision, None).ok()?;
         let target = Target { until: Until::Revision(target.revision), backup: None };
-        Some(self.session.restore_command(self.source, target, USUAL_OUTPUT))
+        Some(self.session.restore_command(&plan.source, target, USUAL_OUTPUT))
     }
 
     fn before_hole(&self, revision: i64) -> String {

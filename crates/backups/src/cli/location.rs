@@ -11,6 +11,7 @@ use etcd_charm_rules::relations::azure::{AzureKey, Container};
 use etcd_charm_rules::relations::object_storage::{Secret, Unusable};
 use etcd_charm_rules::relations::s3::Bucket;
 use etcd_charm_rules::world::backups::Location;
+use object_store::azure::split_sas;
 
 use super::failure::usage;
 
@@ -125,6 +126,11 @@ fn container(name: &str, path: &str, environment: &Environment) -> Result<Contai
     };
     options.insert("path".to_owned(), path.to_owned());
     let container = match options.get("signature") {
+        Some(token) if split_sas(token).is_err() => {
+            return Err(usage(
+                "the signature is not of the form sv=…&sig=…: correct AZURE_STORAGE_SAS_TOKEN",
+            ));
+        }
         Some(token) => Container::with_key(&options, AzureKey::Signature(Secret(token.clone())), name),
         None => Container::read(&options, &options, name),
     };

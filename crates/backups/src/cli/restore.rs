@@ -87,7 +87,7 @@ fn free_path(name: &str) -> Result<PathBuf> {
 
 fn with_advice(error: Error) -> Error {
     if is_damage(&error) {
-        return error.context("an object is damaged or missing (etcd-backupctl verify names all; try another --backup or an earlier --revision)");
+        return error.context("an object is damaged or missing (etcd-backupctl verify names all; for a full backup, give an earlier --backup together with --revision latest or your --time; for the log, an earlier --revision)");
     }
     error
 }

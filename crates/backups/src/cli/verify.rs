@@ -11,9 +11,9 @@ use super::Output;
 use super::arguments::Verify;
 use super::failure::{self, Failure, is_damage};
 use super::session::{Scratch, Session};
-use crate::catalog::Source;
 use crate::catalog::flaws::{self, Flaw};
 use crate::catalog::listing::Depth;
+use crate::catalog::{Source, history};
 use crate::format::names::{Full, Point, Segment};
 use crate::progress::Progress;
 use crate::restore::log_reader::{Reader, Unsound};
@@ -21,6 +21,7 @@ use crate::restore::refusal::Unavailable;
 use crate::restore::target::{Target, Until, backup_id};
 use crate::restore::{plan, rebuild, request};
 use crate::snapshot::restoring::archive::DATABASE;
+use crate::time::Timestamp;
 
 /// How many segments are checked at a time.
 const AT_ONCE: usize = 8;
@@ -69,6 +70,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output>
     problems.extend(scope.flaws.iter().map(Flaw::to_string));
 
     let outcome = if problems.is_empty() { "passed" } else { "failed" };
+    let last = history::all(&source).iter().find_map(|history| history.spans().pop()).map(|span| span.to);
     let mut lines = Vec::new();
     if given.json {
         let backups: Vec<String> = scope.fulls.iter().map(|full| full.id.to_string()).collect();
@@ -76,6 +78,8 @@ pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output>
             "source": source.name,
             "backups": backups,
             "log-objects": scope.segments.len(),
+            "last-revision": last.map(|last| last.revision),
+            "last-time": last.map(|last| last.at.to_string()),
             "problems": problems,
             "outcome": outcome,
         });
@@ -85,11 +89,30 @@ pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output>
         let segments = counted(scope.segments.len(), "object", "objects");
         lines.push(format!("source: {}", source.name));
         lines.push(format!("checked: {fulls}, and {segments} of the change log"));
+        lines.extend(last.map(|last| format!("last: revision {} of {}", last.revision, last.at)));
         lines.extend(problems.iter().map(|problem| format!("problem: {problem}")));
         lines.push(format!("outcome: {outcome}"));
     }
     let failure = (!problems.is_empty()).then(|| Failure::Problems(problems.len()).into());
-    Ok(Output { lines, warnings: Vec::new(), failure })
+    Ok(Output { lines, warnings: doubts(&source), failure })
+}
+
+/// What a sound store can have too, but may be a loss.
+fn doubts(source: &Source) -> Vec<String> {
+    let evident = flaws::evident(source);
+    let mut doubts = Vec::new();
+    for flaw in flaws::since(&history::all(source), None, Timestamp::ZERO) {
+        if !evident.contains(&flaw) && !source.accepted.contains(&flaw.after) {
+            doubts.push(format!("{flaw}: they have expired, or are lost"));
+        }
+    }
+    for full in source.timelines.iter().flat_map(|timeline| &timeline.unfinished) {
+        doubts.push(format!(
+            "{} is not used: it is unfinished, or its manifest is lost",
+            source.path(&full.object())
+        ));
+    }
+    doubts
 }
 
 /// What is wrong with the objects. An error means that they could not all be checked.
