@@ -79,7 +79,9 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::MakeRequest { common_name, sans, key } => {
             Ok(authority::make_request(common_name, sans, *key, world).await?)
         }
-        Step::RenewClientRequests { make, forget } => Ok(authority::for_clients(make, forget, world).await?),
+        Step::RenewClientRequests { make, forget, key } => {
+            Ok(authority::for_clients(make, forget, *key, world).await?)
+        }
         Step::MakeAuthority => {
             Ok(StateFile::Draft.write_record(&issuing::server_ca(world.unit.application(), world.now_s)?)?)
         }

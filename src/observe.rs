@@ -3,7 +3,6 @@
 
 mod access;
 mod attached_snap;
-mod certificates;
 mod channel;
 mod contacts;
 mod daemons;
@@ -39,7 +38,9 @@ use crate::servers::{Servers, own_endpoints};
 use crate::state::recovery::Recovery;
 use crate::world::history::{why_doubted, why_set_back};
 use crate::world::recoveries::may_predate_recovery;
-use crate::world::{Attempts, Data, Etcd, Host, Membership, Reading, World, trial, versions};
+use crate::world::{
+    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, Membership, Reading, World, trial, versions,
+};
 
 /// This machine and its server, without asking Juju.
 #[derive(Debug)]
@@ -102,8 +103,14 @@ pub async fn world(
     etcd.v2_store = v2_store::look(facts, &host, &etcd.own_server).await;
     host.software.tracked_channel = channel::tracked(facts, &host, &etcd).await;
     let now_s = clock::now_s();
+    let about_authority = AuthorityFacts {
+        juju: &facts.juju,
+        bags: &facts.authority,
+        request: facts.request.as_ref(),
+        public_address: &facts.public_address,
+    };
     let mut world = World {
-        authority: certificates::authority(facts, &host, now_s),
+        authority: Authority::new(&about_authority, &host, now_s),
         now_s,
         machine_up_s: clock::monotonic_us() / 1_000_000,
         juju: facts.juju.clone(),

@@ -27,29 +27,21 @@ pub(super) async fn make_request(
     world: &World,
 ) -> Result<()> {
     let made = request(common_name, sans, key).await?;
-    let before = world.host.tls.request.clone();
-    let (client, consumers) = before.map(|own| (own.client, own.consumers)).unwrap_or_default();
-    let own = OwnRequest {
-        key: made.key_pem,
-        request: made.csr_pem,
-        certificate: None,
-        made_s: clock::now_s(),
-        client,
-        consumers,
-    };
+    let own = world.with_request(made);
     StateFile::OwnRequest.write_record(&own)
 }
 
 pub(super) async fn for_clients(
     make: &BTreeMap<Client, String>,
     forget: &BTreeSet<String>,
+    key: KeyKind,
     world: &World,
 ) -> Result<()> {
     let own = world.host.tls.request.clone();
     let mut own = own.context("cannot request client certificates before this unit's own")?;
     own.consumers.retain(|tag, _| !forget.contains(tag));
     for (whose, name) in make {
-        let made = request(name, &[], KeyKind::Rsa).await?;
+        let made = request(name, &[], key).await?;
         let request = ClientRequest { key: made.key_pem, request: made.csr_pem, made_s: clock::now_s() };
         own.set_client(whose, request);
     }

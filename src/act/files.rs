@@ -30,13 +30,17 @@ pub(super) fn write_credentials(credentials: &Credentials, world: &World) -> Res
     put("server.key", &credentials.server_key, 0o600)?;
     put("server.crt", &credentials.server_certificate, 0o644)?;
     let record = &world.host.tls.port_trust.record;
-    if record.shared.is_some() {
+    if world.host.tls.port_trust.files_are_used() {
         // The two files have the charm's own pair.
         return StateFile::PortTrust
-            .write_record(&PortTrustRecord { shared: Some(credentials.shared()), ..record.clone() });
+            .write_record(&PortTrustRecord { shared: credentials.shared.clone(), ..record.clone() });
     }
-    put("client.key", &credentials.client_key, 0o600)?;
-    put("client.crt", &credentials.client_certificate, 0o644)
+    let Some(shared) = &credentials.shared else {
+        let path = format!("{COMMON}/client.crt");
+        return files::remove_if_exists(&path).with_context(|| format!("cannot remove {path}"));
+    };
+    put("client.key", &shared.key, 0o600)?;
+    put("client.crt", &shared.certificate, 0o644)
 }
 
 /// The mark is written before the file, so that no crash can lose it.

@@ -136,20 +136,19 @@ async fn members(look: &Local) -> String {
 fn certificates(credentials: Option<&Credentials>) -> String {
     let Some(pem) = credentials else { return "there are none, or some are missing\n".to_owned() };
     let mut text = String::new();
-    for (name, chain) in [
-        ("ca.crt", &pem.ca),
-        ("server.crt", &pem.server_certificate),
-        ("the shared client certificate", &pem.client_certificate),
-    ] {
+    let mut chains = vec![("ca.crt", &pem.ca), ("server.crt", &pem.server_certificate)];
+    let mut pairs = vec![("server.key", &pem.server_certificate, &pem.server_key)];
+    if let Some(shared) = &pem.shared {
+        chains.push(("the shared client certificate", &shared.certificate));
+        pairs.push(("the shared client key", &shared.certificate, &shared.key));
+    }
+    for (name, chain) in chains {
         text += &match Certificate::parse_chain(chain) {
             Ok(chain) => chain.iter().map(|certificate| describe(name, certificate)).collect::<String>(),
             Err(error) => format!("{name}: {error}\n\n"),
         };
     }
-    for (name, certificate, key) in [
-        ("server.key", &pem.server_certificate, &pem.server_key),
-        ("the shared client key", &pem.client_certificate, &pem.client_key),
-    ] {
+    for (name, certificate, key) in pairs {
         let fits = key_matches(certificate, key);
         let fits = fits.map_or_else(|error| error.to_string(), |()| "belongs to its certificate".to_owned());
         text += &format!("{name}: {fits}\n");
@@ -231,6 +230,7 @@ fn walk(directory: &Path, text: &mut String, left: &mut usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::relations::certificates::Pair;
     use std::io::Read as _;
 
     const KEY: &str = include_str!("../../crates/ports/src/tls/fixtures/rsa.pkcs1.key");
@@ -259,8 +259,7 @@ mod tests {
             ca: include_str!("../../crates/ports/src/tls/fixtures/ecdsa.crt").to_owned(),
             server_certificate: include_str!("../../crates/ports/src/tls/fixtures/rsa.crt").to_owned(),
             server_key: KEY.to_owned(),
-            client_certificate: "nonsense".to_owned(),
-            client_key: KEY.to_owned(),
+            shared: Some(Pair { certificate: "nonsense".to_owned(), key: KEY.to_owned() }),
         }));
         assert!(text.contains("addresses: 10.0.0.1 fd00::1"), "{text}");
         assert!(text.contains("server.key: belongs to its certificate"), "{text}");

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::de::DeserializeOwned;
 
-use super::{access, certificates, daemons, inherited, kept, place, service, snapd, storage};
+use super::{access, daemons, inherited, kept, place, service, snapd, storage};
 use crate::host::record::text;
 use crate::host::{self, files};
 use crate::json;
@@ -23,8 +23,9 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
 use crate::world::{
-    Checks, ConfigFile, Credentials, Daemons, Data, DataPlace, Disk, Host, Lifetime, OwnMember, Owner, Place,
-    Reading, Releases, RestartDue, Server, SnapdSays, Software, Tls, TrackedChannel,
+    Checks, ConfigFile, Credentials, Daemons, Data, DataPlace, Disk, Host, InstalledCertificates, Lifetime,
+    OwnMember, Owner, Place, PortTrust, Reading, Releases, RestartDue, Server, SnapdSays, Software, Tls,
+    TrackedChannel,
 };
 
 /// Where to install from is not known to this machine, and is filled in later.
@@ -118,10 +119,10 @@ fn taken_ports(is_set_up: bool) -> Result<BTreeSet<u16>> {
 
 fn tls() -> Result<Tls> {
     let port_trust = access::port_trust(private(StateFile::PortTrust)?.unwrap_or_default());
-    let credentials = credentials(port_trust.record.shared.clone())?;
+    let credentials = credentials(&port_trust)?;
     let trusted = host::TrustStore::of_host().current(paths::TRUSTED_AS);
     Ok(Tls {
-        certificates: credentials.as_ref().and_then(certificates::installed),
+        certificates: credentials.as_ref().and_then(InstalledCertificates::of),
         credentials,
         port_trust,
         request: private(StateFile::OwnRequest)?,
@@ -166,20 +167,21 @@ fn private<T: DeserializeOwned>(file: StateFile) -> Result<Option<T>> {
     Ok(parsed.inspect_err(|error| tracing::warn!(?file, error, "cannot parse a file")).ok())
 }
 
-/// All five parts or none: etcd cannot use an incomplete set. `shared`: the client pair, if it is kept apart.
-fn credentials(shared: Option<Pair>) -> Result<Option<Credentials>> {
+/// The server's three files or none: etcd cannot use an incomplete set. With port trust the client files have the
+/// charm's own pair, and the shared one is in the record.
+fn credentials(port_trust: &PortTrust) -> Result<Option<Credentials>> {
     let file = |name: &str| text(format!("{COMMON}/{name}"));
-    let (ca, server_certificate, server_key) = (file("ca.crt")?, file("server.crt")?, file("server.key")?);
-    let (client_certificate, client_key) = match shared {
-        Some(pair) => (Some(pair.certificate), Some(pair.key)),
-        None => (file("client.crt")?, file("client.key")?),
-    };
-    let (Some(ca), Some(server_certificate), Some(server_key), Some(client_certificate), Some(client_key)) =
-        (ca, server_certificate, server_key, client_certificate, client_key)
+    let (Some(ca), Some(server_certificate), Some(server_key)) =
+        (file("ca.crt")?, file("server.crt")?, file("server.key")?)
     else {
         return Ok(None);
     };
-    Ok(Some(Credentials { ca, server_certificate, server_key, client_certificate, client_key }))
+    let shared = if port_trust.files_are_used() {
+        port_trust.record.shared.clone()
+    } else {
+        file("client.crt")?.zip(file("client.key")?).map(|(certificate, key)| Pair { certificate, key })
+    };
+    Ok(Some(Credentials { ca, server_certificate, server_key, shared }))
 }
 
 /// Only files that this charm may have written; the directories belong to the agent and may contain anything.

@@ -14,18 +14,14 @@ use tokio::sync::OnceCell;
 use crate::etcd::{Channel, LogEnd, Minor};
 use crate::event::Event;
 use crate::host::Offer;
-use crate::juju::{Context, Databag, GoalState, RelationId, ToolError, Tools, UnitName};
+use crate::juju::{Context, GoalState, RelationId, ToolError, Tools, UnitName};
 use crate::options::{Options, WantedChannel};
-use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
-use crate::relations::authority::{AuthorityRecord, REQUEST};
-use crate::relations::ca_trust::UnitTrust;
-use crate::relations::certificates::{LegacyReply, Request};
+use crate::relations::authority::AuthorityRecord;
+use crate::relations::certificates::Request;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
-use crate::relations::csr::{CsrReplies, Refusals};
-use crate::relations::port_trust::UnitPortTrust;
 use crate::sealing;
-use crate::world::{JujuFacts, Leadership, Peer, Peers, Reading, Related, SnapdSays, Source, Unread, World};
+use crate::world::{AuthorityBags, JujuFacts, Leadership, Peer, Peers, Reading, SnapdSays, Source, World};
 
 /// Everything read from Juju in this run.
 #[derive(Debug, Clone)]
@@ -80,7 +76,7 @@ pub async fn facts(context: &Context, event: Event, tools: &Tools) -> Result<Fac
     if leadership == Leadership::Leader {
         unread.extend(relations::read_shared(&mut related, unit, tools).await);
     }
-    let authority = authority(&mut related, &unread, unit);
+    let authority = AuthorityBags::take(&mut related, &unread, unit);
     for one in &unread {
         tracing::warn!("{one}");
     }
@@ -245,7 +241,7 @@ async fn peers(relation: Option<RelationId>, context: &Context, tools: &Tools) -
 /// Units whose databags cannot be read are included: they may have the only data.
 async fn each_peer(tools: &Tools, relation: &RelationId, units: Vec<UnitName>) -> BTreeMap<UnitName, Peer> {
     let read = units.into_iter().map(|unit| async move {
-        let read = tools.relation_get(relation, &unit).await.map(|bag| peer(&bag));
+        let read = tools.relation_get(relation, &unit).await.map(|bag| Peer::read(&bag));
         let peer = read.unwrap_or_else(|error| {
             tracing::warn!(unit = %unit, error = %error, "cannot read a peer's databag");
             Peer { unread: Some(error.reason()), ..Peer::default() }
@@ -253,59 +249,6 @@ async fn each_peer(tools: &Tools, relation: &RelationId, units: Vec<UnitName>) -
         (unit, peer)
     });
     join_all(read).await.into_iter().collect()
-}
-
-fn peer(bag: &Databag) -> Peer {
-    let ingress = bag.get("ingress-address").or_else(|| bag.get("private-address"));
-    Peer {
-        record: UnitRecord::read(bag),
-        ingress: ingress.filter(|address| !address.is_empty()).cloned(),
-        trust: UnitTrust::read(bag),
-        port_trust: UnitPortTrust::read(bag),
-        request: bag.get(REQUEST).filter(|request| !request.is_empty()).cloned(),
-        unread: None,
-    }
-}
-
-/// The relation to the certificate authority.
-#[derive(Debug, Clone, Default)]
-pub(super) struct AuthorityBags {
-    /// Its id and the application behind it.
-    pub(super) relation: Option<(RelationId, String)>,
-    /// What this unit's databag on it currently contains.
-    pub(super) published: Databag,
-    /// The unchecked answers in the older protocol: one per unit, and then all combined.
-    pub(super) answers: Vec<LegacyReply>,
-    /// What was signed in the newer protocol, for all units, unchecked.
-    pub(super) signed: CsrReplies,
-    /// What was refused.
-    pub(super) refusals: Refusals,
-}
-
-/// Takes the authority out of `related`. If its relation cannot be read, nothing is known about it and nothing
-/// is written to it.
-fn authority(related: &mut Vec<Related>, unread: &[Unread], unit: &UnitName) -> AuthorityBags {
-    const UNNAMED: &str = "the certificate authority";
-    let Some(one) = related.extract_if(.., |one| one.endpoint == Endpoint::Certificates).next() else {
-        let unread = unread.iter().find(|one| one.endpoint() == Some(Endpoint::Certificates));
-        return unread.map_or_else(AuthorityBags::default, |one| AuthorityBags {
-            relation: Some((one.relation.clone(), UNNAMED.to_owned())),
-            signed: CsrReplies::Unreadable(one.why.clone()),
-            ..AuthorityBags::default()
-        });
-    };
-    let application = if one.application.is_empty() { UNNAMED.to_owned() } else { one.application };
-    AuthorityBags {
-        relation: Some((one.relation, application)),
-        published: one.published,
-        answers: LegacyReply::read_all(unit, &one.said),
-        refusals: one.said_by_application.known().map(Refusals::read).unwrap_or_default(),
-        signed: match &one.said_by_application {
-            Reading::Known(bag) => CsrReplies::read(bag),
-            // Its application may be leaving; the certificates in place stay.
-            Reading::Unknown(why) => CsrReplies::Unreadable(format!("its databag cannot be read: {why}")),
-        },
-    }
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@
 use anyhow::{Context as _, Result};
 
 use crate::decide::certificates::client_certificates::{forgets_authority, to_share};
-use crate::decide::certificates::internal_authority::{Issue, to_issue};
+use crate::decide::certificates::internal_authority::to_issue;
 use crate::juju::Tools;
-use crate::relations::authority::{AuthorityRecord, KEY, SHARED_NAME};
+use crate::relations::authority::{AuthorityRecord, KEY};
 use crate::relations::changes;
 use crate::world::World;
 use crate::{authority_key, issuing, sealing};
@@ -26,24 +26,15 @@ pub(super) async fn issue(world: &World, tools: &Tools) -> Result<Option<Authori
         }
         (record, "Shared client certificates")
     } else {
-        let Some(issue) = to_issue(world) else { return Ok(None) };
-        let Issue { mut record, units, client, consumers, keep } = issue;
-        if keep || client || !units.is_empty() || !consumers.is_empty() {
+        let Some(mut issue) = to_issue(world) else { return Ok(None) };
+        if issue.needs_key() {
             let authority = authority_key::at_hand(world, tools).await?;
-            if client {
-                record.client = Some(issuing::yearly_client(&authority, SHARED_NAME, world.now_s)?);
-            }
-            for (tag, request) in units {
-                record.issued.insert(tag, issuing::server(&authority, &request, world.now_s)?);
-            }
-            for (tag, name) in consumers {
-                record.consumers.insert(tag, issuing::yearly_client(&authority, &name, world.now_s)?);
-            }
-            if keep {
+            issuing::sign_all(&mut issue, &authority, world.now_s)?;
+            if issue.keep {
                 key = Some((KEY.to_owned(), authority_key::keep(&authority, world, tools).await?));
             }
         }
-        (record, "Issued certificates")
+        (issue.record, "Issued certificates")
     };
     let wanted = record.write(&world.peers.application).into_iter().chain(key).collect();
     let changes = changes(&world.peers.application, &wanted);

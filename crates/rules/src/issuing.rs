@@ -5,6 +5,7 @@
 
 use anyhow::{Context as _, Result};
 
+use crate::decide::certificates::internal_authority::Issue;
 use crate::etcd::ROOT;
 use crate::relations::access::Authorities;
 use crate::relations::authority::{Draft, SHARED_NAME};
@@ -63,6 +64,20 @@ pub fn server(ca: &Pair, request: &str, now_s: u64) -> Result<String> {
         .context("cannot sign a unit's certificate")
 }
 
+/// Signs all that `issue` lacks with the internal CA, and adds it to its record.
+pub fn sign_all(issue: &mut Issue, ca: &Pair, now_s: u64) -> Result<()> {
+    if issue.client {
+        issue.record.client = Some(yearly_client(ca, SHARED_NAME, now_s)?);
+    }
+    for (tag, request) in &issue.units {
+        issue.record.issued.insert(tag.clone(), server(ca, request, now_s)?);
+    }
+    for (tag, name) in &issue.consumers {
+        issue.record.consumers.insert(tag.clone(), yearly_client(ca, name, now_s)?);
+    }
+    Ok(())
+}
+
 /// A new generation of the member CA and the client CA.
 pub fn generation(now_s: u64) -> Result<Authorities> {
     let (id, validity) = (random(), validity(now_s, LONG_BEFORE_S, CA_DAYS));
@@ -88,8 +103,8 @@ pub fn client(ca: &Pair, name: &str, until_s: Option<u64>) -> Result<Pair> {
 pub fn identity(identity: &Identity, w: &World) -> Result<[Pair; 2]> {
     let signed = w.host.tls.credentials.as_ref().context("this unit has no server certificate")?;
     let Identity::Own(Authorities { members, clients }) = identity else {
-        let server = Pair { certificate: signed.server_certificate.clone(), key: signed.server_key.clone() };
-        return Ok([server, signed.shared()]);
+        let shared = signed.shared.clone().context("this unit has no client certificate")?;
+        return Ok([signed.server(), shared]);
     };
     let server =
         Certificate::leaf(&signed.server_certificate).context("cannot read the server certificate")?;

@@ -74,13 +74,15 @@ pub enum Step {
         /// The key's algorithm.
         key: crate::tls::KeyKind,
     },
-    /// Create new RSA keys and requests for client certificates, and drop those that are no longer needed.
+    /// Create new keys and requests for client certificates, and drop those that are no longer needed.
     #[display("{}", client_requests(make))]
     RenewClientRequests {
         /// Common names, by client.
         make: BTreeMap<Client, String>,
         /// Tags of relations that are gone.
         forget: BTreeSet<String>,
+        /// The keys' algorithm.
+        key: crate::tls::KeyKind,
     },
     /// Create the internal CA.
     #[display("Creating the internal CA")]

@@ -49,7 +49,7 @@ mod unread;
 pub mod versions;
 
 pub use attempts::Attempts;
-pub use authority::{Authority, AuthorityReply};
+pub use authority::{Authority, AuthorityBags, AuthorityFacts, AuthorityReply};
 pub use certificates::InstalledCertificates;
 pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
@@ -78,7 +78,7 @@ use crate::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
-use crate::relations::authority::AuthorityRecord;
+use crate::relations::authority::{AuthorityRecord, REQUEST};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::port_trust::UnitPortTrust;
@@ -213,6 +213,19 @@ pub struct Peer {
 }
 
 impl Peer {
+    /// From the unit's databag.
+    pub fn read(bag: &Databag) -> Peer {
+        let ingress = bag.get("ingress-address").or_else(|| bag.get("private-address"));
+        Peer {
+            record: UnitRecord::read(bag),
+            ingress: ingress.filter(|address| !address.is_empty()).cloned(),
+            trust: UnitTrust::read(bag),
+            port_trust: UnitPortTrust::read(bag),
+            request: bag.get(REQUEST).filter(|request| !request.is_empty()).cloned(),
+            unread: None,
+        }
+    }
+
     /// Whether it is a member, as far as its databag can be read.
     pub fn may_be_member(&self) -> bool {
         self.record.member.is_some() || self.unread.is_some()

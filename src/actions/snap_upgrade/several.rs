@@ -50,8 +50,12 @@ async fn may_move(world: &World, options: &package::PackageOptions) -> Result<Lo
     };
     disks::check_movable(options)?;
     trusts(options, &pem.ca)?;
-    let (cert_pem, key_pem) = (pem.client_certificate.clone().into(), pem.client_key.clone().into());
-    let credentials = Credentials { ca_pem: pem.ca.clone().into(), cert_pem, key_pem };
+    let shared = pem.shared.clone().context("this unit has no client certificate yet")?;
+    let credentials = Credentials {
+        ca_pem: pem.ca.clone().into(),
+        cert_pem: shared.certificate.into(),
+        key_pem: shared.key.into(),
+    };
     let urls = options.get("ETCD_ADVERTISE_CLIENT_URLS").unwrap_or_default();
     let client = Client::connect(urls.split(',').next().unwrap_or_default(), &credentials)?;
     let cluster = Cluster::at(client, credentials);

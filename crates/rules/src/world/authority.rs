@@ -1,10 +1,18 @@
 //! The certificate authority as this unit sees it, and what it has answered.
 
-use super::Credentials;
+mod bags;
+mod reply;
+
+pub use bags::AuthorityBags;
+pub use reply::AuthorityFacts;
+
+use super::{Credentials, World};
 use crate::juju::{Databag, RelationId};
 use crate::options::CertificateAuthority;
+use crate::relations::authority::OwnRequest;
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::{CsrReplies, Refusals};
+use crate::tls;
 use std::collections::BTreeMap;
 
 /// The certificate authority as this unit sees it.
@@ -51,6 +59,21 @@ impl Authority {
         let related =
             self.relation.as_ref().map_or("the certificate authority", |(_, application)| application);
         if self.is_internal() { "the application's leader" } else { related }
+    }
+}
+
+impl World {
+    /// This unit's requests once `made` has replaced the one for its server.
+    pub fn with_request(&self, made: tls::Request) -> OwnRequest {
+        let before = self.host.tls.request.as_ref();
+        OwnRequest {
+            key: made.key_pem,
+            request: made.csr_pem,
+            certificate: None,
+            made_s: self.now_s,
+            client: before.and_then(|own| own.client.clone()),
+            consumers: before.map(|own| own.consumers.clone()).unwrap_or_default(),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use super::Credentials;
 use crate::tls::{self, Bundle, Certificate, DAY_S, seconds};
 
 /// Facts about the certificates on this machine, as far as they can be read.
@@ -21,6 +22,11 @@ pub struct InstalledCertificates {
 }
 
 impl InstalledCertificates {
+    /// The facts about these files; `None` if they contain no certificates.
+    pub fn of(files: &Credentials) -> Option<InstalledCertificates> {
+        InstalledCertificates::read(&files.ca, &files.leaves())
+    }
+
     /// From PEM: the trusted CAs, and the leaf certificates with their chains, the server's first; `None` if
     /// something is not a certificate.
     pub fn read(authorities: &str, leaves: &[&str]) -> Option<InstalledCertificates> {

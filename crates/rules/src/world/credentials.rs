@@ -12,15 +12,20 @@ pub struct Credentials {
     pub server_certificate: String,
     /// Its key.
     pub server_key: String,
-    /// Client certificate.
-    pub client_certificate: String,
-    /// Its key.
-    pub client_key: String,
+    /// The shared client pair. A unit has it only while a port trusts the server CA, or is about to.
+    pub shared: Option<Pair>,
 }
 
 impl Credentials {
-    /// The server CA's shared client pair.
-    pub fn shared(&self) -> Pair {
-        Pair { certificate: self.client_certificate.clone(), key: self.client_key.clone() }
+    /// The server's pair.
+    pub fn server(&self) -> Pair {
+        Pair { certificate: self.server_certificate.clone(), key: self.server_key.clone() }
+    }
+
+    /// The server's certificate, and then the shared client's if there is one.
+    pub fn leaves(&self) -> Vec<&str> {
+        let mut all = vec![self.server_certificate.as_str()];
+        all.extend(self.shared.as_ref().map(|pair| pair.certificate.as_str()));
+        all
     }
 }

@@ -278,7 +278,12 @@ impl Host {
     }
 
     fn client_pair(&self) -> Option<Pair> {
-        self.tls.port_trust.client.clone().or_else(|| self.tls.credentials.as_ref().map(Credentials::shared))
+        self.tls.port_trust.client.clone().or_else(|| self.shared_pair().cloned())
+    }
+
+    /// The server CA's shared client pair, if this unit has it.
+    pub fn shared_pair(&self) -> Option<&Pair> {
+        self.tls.credentials.as_ref()?.shared.as_ref()
     }
 
     /// The name by which etcd's users and roles know this charm, if its certificate has one.

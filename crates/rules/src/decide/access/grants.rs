@@ -75,7 +75,7 @@ pub(super) fn takes_draft(w: &World) -> bool {
 /// The common name for the shared pair. It is that of the server CA's shared pair, since etcd's users and roles may
 /// know that name.
 fn shared_name(w: &World) -> String {
-    let signed = w.host.tls.credentials.as_ref().and_then(|own| Certificate::leaf(&own.client_certificate));
+    let signed = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate));
     signed.and_then(|leaf| leaf.common_name).unwrap_or_else(|| SHARED_NAME.to_owned())
 }
 

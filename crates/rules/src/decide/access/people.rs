@@ -25,7 +25,7 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     } else {
         let is_of_server_ca =
             |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_none());
-        w.host.tls.credentials.as_ref().map(|signed| signed.shared()).filter(is_of_server_ca)
+        w.host.shared_pair().cloned().filter(is_of_server_ca)
     };
     pair.ok_or_else(|| NOT_YET.to_owned())
 }

@@ -14,7 +14,7 @@ use crate::relations::access::{AccessList, Authorities, Holder};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
 use crate::tls::{self, Certificate};
-use crate::world::{Data, Identity, PortTrustChange, PortTrustRecord, World};
+use crate::world::{Credentials, Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even
 /// this charm, so this rule is in the runbook's first phase. It waits while this unit has no credentials, as when
@@ -82,7 +82,7 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         revoked: revoked_serials(w, &access),
         withdrawn: &access.withdrawn - &access.revoked,
         epoch: if is_fresh(w) { access.epoch } else { access.epoch.max(port_trust.record.epoch) },
-        shared: Some(signed.shared()),
+        shared: signed.shared.clone(),
         draft: port_trust.record.draft.clone().filter(|_| grants::takes_draft(w)),
     };
     if identity.is_none() && files == port_trust.files && record == port_trust.record {
@@ -140,8 +140,8 @@ fn due_identity(w: &World, access: &AccessList, server: &Certificate) -> Option<
         let starts =
             |_: &&Authorities| is_free && (access.is_in_use || (is_lost && port_trust.files_are_used()));
         let own = goal.filter(starts).or(goal.filter(|goal| !is_free && may_switch(goal)));
-        let is_copy = port_trust.member.as_ref() == Some(server)
-            && port_trust.client == w.host.tls.credentials.as_ref().map(|it| it.shared());
+        let is_copy =
+            port_trust.member.as_ref() == Some(server) && port_trust.client.as_ref() == w.host.shared_pair();
         // Without the CAs' keys, only a copy of the server certificate could replace a lost member certificate, and the
         // other members may not trust the server CA.
         let copies = !is_copy && (goal.is_some() || !is_lost);
@@ -225,8 +225,7 @@ fn revoked_serials(w: &World, access: &AccessList) -> BTreeSet<String> {
     if all.is_empty() {
         return all;
     }
-    let signed =
-        w.host.tls.credentials.iter().flat_map(|own| [&own.server_certificate, &own.client_certificate]);
+    let signed = w.host.tls.credentials.iter().flat_map(Credentials::leaves);
     let own =
         signed.filter_map(|pem| Some(Certificate::leaf(pem)?.serial)).chain([w.unit_serial(w.unit.number())]);
     let issued = access.grants.values().filter(|grant| grant.holder != Holder::EtcdClient);

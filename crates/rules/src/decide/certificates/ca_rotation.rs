@@ -194,8 +194,8 @@ fn same_leaves(old: &Credentials, new: &Credentials) -> bool {
 /// Whether the CA that signed the current certificates signed the new ones too: an authority may hand out its
 /// old and its new CA together. Nobody accepts current ones without a known CA, so any others replace them.
 fn is_renewed(certificates: &InstalledCertificates, new: &Credentials, authorities: &Bundle) -> bool {
-    let issuers = |leaf: &str| tls::issuers(leaf, authorities);
-    let next = issuers(&new.server_certificate).union(&issuers(&new.client_certificate));
+    let issuers = new.leaves().into_iter().map(|leaf| tls::issuers(leaf, authorities));
+    let next = issuers.fold(Bundle::default(), |all, more| all.union(&more));
     let current = &certificates.issuers;
     authorities.contains_all(current) && (*current == Bundle::default() || current.contains_all(&next))
 }
@@ -206,7 +206,7 @@ fn is_half_written(files: &Credentials) -> bool {
     let is_split =
         |certificate: &str, key: &str| tls::key_matches(certificate, key) == Err(PemError::WrongKey);
     is_split(&files.server_certificate, &files.server_key)
-        || is_split(&files.client_certificate, &files.client_key)
+        || files.shared.as_ref().is_some_and(|pair| is_split(&pair.certificate, &pair.key))
 }
 
 fn write(new: &Credentials, authorities: &Bundle) -> Option<Next> {

@@ -25,7 +25,7 @@ use crate::world::{AuthorityReply, Related, World};
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
 /// long as that condition holds for it.
 pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
-    let for_all = w.host.tls.credentials.as_ref()?.shared();
+    let for_all = w.host.shared_pair()?.clone();
     if w.inherited_relations().contains(&one.relation.tag()) {
         return Some(for_all);
     }
@@ -57,13 +57,13 @@ pub(crate) fn published(w: &World, one: &Related) -> Option<Pair> {
 /// so the CA of this unit's own certificates is trusted everywhere. A pair overdue for renewal counts as
 /// expired early if the shared one is still good.
 fn serves(w: &World, pair: &Pair) -> bool {
-    let (Some(own), Some(certificates)) = (&w.host.tls.credentials, &w.host.tls.certificates) else {
+    let (Some(shared), Some(certificates)) = (w.host.shared_pair(), &w.host.tls.certificates) else {
         return false;
     };
-    let authorities = tls::issuers(&own.client_certificate, &certificates.trusted);
+    let authorities = tls::issuers(&shared.certificate, &certificates.trusted);
     let ends_s = |pem: &str| Certificate::leaf(pem).map_or(i64::MIN, |leaf| leaf.not_after_s);
     let is_overdue = PairState::of(&pair.certificate, w.now_s).is_overdue();
-    let is_outlived = is_overdue && ends_s(&own.client_certificate) > ends_s(&pair.certificate);
+    let is_outlived = is_overdue && ends_s(&shared.certificate) > ends_s(&pair.certificate);
     !is_outlived && is_usable(w, pair, &authorities.to_pem())
 }
 

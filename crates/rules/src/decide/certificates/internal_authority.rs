@@ -36,6 +36,13 @@ pub struct Issue {
     pub keep: bool,
 }
 
+impl Issue {
+    /// Whether the authority's key has to be fetched for this.
+    pub fn needs_key(&self) -> bool {
+        self.keep || self.client || !self.units.is_empty() || !self.consumers.is_empty()
+    }
+}
+
 /// This unit's key and request, on the leader the authority, and the certificate if nobody else signs it.
 pub(crate) fn next(w: &World) -> Option<Step> {
     let leads = w.leads();

@@ -39,22 +39,23 @@ fn step(w: &World) -> Option<Step> {
         CsrReplies::Silent | CsrReplies::Said(_) => {}
     }
     let signed = |own: &OwnRequest| Some(w.authority.signed.to(&own.request)?.certificate.clone());
-    if let Some(make) = own_request::make(w, server_key(w), signed) {
+    let key = key_kind(w);
+    if let Some(make) = own_request::make(w, key, signed) {
         return Some(make);
     }
     w.authority.request.as_ref()?;
     let mut make = wanted(w);
-    let is_other_kind = |request| tls::asked(request).is_some_and(|asked| asked.key != KeyKind::Rsa);
+    let is_other_kind = |request| tls::asked(request).is_some_and(|asked| asked.key != key);
     make.retain(|whose, _| {
         let client = client(w, whose);
         client.wants_request() || client.awaited().is_some_and(is_other_kind)
     });
     let forget = gone(w);
-    (!make.is_empty() || !forget.is_empty()).then_some(Step::RenewClientRequests { make, forget })
+    (!make.is_empty() || !forget.is_empty()).then_some(Step::RenewClientRequests { make, forget, key })
 }
 
 /// RSA, unless the operator allows only cipher suites that such a key cannot serve.
-fn server_key(w: &World) -> KeyKind {
+fn key_kind(w: &World) -> KeyKind {
     let suites = w.options.as_ref().map_or(&[][..], |options| &options.tls_cipher_suites);
     if !suites.is_empty() && missing_for(suites, true).is_some() { KeyKind::Ecdsa } else { KeyKind::Rsa }
 }
@@ -157,26 +158,16 @@ mod tests {
                     KeyKind::Rsa => rsa(common_name, sans, w.host.tls.request.as_ref().map(|own| &own.key)),
                     KeyKind::Ecdsa => Request::new(common_name, sans).unwrap(),
                 };
-                OwnRequest {
-                    key: made.key_pem,
-                    request: made.csr_pem,
-                    certificate: None,
-                    made_s: w.now_s,
-                    consumers: w
-                        .host
-                        .tls
-                        .request
-                        .as_ref()
-                        .map(|own| own.consumers.clone())
-                        .unwrap_or_default(),
-                    client: w.host.tls.request.as_ref().and_then(|own| own.client.clone()),
-                }
+                w.with_request(made)
             }
-            Step::RenewClientRequests { make, forget } => {
+            Step::RenewClientRequests { make, forget, key } => {
                 let mut own = w.host.tls.request.clone().unwrap();
                 own.consumers.retain(|tag, _| !forget.contains(tag));
                 for (whose, name) in make {
-                    let made = rsa(name, &[], own.client(whose).map(|own| &own.key));
+                    let made = match key {
+                        KeyKind::Rsa => rsa(name, &[], own.client(whose).map(|own| &own.key)),
+                        KeyKind::Ecdsa => Request::new(name, &[]).unwrap(),
+                    };
                     let request = ClientRequest { key: made.key_pem, request: made.csr_pem, made_s: w.now_s };
                     own.set_client(whose, request);
                 }
@@ -309,12 +300,12 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_key_fits_the_operators_cipher_suites() {
+    fn the_keys_fit_the_operators_cipher_suites() {
         let mut w = fresh(Leadership::Leader);
         let only = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256".to_owned();
         w.options.as_mut().unwrap().tls_cipher_suites = vec![only];
         settle(&mut w);
-        assert_eq!(kinds(&w), [KeyKind::Ecdsa, KeyKind::Rsa]);
+        assert_eq!(kinds(&w), [KeyKind::Ecdsa; 2]);
     }
 
     #[test]

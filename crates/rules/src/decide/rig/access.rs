@@ -6,9 +6,10 @@
 
 mod client;
 mod cluster;
-mod etcd;
+pub(super) mod etcd;
 mod operator;
 mod oracle;
+pub(super) mod steps;
 
 use std::sync::LazyLock;
 

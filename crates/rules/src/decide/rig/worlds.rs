@@ -13,6 +13,7 @@ use crate::options::{CertificateAuthority, Options};
 use crate::paths::DATA;
 use crate::relations::Endpoint;
 use crate::relations::ca_trust::UnitTrust;
+use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
 use crate::state::snapd_options::{Hold, SnapdRecord};
@@ -199,8 +200,7 @@ pub fn credentials() -> Credentials {
         ca: include_str!("../../../../ports/src/tls/fixtures/rsa.crt").to_owned(),
         server_certificate: pem("server"),
         server_key: pem("key"),
-        client_certificate: pem("client"),
-        client_key: pem("key"),
+        shared: Some(Pair { certificate: pem("client"), key: pem("key") }),
     }
 }
 

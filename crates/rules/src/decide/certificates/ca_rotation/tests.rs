@@ -3,6 +3,7 @@
 use super::*;
 use crate::decide::rig::worlds::{authority, credentials, settled, three};
 use crate::relations::ca_trust::UnitTrust;
+use crate::relations::certificates::Pair;
 use crate::tls::{Authority, Request, Validity};
 use crate::world::{Membership, Service};
 
@@ -15,7 +16,7 @@ fn of_other() -> Credentials {
     Credentials {
         ca: other().to_pem(),
         server_certificate: "new server\n".into(),
-        client_certificate: "new client\n".into(),
+        shared: Some(Pair { certificate: "new client\n".into(), key: "key\n".into() }),
         ..credentials()
     }
 }
@@ -74,9 +75,11 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
         server_certificate: authority
             .sign_member(&asked.csr_pem, "etcd-1", &[], until(2_100_000_000))
             .unwrap(),
-        client_certificate: authority.sign_client(&asked.csr_pem, "client", until(1_999_999_999)).unwrap(),
-        server_key: asked.key_pem.clone(),
-        client_key: asked.key_pem,
+        shared: Some(Pair {
+            certificate: authority.sign_client(&asked.csr_pem, "client", until(1_999_999_999)).unwrap(),
+            key: asked.key_pem.clone(),
+        }),
+        server_key: asked.key_pem,
         ca: authority.certificate_pem,
     };
     let new = files_of_new_authority();
@@ -102,7 +105,7 @@ fn members_stop_one_after_the_other_if_only_the_clients_certificate_has_expired(
     w.host.server.service = Service::Stopped;
     let Some(Next::Do(Step::WriteCredentials(files))) = next(&w) else { panic!("{:?}", next(&w)) };
     assert_eq!(files.server_certificate, old.server_certificate, "the others trust no other yet");
-    assert_eq!(files.client_certificate, new.client_certificate);
+    assert_eq!(files.shared, new.shared);
 }
 
 /// Its own certificates are valid, but etcd rejects whatever that CA has signed: no quorum can agree on
@@ -135,16 +138,14 @@ fn files_of_authority(not_before_s: i64, not_after_s: i64) -> Credentials {
         ca: authority.certificate_pem,
         server_certificate: certificate.clone(),
         server_key: asked.key_pem.clone(),
-        client_certificate: certificate,
-        client_key: asked.key_pem,
+        shared: Some(Pair { certificate, key: asked.key_pem }),
     }
 }
 
 /// Gives this unit these files, and trust in these authorities.
 pub(super) fn install(w: &mut World, files: &Credentials, trusted: &Bundle) {
     let files = Credentials { ca: trusted.to_pem(), ..files.clone() };
-    let leaves = [files.server_certificate.as_str(), files.client_certificate.as_str()];
-    w.host.tls.certificates = InstalledCertificates::read(&files.ca, &leaves);
+    w.host.tls.certificates = InstalledCertificates::of(&files);
     w.host.tls.credentials = Some(files);
 }
 
@@ -161,7 +162,8 @@ fn half_written_files_are_completed_without_a_quorum() {
     install(&mut w, &old, &both);
     assert_eq!(next(&w), None, "the others may not trust the new certificates yet");
     let server_key = Credentials { server_key: new.server_key.clone(), ..old.clone() };
-    let client_key = Credentials { client_key: new.client_key.clone(), ..old };
+    let mut client_key = old;
+    client_key.shared.as_mut().unwrap().key = new.server_key.clone();
     for half in [server_key, client_key] {
         install(&mut w, &half, &both);
         assert_eq!(next(&w), write(&new, &both));

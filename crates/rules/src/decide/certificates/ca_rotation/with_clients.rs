@@ -68,7 +68,7 @@ fn clients_get_time_for_the_new_ca_and_again_for_their_certificates() {
         install(&mut w, &new, &both);
         others(&mut w, &both, &after);
         assert_eq!(first_step(&mut w), (trust(&w, &after), DELAY_S));
-        assert_eq!(w.related[0].published["client_cert"], new.client_certificate);
+        assert_eq!(w.related[0].published["client_cert"], new.leaves()[1]);
         install(&mut w, &new, &after);
         publish(&mut w);
         assert_eq!((ClientsTold::read(&w.peers.own), continues_s(&w)), (None, None));

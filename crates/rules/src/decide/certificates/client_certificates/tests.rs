@@ -30,8 +30,7 @@ fn credentials_of(authority: &Authority, client: Pair) -> Credentials {
         ca: authority.certificate_pem.clone(),
         server_certificate: client.certificate.clone(),
         server_key: client.key.clone(),
-        client_certificate: client.certificate,
-        client_key: client.key,
+        shared: Some(client),
     }
 }
 
@@ -39,7 +38,7 @@ fn credentials_of(authority: &Authority, client: Pair) -> Credentials {
 fn use_it(w: &mut World, authority: &Authority) -> Pair {
     let shared = pair_of(authority, "client");
     let files = credentials_of(authority, shared.clone());
-    w.host.tls.certificates = InstalledCertificates::read(&files.ca, &[&files.client_certificate]);
+    w.host.tls.certificates = InstalledCertificates::read(&files.ca, &files.leaves()[1..]);
     w.host.tls.credentials = Some(files);
     shared
 }

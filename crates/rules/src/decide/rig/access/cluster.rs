@@ -6,21 +6,21 @@ use serde_json::{Map, Value};
 
 use super::client::Client;
 use super::etcd::{Server, change_user};
-use crate::decide::access::{grants, last_steps, port_trust};
+use super::steps::{install, record_access, write, write_files};
+use crate::decide::access::port_trust;
 use crate::decide::certificates::ca_rotation;
 use crate::decide::reports::publication::publication;
-use crate::decide::rig::worlds::{converge_files, settled, status, three, written};
+use crate::decide::rig::worlds::{converge_files, settled, status, three};
 use crate::decide::{Next, next};
 use crate::etcd::{UserChange, Users};
-use crate::issuing;
-use crate::juju::{Changes, Databag, RelationId};
+use crate::juju::{Databag, RelationId};
 use crate::options::Options;
-use crate::relations::access::{AccessList, Answer};
+use crate::relations::access::AccessList;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::{Pair, Request};
 use crate::relations::cluster::UnitRecord;
 use crate::relations::port_trust::UnitPortTrust;
-use crate::step::{LastStep, Step};
+use crate::step::Step;
 use crate::tls::{self, Certificate, Validity};
 use crate::world::*;
 
@@ -88,25 +88,9 @@ pub(super) fn offers() -> [Credentials; 3] {
             ca: ca.certificate_pem.clone(),
             server_certificate: server.certificate,
             server_key: server.key,
-            client_certificate: shared.certificate.clone(),
-            client_key: shared.key.clone(),
+            shared: Some(shared.clone()),
         }
     })
-}
-
-fn install(host: &mut Host, files: Credentials) {
-    host.tls.certificates =
-        InstalledCertificates::read(&files.ca, &[&files.server_certificate, &files.client_certificate]);
-    host.tls.credentials = Some(files);
-}
-
-/// Returns how many keys have changed.
-pub(super) fn write(bag: &mut Databag, changes: Changes) -> usize {
-    let mut set = |(key, value): &(String, Option<String>)| match value {
-        Some(value) => bag.insert(key.clone(), value.clone()).as_ref() != Some(value),
-        None => bag.remove(key).is_some(),
-    };
-    changes.into_iter().filter(|change| set(change)).count()
 }
 
 impl Cluster {
@@ -120,7 +104,8 @@ impl Cluster {
             w.juju.peers.own.insert("db-ingress-address".into(), format!("10.0.0.{}", number + 1));
             w.host.tls.trusted = Some(offer.ca.clone());
             converge_files(&mut w);
-            let pair = [("ca", &offer.ca), ("cert", &offer.client_certificate), ("key", &offer.client_key)];
+            let shared = offer.shared.as_ref().unwrap();
+            let pair = [("ca", &offer.ca), ("cert", &shared.certificate), ("key", &shared.key)];
             let pair = pair.map(|(key, value)| (format!("client_{key}"), value.clone()));
             let published = [("db:1".parse().unwrap(), pair.into())].into();
             let server = Some(Server::start(&w.host));
@@ -241,36 +226,11 @@ impl Cluster {
         }
         self.changes += 1;
         w.attempts.done.insert(step.kind());
-        let mut restart = false;
         match step {
-            Step::MakeGeneration(server_ca) => {
-                w.host.tls.port_trust.record.draft =
-                    Some(CaDraft { authorities: issuing::generation(w.now_s).unwrap(), server_ca });
-            }
-            Step::WritePortTrust(change) => {
-                if let Some(identity) = &change.identity {
-                    let [member, client] = issuing::identity(identity, w).unwrap();
-                    (w.host.tls.port_trust.member, w.host.tls.port_trust.client) =
-                        (Certificate::leaf(&member.certificate), Some(client));
-                }
-                (restart, w.host.tls.port_trust.revoked) =
-                    (change.restart, Some(change.record.revoked.clone()));
-                (w.host.tls.port_trust.record, w.host.tls.port_trust.files) = (change.record, change.files);
-            }
-            Step::WriteCredentials(files) => install(&mut w.host, files),
-            Step::WriteTrusted { authorities: ca, restart: is_due } => {
-                let files = Credentials { ca, ..w.host.tls.credentials.clone().unwrap() };
-                install(&mut w.host, files);
-                restart = is_due;
-            }
-            Step::WriteConfig { settings, version, restart: is_due } => {
-                (restart, w.host.server.config) = (is_due, Some(ConfigFile::new(settings.render(&version))));
-            }
             Step::ChangeUsers(changes) => *hook = Some(changes.concat().into()),
-            Step::StartService | Step::RestartService => return self.start(at),
-            other => assert!(written(&mut w.host, &other), "{other}"),
+            Step::StartService | Step::RestartService => self.start(at),
+            other => write_files(w, other),
         }
-        w.host.server.restart_due = w.host.server.restart_due.or(restart.then(RestartDue::default));
     }
 
     pub fn start(&mut self, at: usize) {
@@ -282,25 +242,7 @@ impl Cluster {
 
     fn publish(&mut self, at: usize) {
         let Unit { world: w, published, hook, .. } = &mut self.units[at];
-        let mut access = grants::current(w);
-        if w.leads() && access.authorities.is_some() {
-            for step in last_steps::all(w, &access) {
-                match step {
-                    LastStep::Sign { grant, name, ca } => {
-                        let pair = issuing::client(&ca, &name, None).unwrap();
-                        access.grants.get_mut(&grant).unwrap().renew(pair.certificate, Some(pair.key));
-                    }
-                    LastStep::Answer { grant, contents, .. } => {
-                        let secrets = ["user", "tls"].map(|kind| format!("{grant} {kind}"));
-                        let answer = Answer { secrets, digest: Answer::digest(&contents) };
-                        access.grants.get_mut(&grant).unwrap().answer = Some(answer);
-                    }
-                    LastStep::RemoveSecret(_) => {}
-                }
-            }
-            self.changes += write(&mut self.application, access.write());
-            w.juju.peers.access = access;
-        }
+        self.changes += write(&mut self.application, record_access(w));
         for (relation, changes) in publication(w, "token").unit {
             self.changes += match relation.endpoint() {
                 "cluster" => write(&mut w.juju.peers.own, changes),

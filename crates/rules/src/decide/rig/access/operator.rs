@@ -3,7 +3,8 @@
 use serde_json::json;
 
 use super::client::{Client, Kind};
-use super::cluster::{Cluster, offers, server_ca, signed, write};
+use super::cluster::{Cluster, offers, server_ca, signed};
+use super::steps::write;
 use crate::decide::access::{people, users};
 use crate::issuing;
 use crate::juju::Databag;

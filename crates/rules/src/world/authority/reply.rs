@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::juju::Facts;
 use crate::options::CertificateAuthority;
 use crate::relations::authority::{AuthorityRecord, Client, Draft};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
@@ -11,48 +10,66 @@ use crate::relations::csr::CsrReplies;
 use crate::tls;
 use crate::world::shared_client::SharedClient;
 use crate::world::{
-    Authority, AuthorityReply, Credentials, Host, InstalledCertificates, Leadership, Peers, Reading,
+    Authority, AuthorityBags, AuthorityReply, Credentials, Host, InstalledCertificates, JujuFacts,
+    Leadership, Peers, Reading,
 };
 
-/// The authority as this unit sees it now, including the unit's own files.
-pub(super) fn authority(facts: &Facts, host: &Host, now_s: u64) -> Authority {
-    let related = &facts.authority;
-    let request = facts
-        .request
-        .clone()
-        .map(|own| with_other_names(own, &facts.public_address, &facts.juju.peers, host));
-    let kind = match &facts.juju.options {
-        Ok(options) => options.certificate_authority,
-        Err(_) => {
-            in_use(&facts.juju.peers.authority, host.tls.credentials.as_ref(), related.relation.is_some())
+/// What Juju has said that bears on this unit's certificates.
+#[derive(Debug, Clone, Copy)]
+pub struct AuthorityFacts<'a> {
+    /// The options, the peers and the leadership.
+    pub juju: &'a JujuFacts,
+    /// The relation to the authority.
+    pub bags: &'a AuthorityBags,
+    /// The names that this unit wants to request, as far as its bindings and the options say.
+    pub request: Option<&'a Request>,
+    /// Where clients outside the cloud reach it.
+    pub public_address: &'a Reading<Option<String>>,
+}
+
+impl Authority {
+    /// The authority as this unit sees it now, including the unit's own files.
+    pub fn new(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> Authority {
+        let related = facts.bags;
+        let request = facts
+            .request
+            .cloned()
+            .map(|own| with_other_names(own, facts.public_address, &facts.juju.peers, host));
+        let kind = match &facts.juju.options {
+            Ok(options) => options.certificate_authority,
+            Err(_) => {
+                in_use(&facts.juju.peers.authority, host.tls.credentials.as_ref(), related.relation.is_some())
+            }
+        };
+        let leads = facts.juju.leadership == Leadership::Leader;
+        let shared = facts.juju.peers.authority.client.as_ref();
+        let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
+        let mut older = older_answer(&all, request.as_ref(), now_s);
+        let clients = std::mem::take(&mut older.clients);
+        let created = older.clone();
+        let checked = |answer| answered(answer, request.as_ref(), now_s);
+        let answer = match (kind, &related.signed) {
+            (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
+            (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => {
+                AuthorityReply::Refused(why.clone())
+            }
+            (CertificateAuthority::Relation, signed) => {
+                checked(related_answer(signed, older, facts, host, now_s))
+            }
+        };
+        Authority {
+            kind,
+            relation: related.relation.clone(),
+            // The last answer combines those of its units.
+            has_units: related.answers.len() > 1,
+            created,
+            published: related.published.clone(),
+            answer,
+            signed: related.signed.clone(),
+            refusals: related.refusals.clone(),
+            clients,
+            request,
         }
-    };
-    let leads = facts.juju.leadership == Leadership::Leader;
-    let shared = facts.juju.peers.authority.client.as_ref();
-    let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
-    let mut older = older_answer(&all, request.as_ref(), now_s);
-    let clients = std::mem::take(&mut older.clients);
-    let created = older.clone();
-    let checked = |answer| answered(answer, request.as_ref(), now_s);
-    let answer = match (kind, &related.signed) {
-        (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
-        (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => AuthorityReply::Refused(why.clone()),
-        (CertificateAuthority::Relation, signed) => {
-            checked(related_answer(signed, older, facts, host, now_s))
-        }
-    };
-    Authority {
-        kind,
-        relation: related.relation.clone(),
-        // The last answer combines those of its units.
-        has_units: related.answers.len() > 1,
-        created,
-        published: related.published.clone(),
-        answer,
-        signed: related.signed.clone(),
-        refusals: related.refusals.clone(),
-        clients,
-        request,
     }
 }
 
@@ -90,7 +107,7 @@ fn in_use(
 fn related_answer(
     signed: &CsrReplies,
     older: LegacyReply,
-    facts: &Facts,
+    facts: &AuthorityFacts<'_>,
     host: &Host,
     now_s: u64,
 ) -> LegacyReply {
@@ -134,7 +151,7 @@ fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> L
     let lasts_s = |answer: &LegacyReply| {
         let AuthorityReply::Usable(found) = answered(answer.clone(), request, now_s) else { return None };
         let server_s = tls::Certificate::leaf(&found.server_certificate)?.not_after_s;
-        Some((installed(&found)?.not_after_s, server_s))
+        Some((InstalledCertificates::of(&found)?.not_after_s, server_s))
     };
     let usable = each.iter().filter_map(|answer| Some((lasts_s(answer)?, answer)));
     let Some((_, best)) = usable.max_by_key(|(lasts_s, _)| *lasts_s) else { return together.clone() };
@@ -147,7 +164,7 @@ fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> L
 }
 
 /// What the internal CA has signed for this unit's key.
-fn internal_answer(facts: &Facts, host: &Host, now_s: u64) -> LegacyReply {
+fn internal_answer(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> LegacyReply {
     let draft: Option<&Draft> =
         host.tls.draft.as_ref().filter(|_| facts.juju.leadership == Leadership::Leader);
     let record = facts.juju.peers.authority.with(draft, now_s);
@@ -158,14 +175,6 @@ fn internal_answer(facts: &Facts, host: &Host, now_s: u64) -> LegacyReply {
         Some(Pair { certificate: certificate?.clone(), key: own.key.clone() })
     });
     LegacyReply { ca: record.certificate, server, client: record.client, ..LegacyReply::default() }
-}
-
-/// Facts about the certificates on this machine; `None` if the files contain no certificates.
-pub(super) fn installed(credentials: &Credentials) -> Option<InstalledCertificates> {
-    InstalledCertificates::read(
-        &credentials.ca,
-        &[&credentials.server_certificate, &credentials.client_certificate],
-    )
 }
 
 /// Checks an answer before anything relies on it.
@@ -188,8 +197,7 @@ fn answered(answer: LegacyReply, request: Option<&Request>, now_s: u64) -> Autho
             ca,
             server_certificate: server.certificate,
             server_key: server.key,
-            client_certificate: client.certificate,
-            client_key: client.key,
+            shared: Some(client),
         }),
     }
 }
@@ -243,8 +251,7 @@ mod tests {
                 ca: authority.certificate_pem.clone(),
                 server_certificate: pem.clone(),
                 server_key: asked.key_pem.clone(),
-                client_certificate: pem,
-                client_key: asked.key_pem,
+                shared: Some(Pair { certificate: pem, key: asked.key_pem }),
             }
         };
         let own = Authority::create("own", validity).unwrap();
