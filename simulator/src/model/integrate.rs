@@ -99,7 +99,24 @@ impl Model {
             let key = relation.key();
             return Err(format!("cannot add relation {key:?}: relation {key} already exists"));
         }
+        for end in &relation.ends {
+            if let Some(limit) = self.reached_limit(end) {
+                let RelationEnd { application, endpoint, .. } = end;
+                return Err(format!(
+                    "cannot add relation {:?}: establishing a new relation for {application}:{endpoint} would exceed its maximum relation limit of {limit}",
+                    relation.key()
+                ));
+            }
+        }
         Ok(self.add_relation(relation))
+    }
+
+    /// The endpoint's limit, if it has that many relations. Dying ones count, and 0 means that there is no limit.
+    fn reached_limit(&self, end: &RelationEnd) -> Option<usize> {
+        let metadata = &self.applications.get(&end.application)?.charm.declared.metadata;
+        let limit = usize::try_from(metadata.endpoints.get(&end.endpoint)?.limit?).ok()?;
+        let count = self.relations.values().filter(|relation| relation.ends.contains(end)).count();
+        (1..=count).contains(&limit).then_some(limit)
     }
 
     pub fn add_peer_relations(&mut self, application: &str) {
@@ -168,6 +185,20 @@ impl Model {
 #[cfg(test)]
 mod tests {
     use super::super::testing;
+
+    #[test]
+    fn an_endpoint_takes_no_more_relations_than_its_limit() {
+        let mut model = testing::model(&[
+            "{name: db, provides: {sql: {interface: sql, limit: 1}}}",
+            "{name: web, requires: {store: sql}}",
+            "{name: shop, requires: {store: sql}}",
+        ]);
+        model.integrate("web", "db").unwrap();
+        let refusal = model.integrate("shop", "db").unwrap_err();
+        assert!(refusal.ends_with("for db:sql would exceed its maximum relation limit of 1"), "{refusal}");
+        model.remove_relation("web", "db", false).unwrap();
+        model.integrate("shop", "db").unwrap();
+    }
 
     #[test]
     fn endpoints_are_found_and_refused_as_juju_does() {

@@ -144,6 +144,31 @@ impl Secret {
         self.prune();
     }
 
+    /// An update within a hook. Juju merges it with that hook's earlier ones, which are what this secret has beyond
+    /// the `stored` one: the last content and the last expiry make at most one revision.
+    pub fn amend(
+        &mut self,
+        stored: Option<&Secret>,
+        mut content: BTreeMap<String, String>,
+        mut expires_ms: Option<u64>,
+        now_ms: u64,
+    ) {
+        let original = stored.and_then(|stored| stored.revisions.get(&self.latest));
+        if self.revisions.get(&self.latest) != original
+            && let Some(pending) = self.revisions.remove(&self.latest)
+        {
+            match original {
+                Some(original) => drop(self.revisions.insert(self.latest, original.clone())),
+                None => self.latest -= 1,
+            }
+            expires_ms = expires_ms.or(pending.expires_ms);
+            if content.is_empty() {
+                content = pending.content;
+            }
+        }
+        self.update(content, expires_ms, now_ms);
+    }
+
     /// Removes the revisions that nobody reads, if the operator has asked for that.
     pub fn prune(&mut self) {
         if self.auto_prunes {
@@ -226,4 +251,29 @@ fn new_id() -> String {
         bits >>= 5;
     }
     id
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn content(value: &str) -> BTreeMap<String, String> {
+        [("key".to_owned(), value.to_owned())].into()
+    }
+
+    #[test]
+    fn the_updates_of_one_hook_make_one_revision() {
+        let mut stored = Secret::new(SecretOwner::Model, 0);
+        stored.update(content("draft"), Some(10), 0);
+        stored.amend(None, content("first"), None, 0);
+        assert_eq!((stored.latest, stored.revisions[&1].expires_ms), (1, Some(10)));
+
+        let mut secret = stored.clone();
+        secret.amend(Some(&stored), BTreeMap::new(), Some(99), 1);
+        secret.amend(Some(&stored), content("second"), None, 1);
+        secret.amend(Some(&stored), content("third"), None, 1);
+        assert_eq!((secret.latest, &secret.revisions[&1]), (2, &stored.revisions[&1]));
+        assert_eq!(secret.revisions[&2].content, content("third"));
+        assert_eq!(secret.revisions[&2].expires_ms, Some(99));
+    }
 }

@@ -90,7 +90,8 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<Answer, ToolError> {
         secret.rotation = rotation.map(|name| Rotation { name, next_ms: now + name.interval_ms() });
     }
     let expires_ms = secret_arguments::expiry_ms(call, now)?;
-    secret.update(content, expires_ms, now);
+    let stored = call.store.read(|model| model.secrets.get(&id).cloned());
+    secret.amend(stored.as_ref(), content, expires_ms, now);
     put(call, secret);
     Ok(Answer::Nothing)
 }
