@@ -11,3 +11,5 @@ mod scenes;
 #[cfg(test)]
 mod sequences;
 pub mod worlds;
+#[cfg(test)]
+mod years;

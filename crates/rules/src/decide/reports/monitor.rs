@@ -52,7 +52,7 @@ fn is_related(w: &World, endpoint: Endpoint) -> bool {
 }
 
 /// The text of the service's systemd unit file, with the arguments for whoever is related.
-fn unit(w: &World) -> Option<String> {
+pub(crate) fn unit(w: &World) -> Option<String> {
     let Ports { local, remote } = ports(w).filter(|_| w.options.is_ok())?;
     let mut arguments = format!("local=127.0.0.1:{local} etcd={}", metrics::url(w)?);
     if backups::are_expected(w) {

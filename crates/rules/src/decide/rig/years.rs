@@ -1,0 +1,141 @@
+//! Ten years of a cluster under each kind of certificate authority, played by the whole runbook with real
+//! certificates. The authority renews its CA, revokes, takes days, denies and falls silent. Meanwhile units and
+//! consumers come and go, names, leaders and `client_authority` change, and a machine is off for a while.
+//!
+//! Time jumps from one hook to the next, and a regular check takes the fast path whenever the charm's would. [`oracle`]
+//! has the promises.
+
+mod authority;
+mod cluster;
+mod defects;
+mod hooks;
+mod oracle;
+
+use proptest::prelude::*;
+
+use self::authority::{Kind, Outage};
+use self::cluster::Cluster;
+use self::defects::Defect;
+use self::oracle::Broken;
+use crate::times::DAY_S;
+
+/// The run ends just before easyrsa's CA does, which nobody renews.
+const DAYS: u64 = 3647;
+
+/// How a history begins.
+#[derive(Debug, Clone, Copy)]
+struct Start {
+    kind: Kind,
+    /// The authority's options make its lifetimes this many times their defaults.
+    stretch: u64,
+    units: usize,
+    client_authority: &'static str,
+    /// etcd 3.4 restarts for each server certificate.
+    version: &'static str,
+    /// The seed for the order of hooks, and for how long answers take.
+    seed: u64,
+}
+
+/// One event. Units and consumers are given by their position, and times in percent of a certificate's life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Op {
+    Pass(u64),
+    /// Time passes until the authority has renewed its CA, which nobody can see yet.
+    AwaitRenewal,
+    AddUnit,
+    RemoveUnit(usize),
+    Lead(usize),
+    SwitchOff(usize, u64),
+    Relate,
+    Unrelate(usize),
+    Rename,
+    ClientAuthority(&'static str),
+    /// `package-client-credentials` without a name.
+    Pack(usize),
+    Revoke,
+    Fail(Outage, u64),
+}
+
+const MODES: [&str; 2] = ["own", "relation"];
+
+/// The default lifetimes take the most hooks, so most histories have longer ones.
+fn starts() -> impl Strategy<Value = Start> {
+    let stretch = prop_oneof![1 => Just(1), 9 => Just(4)];
+    let mode = prop::sample::select(&MODES[..]);
+    let version = prop::sample::select(&["3.4.23", "3.5.16"][..]);
+    (prop::sample::select(&Kind::ALL[..]), stretch, 1..=3usize, mode, version, any::<u64>()).prop_map(
+        |(kind, stretch, units, client_authority, version, seed)| Start {
+            kind,
+            stretch,
+            units,
+            client_authority,
+            version,
+            seed,
+        },
+    )
+}
+
+fn ops() -> impl Strategy<Value = Op> {
+    let outage = prop::sample::select(&[Outage::Silence, Outage::Denial, Outage::NoClients][..]);
+    prop_oneof![
+        10 => (1..60u64).prop_map(Op::Pass),
+        2 => Just(Op::AwaitRenewal),
+        3 => Just(Op::AddUnit),
+        2 => (0..4usize).prop_map(Op::RemoveUnit),
+        2 => (0..4usize).prop_map(Op::Lead),
+        3 => (0..4usize, 1..150u64).prop_map(|(unit, time)| Op::SwitchOff(unit, time)),
+        1 => Just(Op::Relate),
+        1 => (0..2usize).prop_map(Op::Unrelate),
+        2 => Just(Op::Rename),
+        1 => prop::sample::select(&MODES[..]).prop_map(Op::ClientAuthority),
+        2 => (0..4usize).prop_map(Op::Pack),
+        1 => Just(Op::Revoke),
+        1 => (outage, prop_oneof![1..5u64, 5..130u64]).prop_map(|(how, time)| Op::Fail(how, time)),
+    ]
+}
+
+/// The first promise that is broken within so many days.
+fn play(start: Start, ops: &[Op], days: u64, defect: Option<Defect>) -> Result<(), Broken> {
+    let mut cluster = Cluster::deploy(start, defect);
+    let end_s = cluster.now_s + days * DAY_S;
+    cluster.run_until(cluster.now_s + cluster.patience_s())?;
+    for op in ops {
+        if cluster.now_s + 30 * DAY_S > end_s {
+            break;
+        }
+        let until_s = cluster.happen(*op);
+        cluster.run_until(until_s.min(end_s))?;
+    }
+    cluster.run_until(end_s)?;
+    cluster.judge_cost()
+}
+
+/// Three units under self-signed-certificates with its default options.
+fn self_signed(client_authority: &'static str) -> Start {
+    Start { kind: Kind::SelfSigned, stretch: 1, units: 3, client_authority, version: "3.5.16", seed: 1 }
+}
+
+#[test]
+fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
+    use Op::*;
+    let all: [(usize, &[Op]); 4] = [
+        (1, &[Pass(30), Rename]),
+        (1, &[Pass(30), AddUnit, AwaitRenewal, AddUnit]),
+        (2, &[AwaitRenewal, Pack(1), Pass(10), AddUnit]),
+        (3, &[AwaitRenewal, SwitchOff(0, 100)]),
+    ];
+    for (units, ops) in all {
+        for mode in MODES {
+            assert_eq!(play(Start { units, ..self_signed(mode) }, ops, 400, None), Ok(()), "{mode} {ops:?}");
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(6) })]
+
+    #[test]
+    fn certificates_look_after_themselves(start in starts(), ops in prop::collection::vec(ops(), 0..40)) {
+        prop_assert_eq!(play(start, &ops, DAYS, None), Ok(()));
+    }
+}

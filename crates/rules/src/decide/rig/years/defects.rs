@@ -1,0 +1,73 @@
+//! Defects that are planted between the rules and the model, to show that the oracle can give each of its verdicts.
+
+use strum::IntoEnumIterator as _;
+
+use super::authority::Outage;
+use super::cluster::Cluster;
+use super::oracle::Verdict;
+use super::{Op, Start, play, self_signed};
+use crate::decide::rig::worlds::healthy;
+use crate::reason::CertificateReason;
+use crate::world::AuthorityReply;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Defect {
+    IgnoresRenewals,
+    GivesClientsNoTime,
+    NewUnitsAwaitClient,
+    AlwaysGreen,
+    BlamesAuthority,
+    ForgetsPeople,
+    KeepsOldCa,
+    AsksForClients,
+    RestartsInEveryHook,
+}
+
+impl Cluster {
+    pub fn plant_in_world(&mut self, number: u32) {
+        let w = &mut self.units.get_mut(&number).unwrap().world;
+        match self.defect {
+            Some(Defect::IgnoresRenewals) if w.host.tls.credentials.is_some() => w.authority.request = None,
+            Some(Defect::GivesClientsNoTime) => w.options.as_mut().unwrap().ca_change_delay_s = 0,
+            Some(Defect::NewUnitsAwaitClient) if number > 1 => {
+                w.authority.answer = AuthorityReply::Incomplete("the client certificate");
+            }
+            Some(Defect::ForgetsPeople) => drop(w.peers.own.remove("packed-until")),
+            Some(Defect::KeepsOldCa) => {
+                w.peers.units.values_mut().for_each(|peer| peer.trust.needed = peer.trust.trusted.clone());
+            }
+            Some(Defect::AsksForClients) => w.options.as_mut().unwrap().access.is_own = Some(false),
+            _ => {}
+        }
+    }
+
+    pub fn plant_after_hook(&mut self, number: u32) {
+        let unit = self.units.get_mut(&number).unwrap();
+        match self.defect {
+            Some(Defect::AlwaysGreen) => unit.status = Some(healthy(1)),
+            Some(Defect::BlamesAuthority) => unit.status = Some(CertificateReason::NoAuthority.into()),
+            Some(Defect::RestartsInEveryHook) if unit.server.is_some() => self.start_server(number),
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn each_verdict_catches_a_planted_defect() {
+    for verdict in Verdict::iter() {
+        let (defect, units, ops): (_, _, &[Op]) = match verdict {
+            // While a machine is off, the blocked status that comes first is no false alarm.
+            Verdict::Expired => (Defect::IgnoresRenewals, 3, &[Op::SwitchOff(0, 140)]),
+            Verdict::Refused => (Defect::GivesClientsNoTime, 1, &[]),
+            Verdict::NotJoined => (Defect::NewUnitsAwaitClient, 1, &[Op::AddUnit]),
+            Verdict::Unwarned => (Defect::AlwaysGreen, 1, &[Op::Fail(Outage::Silence, 120)]),
+            Verdict::FalseAlarm => (Defect::BlamesAuthority, 1, &[]),
+            Verdict::NoNotice => (Defect::ForgetsPeople, 1, &[Op::Pack(0)]),
+            Verdict::Unfinished => (Defect::KeepsOldCa, 2, &[]),
+            Verdict::Unused => (Defect::AsksForClients, 1, &[]),
+            Verdict::Wasteful => (Defect::RestartsInEveryHook, 1, &[]),
+        };
+        let outcome = play(Start { units, ..self_signed("own") }, ops, 400, Some(defect));
+        assert_eq!(outcome.as_ref().map_err(|broken| broken.verdict), Err(verdict), "{outcome:?}");
+    }
+}
