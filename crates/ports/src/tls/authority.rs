@@ -10,7 +10,7 @@ use rcgen::{
 use time::OffsetDateTime;
 
 use super::certificate::key_matches;
-use super::request::params;
+use super::request::{params, usages};
 use super::revocation::{number, serial_for};
 use super::shows_only;
 
@@ -80,11 +80,9 @@ impl Authority {
         validity: Validity,
         serial: Option<&str>,
     ) -> Result<String> {
-        let serves = (!sans.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
-        let usages = serves.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect();
         let request =
             CertificateSigningRequestParams::from_pem(csr_pem).context("cannot read the signing request")?;
-        let mut params = draft(common_name, sans, usages, validity, request.public_key.der_bytes())?;
+        let mut params = draft(common_name, sans, usages(sans), validity, request.public_key.der_bytes())?;
         params.serial_number = serial.map(number).transpose()?.or(params.serial_number);
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

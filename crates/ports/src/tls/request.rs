@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
+use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::FromDer as _;
@@ -47,10 +47,17 @@ impl Request {
     }
 
     fn signed(key: &KeyPair, common_name: &str, sans: &[String]) -> Result<Request> {
-        let params = params(common_name, sans)?;
+        let mut params = params(common_name, sans)?;
+        params.extended_key_usages = usages(sans);
         let csr = params.serialize_request(key).and_then(|csr| csr.pem()).context(CANNOT_CREATE)?;
         Ok(Request { key_pem: key.serialize_pem(), csr_pem: csr })
     }
+}
+
+/// A certificate with `sans` is a server's, with which some versions of etcd also connect. Any other is a client's.
+pub(super) fn usages(sans: &[String]) -> Vec<ExtendedKeyUsagePurpose> {
+    let serves = (!sans.is_empty()).then_some(ExtendedKeyUsagePurpose::ServerAuth);
+    serves.into_iter().chain([ExtendedKeyUsagePurpose::ClientAuth]).collect()
 }
 
 /// What requests and certificates have in common: the names.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, RootCertStore};
 
 use super::bundle::Bundle;
@@ -16,9 +17,8 @@ use super::{DAY_S, unusual};
 const NOT_SIGNED: &str = "it was not signed by the CA that came with it";
 
 /// Why this certificate (chain, leaf first) and key cannot be used at `now_s` (Unix time) with others who
-/// trust `ca_pem`, or `None` if they can. With `wanted_sans` it must also serve under all of them; without,
-/// it is for clients only. Every certificate must be valid for clients, because members connect to each other
-/// with the one they serve with. The text continues "certificate: ".
+/// trust `ca_pem`, or `None` if they can. With `wanted_sans` it must serve under all of them; without,
+/// it is for a client. The text continues "certificate: ".
 pub fn why_not_usable(
     certificate_pem: &str,
     key_pem: &str,
@@ -58,10 +58,7 @@ fn judge(certificate: &str, key: &str, ca: &str, wanted_sans: &[String], now_s: 
     if now_s < leaf.not_before_s {
         return Err(not_valid_yet(leaf, now_s));
     }
-    ensure!(
-        leaf.for_clients,
-        "its extended key usage forbids clients, but members connect to each other with it"
-    );
+    ensure!(!wanted_sans.is_empty() || leaf.for_clients, "its extended key usage forbids clients");
     ensure!(wanted_sans.is_empty() || leaf.for_servers, "its extended key usage forbids servers");
     let missing: Vec<String> = wanted_sans.iter().filter(|name| !leaf.covers(name)).cloned().collect();
     ensure!(missing.is_empty(), "it does not cover {}", missing.join(", "));
@@ -105,13 +102,20 @@ fn signed(
     // Go does not accept a certificate that may not sign as a CA either.
     let may_sign = authorities.iter().filter(|ca| ca.is_ca || unusual::is_version_1(ca));
     roots.add_parsable_certificates(may_sign.map(|ca| der(ca)));
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider()))
-        .build()
-        .context(NOT_SIGNED)?;
+
     let between: Vec<_> = intermediates.iter().map(der).collect();
     let now = UnixTime::since_unix_epoch(Duration::from_secs(now_s.unsigned_abs()));
-    match verifier.verify_client_cert(&der(leaf), &between, now) {
-        Ok(_) => Ok(()),
+    let verified = if leaf.for_clients {
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider()));
+        verifier.build().context(NOT_SIGNED)?.verify_client_cert(&der(leaf), &between, now).map(drop)
+    } else {
+        let algorithms = provider().signature_verification_algorithms.all;
+        ParsedCertificate::try_from(&der(leaf)).and_then(|leaf| {
+            verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &between, now, algorithms)
+        })
+    };
+    match verified {
+        Ok(()) => Ok(()),
         Err(rustls::Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         )) => bail!(NOT_SIGNED),
@@ -209,8 +213,9 @@ mod tests {
     fn usages_and_names_are_checked() {
         let ca = authority();
         let server = leaf(&ca, &BOTH[..1], NOW_S - DAY_S, NOW_S + DAY_S);
-        let text = judged(&server, &ca.pem, &["etcd-0"]).unwrap();
-        assert!(text.starts_with("its extended key usage forbids clients"), "{text}");
+        assert_eq!(judged(&server, &ca.pem, &["etcd-0"]), None);
+        assert_eq!(judged(&server, &authority().pem, &["etcd-0"]), why(NOT_SIGNED));
+        assert_eq!(judged(&server, &ca.pem, &[]), why("its extended key usage forbids clients"));
         let client = leaf(&ca, &BOTH[1..], NOW_S - DAY_S, NOW_S + DAY_S);
         assert_eq!(judged(&client, &ca.pem, &["etcd-0"]), why("its extended key usage forbids servers"));
         assert_eq!(judged(&client, &ca.pem, &[]), None, "it is a client's");

@@ -143,11 +143,6 @@ impl LegacyReply {
         each.chain([LegacyReply::read(unit, bags)]).collect()
     }
 
-    /// Whether the server pair and the client pair are both there.
-    pub fn is_complete(&self) -> bool {
-        self.server.is_some() && self.client.is_some()
-    }
-
     /// From these databags, as if they were one.
     fn read<'a>(unit: &UnitName, bags: impl IntoIterator<Item = &'a Databag>) -> LegacyReply {
         let known = bags.into_iter().flatten().filter(|(_, value)| !value.is_empty());

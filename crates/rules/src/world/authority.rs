@@ -1,7 +1,9 @@
 //! The certificate authority as this unit sees it, and what it has answered.
 
 mod bags;
+mod demands;
 mod reply;
+mod uses;
 
 pub use bags::AuthorityBags;
 pub use reply::AuthorityFacts;

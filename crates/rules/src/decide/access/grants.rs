@@ -76,7 +76,8 @@ pub(super) fn takes_draft(w: &World) -> bool {
 /// know that name.
 fn shared_name(w: &World) -> String {
     let signed = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate));
-    signed.and_then(|leaf| leaf.common_name).unwrap_or_else(|| SHARED_NAME.to_owned())
+    let name = signed.and_then(|leaf| leaf.common_name).or_else(|| w.authority.created.client_name());
+    name.unwrap_or_else(|| SHARED_NAME.to_owned())
 }
 
 /// Gives each expected unit a grant, and ends the grant of a unit once both the unit and its member are gone. A

@@ -50,8 +50,8 @@ pub(super) fn published(w: &World, one: &Related) -> Option<Certificate> {
 /// Chooses the pair for a relation, by the first case that applies:
 ///
 /// 1. This unit has no port trust yet: the server CA's pair, unless the members already use a member CA.
-/// 2. The access list issues no pairs for this endpoint: the server CA's pair, if the client ports trust that CA or the
-///    relation has such a pair already.
+/// 2. The access list issues no pairs for this endpoint: the server CA's pair, if that has been signed, and the
+///    client ports trust that CA or the relation has such a pair already.
 /// 3. The relation's grant has a valid pair that every member admits: that pair.
 /// 4. The relation has a pair of the server CA, or it has none and this unit has no certificate from a member CA yet:
 ///    the server CA's pair.
@@ -69,7 +69,7 @@ fn source(w: &World, access: &AccessList, one: &Related) -> Source {
             w.peers.existing().map(|(_, peer)| &peer.port_trust).filter(|port_trust| port_trust.are_known());
         let is_trusted = trust::trusted_by_own_server(w).contains(&server_ca)
             && others.all(|port_trust| port_trust.trusted.contains(&server_ca));
-        return if is_trusted || is_of_server_ca == Some(true) {
+        return if w.host.shared_pair().is_some() && (is_trusted || is_of_server_ca == Some(true)) {
             Source::ServerCa
         } else {
             Source::Unchanged

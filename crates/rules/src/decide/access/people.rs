@@ -25,7 +25,10 @@ pub fn shared(w: &World) -> Result<Pair, String> {
     } else {
         let is_of_server_ca =
             |pair: &Pair| Certificate::leaf(&pair.certificate).is_some_and(|it| generation(&it).is_none());
-        w.host.shared_pair().cloned().filter(is_of_server_ca)
+        let signed = w.host.shared_pair().ok_or(
+            "the authority has not signed the shared client certificate yet; see juju status, or add name=",
+        )?;
+        Some(signed.clone()).filter(is_of_server_ca)
     };
     pair.ok_or_else(|| NOT_YET.to_owned())
 }

@@ -89,7 +89,10 @@ pub fn to_share(w: &World) -> Option<AuthorityRecord> {
     if w.sees_every_relation() {
         record.consumers.retain(|tag, _| w.may_have_client(tag));
     }
-    if w.authority.relation.is_some() {
+    if !w.uses_signed_clients() {
+        record.client = None;
+        record.consumers.clear();
+    } else if w.authority.relation.is_some() {
         record.client = match w.authority.signed {
             // An authority that creates keys hands the shared pair to every unit, but not its successors.
             CsrReplies::Silent => {
@@ -140,7 +143,7 @@ fn is_in_use(w: &World, pair: &Pair) -> bool {
 /// another pair.
 pub(crate) fn refused(w: &World) -> Option<Warning> {
     let AuthorityReply::Usable(offered) = &w.authority.answer else { return None };
-    if w.authority.is_internal() || !w.leads() {
+    if w.authority.is_internal() || !w.leads() || !w.uses_signed_clients() {
         return None;
     }
     let answered = |tag: &str, name: &str| match w.authority.signed {

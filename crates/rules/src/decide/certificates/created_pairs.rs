@@ -33,6 +33,9 @@ pub(crate) fn requests(w: &World) -> Option<Changes> {
         let renewal_s = renewal_s(w, created.client.as_ref(), asked.get(&name).copied().flatten());
         clients.extend(renewal_s.map(|at_s| (name, Some(at_s))));
     }
+    if !w.uses_signed_clients() {
+        clients.clear();
+    }
     all.extend(ask_for_clients(&clients));
     Some(all)
 }
@@ -58,9 +61,11 @@ pub(crate) fn due_s(w: &World) -> Option<u64> {
         return None;
     }
     let created = &w.authority.created;
-    let clients = created.client.iter().chain(w.peers.authority.consumers.values()).filter(|_| w.leads());
-    let all = created.server.iter().chain(clients);
-    all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok()).min()
+    let mut all = Vec::from_iter(&created.server);
+    if w.leads() && w.uses_signed_clients() {
+        all.extend(created.client.iter().chain(w.peers.authority.consumers.values()));
+    }
+    all.into_iter().filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok()).min()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Certificates from a related authority that signs requests. Every unit creates its key and a request. The
-//! leader also requests the client pairs: the shared one and, once the authority has shown that it
-//! understands requests, one for each related application. An authority of the older protocol creates keys
+//! leader also requests the client pairs, if a port accepts them: the shared one and, once the authority has shown
+//! that it understands requests, one for each related application. An authority of the older protocol creates keys
 //! itself: it ignores these requests, which does no harm.
 //!
 //! The keys are RSA: some authorities sign nothing else, and do not say so. Creating one takes up to a second,
@@ -62,6 +62,9 @@ fn key_kind(w: &World) -> KeyKind {
 
 /// Common names of all requested client pairs.
 fn wanted(w: &World) -> BTreeMap<Client, String> {
+    if !w.uses_signed_clients() {
+        return BTreeMap::new();
+    }
     let consumers = match w.authority.signed {
         CsrReplies::Said(_) => w.client_names(),
         // It may never answer, so nobody waits for it.

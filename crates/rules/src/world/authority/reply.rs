@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::demands::Demands;
 use crate::options::CertificateAuthority;
 use crate::relations::authority::{AuthorityRecord, Client, Draft};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
@@ -44,17 +45,18 @@ impl Authority {
         let leads = facts.juju.leadership == Leadership::Leader;
         let shared = facts.juju.peers.authority.client.as_ref();
         let all: Vec<_> = related.answers.iter().map(|one| with_newest_client(one, shared, leads)).collect();
-        let mut older = older_answer(&all, request.as_ref(), now_s);
+        let demands = Demands::new(facts, host, request.as_ref(), now_s);
+        let mut older = older_answer(&all, &demands);
         let clients = std::mem::take(&mut older.clients);
         let created = older.clone();
-        let checked = |answer| answered(answer, request.as_ref(), now_s);
+        let checked = |answer| demands.check(&answer);
         let answer = match (kind, &related.signed) {
             (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
             (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => {
                 AuthorityReply::Refused(why.clone())
             }
             (CertificateAuthority::Relation, signed) => {
-                checked(related_answer(signed, older, facts, host, now_s))
+                checked(related_answer(signed, older, facts, host, &demands))
             }
         };
         Authority {
@@ -109,12 +111,13 @@ fn related_answer(
     older: LegacyReply,
     facts: &AuthorityFacts<'_>,
     host: &Host,
-    now_s: u64,
+    demands: &Demands<'_>,
 ) -> LegacyReply {
     let own = host.tls.request.as_ref();
     let server = own.and_then(|own| Some((own, signed.to(&own.request)?)));
     let leads = facts.juju.leadership == Leadership::Leader;
-    let client = SharedClient::new(&Client::Shared, &facts.juju.peers.authority, own, signed, leads, now_s);
+    let client =
+        SharedClient::new(&Client::Shared, &facts.juju.peers.authority, own, signed, leads, demands.now_s);
     let newer = LegacyReply {
         ca: server.map(|(_, signed)| signed.ca.clone()),
         server: server
@@ -122,7 +125,7 @@ fn related_answer(
         client: client.pair(),
         clients: BTreeMap::new(),
     };
-    if newer.is_complete() || (*signed != CsrReplies::Silent && !older.is_complete()) {
+    if demands.is_complete(&newer) || (*signed != CsrReplies::Silent && !demands.is_complete(&older)) {
         return newer;
     }
     older
@@ -142,14 +145,14 @@ fn with_newest_client(answer: &LegacyReply, shared: Option<&Pair>, leads: bool) 
 /// The usable answer that is valid longest: a unit of the authority that is no longer leader may have left an
 /// older one. If none is usable, the last one, which combines them all. Client pairs created by only one unit
 /// count too.
-fn older_answer(all: &[LegacyReply], request: Option<&Request>, now_s: u64) -> LegacyReply {
+fn older_answer(all: &[LegacyReply], demands: &Demands<'_>) -> LegacyReply {
     let Some((together, each)) = all.split_last() else { return LegacyReply::default() };
     // Usually there is nothing to choose from, and so no signature to check here.
     if each.iter().all(|answer| answer == together) {
         return together.clone();
     }
     let lasts_s = |answer: &LegacyReply| {
-        let AuthorityReply::Usable(found) = answered(answer.clone(), request, now_s) else { return None };
+        let AuthorityReply::Usable(found) = demands.check(answer) else { return None };
         let server_s = tls::Certificate::leaf(&found.server_certificate)?.not_after_s;
         Some((InstalledCertificates::of(&found)?.not_after_s, server_s))
     };
@@ -175,31 +178,6 @@ fn internal_answer(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> Legac
         Some(Pair { certificate: certificate?.clone(), key: own.key.clone() })
     });
     LegacyReply { ca: record.certificate, server, client: record.client, ..LegacyReply::default() }
-}
-
-/// Checks an answer before anything relies on it.
-fn answered(answer: LegacyReply, request: Option<&Request>, now_s: u64) -> AuthorityReply {
-    // The other parts are the same for all units.
-    let Some(server) = answer.server else { return AuthorityReply::Nothing };
-    let Some(ca) = answer.ca else { return AuthorityReply::Incomplete("the CA certificate") };
-    let Some(client) = answer.client else { return AuthorityReply::Incomplete("the client certificate") };
-    let wanted: Vec<String> =
-        request.map(|request| request.sans.iter().cloned().collect()).unwrap_or_default();
-    let why_not_usable = |what: &str, pair: &Pair, wanted_sans: &[String]| {
-        let reason = tls::why_not_usable(&pair.certificate, &pair.key, &ca, wanted_sans, now_s)?;
-        Some(format!("{what}: {reason}"))
-    };
-    let refused = why_not_usable("server certificate", &server, &wanted)
-        .or_else(|| why_not_usable("client certificate", &client, &[]));
-    match refused {
-        Some(why) => AuthorityReply::Refused(why),
-        None => AuthorityReply::Usable(Credentials {
-            ca,
-            server_certificate: server.certificate,
-            server_key: server.key,
-            shared: Some(client),
-        }),
-    }
 }
 
 #[cfg(test)]
@@ -295,7 +273,13 @@ mod tests {
             sans: ["10.0.0.1".to_owned()].into(),
             tag: "etcd_0".to_owned(),
         };
-        let best = |all: &[LegacyReply]| older_answer(all, Some(&asked), 2_000_000_100);
+        let demands = Demands {
+            request: Some(&asked),
+            needs_client: true,
+            server_as_client: None,
+            now_s: 2_000_000_100,
+        };
+        let best = |all: &[LegacyReply]| older_answer(all, &demands);
         assert_eq!(
             best(&[new.clone(), old.clone(), old.clone()]),
             new,

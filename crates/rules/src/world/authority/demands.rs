@@ -1,0 +1,81 @@
+//! What an authority's answer must have before anything relies on it.
+
+use super::uses::trusting_ports;
+use super::{AuthorityFacts, AuthorityReply};
+use crate::relations::certificates::{LegacyReply, Pair, Request};
+use crate::relations::port_trust::Anchor;
+use crate::tls::{self, Certificate};
+use crate::world::{Credentials, Host};
+
+/// What this unit demands of an answer.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Demands<'a> {
+    /// The names that the server's certificate must cover, if they are known.
+    pub request: Option<&'a Request>,
+    /// The shared client pair is in use, or is about to be.
+    pub needs_client: bool,
+    /// Who connects with the server's certificate, if anybody does.
+    pub server_as_client: Option<&'static str>,
+    pub now_s: u64,
+}
+
+impl<'a> Demands<'a> {
+    pub fn new(
+        facts: &AuthorityFacts<'_>,
+        host: &Host,
+        request: Option<&'a Request>,
+        now_s: u64,
+    ) -> Demands<'a> {
+        let ports = trusting_ports(facts.juju, host, now_s);
+        let server_as_client = if ports.contains(&Anchor::ServerCaForMembers) {
+            Some("members connect to each other")
+        } else if host.installed_version().is_some_and(|version| !version.has_gateway_certificate()) {
+            Some("the JSON gateway of etcd 3.4 connects")
+        } else {
+            None
+        };
+        Demands { request, needs_client: !ports.is_empty(), server_as_client, now_s }
+    }
+
+    /// Whether the answer has every part that is needed.
+    pub fn is_complete(&self, answer: &LegacyReply) -> bool {
+        answer.server.is_some() && (answer.client.is_some() || !self.needs_client)
+    }
+
+    pub fn check(&self, answer: &LegacyReply) -> AuthorityReply {
+        // The other parts are the same for all units.
+        let Some(server) = answer.server.clone() else { return AuthorityReply::Nothing };
+        let Some(ca) = answer.ca.clone() else { return AuthorityReply::Incomplete("the CA certificate") };
+        if !self.is_complete(answer) {
+            return AuthorityReply::Incomplete("the client certificate");
+        }
+        if let Some(why) = self.why_not_server(&server, &ca) {
+            return AuthorityReply::Refused(format!("server certificate: {why}"));
+        }
+        let shared = if self.needs_client { answer.client.clone() } else { None };
+        if let Some(why) = shared.as_ref().and_then(|pair| self.why_not_client(pair, &ca)) {
+            return AuthorityReply::Refused(format!("client certificate: {why}"));
+        }
+        AuthorityReply::Usable(Credentials {
+            ca,
+            server_certificate: server.certificate,
+            server_key: server.key,
+            shared,
+        })
+    }
+
+    fn why_not_server(&self, pair: &Pair, ca: &str) -> Option<String> {
+        let leaf = Certificate::leaf(&pair.certificate);
+        let names = self.request.map(|request| request.sans.clone()).or_else(|| Some(leaf.as_ref()?.names()));
+        let names = Vec::from_iter(names.unwrap_or_default());
+        if let Some(why) = tls::why_not_usable(&pair.certificate, &pair.key, ca, &names, self.now_s) {
+            return Some(why);
+        }
+        let who = self.server_as_client?;
+        (!leaf?.for_clients).then(|| format!("its extended key usage lacks clientAuth, but {who} with it"))
+    }
+
+    fn why_not_client(&self, pair: &Pair, ca: &str) -> Option<String> {
+        tls::why_not_usable(&pair.certificate, &pair.key, ca, &[], self.now_s)
+    }
+}
