@@ -144,7 +144,7 @@ impl Action {
             Action::PackageClientCredentials(given) => {
                 let world = call.on_leader(world?, "sign for a name", " name=…", given.name.is_empty())?;
                 let report = package_credentials::run(&world, &given, tools).await?;
-                // A person's pair works only once it has its user. The shared one changes nothing.
+                // A person's pair works only once it has its user. The shared one needs no step.
                 if !given.name.is_empty() {
                     call.tell_what_stands_now().await;
                 }

@@ -6,7 +6,8 @@
 //! - `local=ADDRESS` serves the metrics without TLS, and `remote=ADDRESS` with TLS.
 //! - `etcd=URL` follows the health that etcd reports there.
 //! - `backups` says that the operator has asked for backups.
-//! - `ca-change=SECONDS` says when the charm will replace one of its CAs, in Unix time.
+//! - `ca-change=SECONDS` says when the charm will next switch to another CA, in Unix time.
+//! - `shared=BEGIN..END` is the lifetime of the server CA's shared client certificate, which this service cannot read.
 //! - `log` copies etcd's log from the journal to a file.
 
 mod health;
@@ -14,8 +15,10 @@ mod log;
 mod metrics;
 mod server;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use futures_util::future::try_join_all;
+
+use crate::tls::Validity;
 
 /// The argument that makes `dispatch` run as this service.
 pub const ARGUMENT: &str = "monitor";
@@ -27,6 +30,10 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
     for argument in arguments {
         match argument.split_once('=') {
             Some(("ca-change", at_s)) => settings.ca_change_s = Some(at_s.parse()?),
+            Some(("shared", life)) => {
+                let (begin, end) = life.split_once("..").context("shared= needs BEGIN..END")?;
+                settings.shared = Some(Validity { not_before_s: begin.parse()?, not_after_s: end.parse()? });
+            }
             None if argument == "backups" => settings.has_store = true,
             _ => tasks.push(argument),
         }

@@ -10,10 +10,12 @@ use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
 use crate::decide::access::people;
 use crate::decide::ca_schedule;
+use crate::decide::certificates::notice;
 use crate::digest::{hex, sha256};
 use crate::juju::Tools;
 use crate::relations::access::Holder;
 use crate::relations::certificates::Pair;
+use crate::relations::changes;
 use crate::world::{Membership, World};
 use crate::{issuing, times};
 
@@ -45,7 +47,7 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         "" if given.days.as_f64() != Parameters::default().days.as_f64() => {
             bail!("days: the shared pair has no end of its own; add name= for one that has")
         }
-        "" => people::shared(world).map_err(Error::msg)?,
+        "" => shared(world, tools).await?,
         _ => named(world, given, tools).await?,
     };
     let mut endpoints: Vec<String> = members
@@ -79,6 +81,18 @@ pub(super) async fn run(world: &World, given: &Parameters, tools: &Tools) -> Res
         ("endpoints".to_owned(), endpoints.join(",")),
         ("copy.cmd".to_owned(), format!("juju scp {}:etcd_credentials.tar.gz .", world.unit)),
     ])))
+}
+
+/// The other units learn that somebody has it, so that a renewal of the server CA gets a notice.
+async fn shared(world: &World, tools: &Tools) -> Result<Pair> {
+    let pair = people::shared(world).map_err(Error::msg)?;
+    let news = changes(&world.peers.own, &notice::record_packed(world, &pair));
+    if let Some(relation) = &world.peers.relation
+        && !news.is_empty()
+    {
+        tools.relation_set(relation, &news).await.context("cannot record that credentials were packed")?;
+    }
+    Ok(pair)
 }
 
 /// It is recorded before anybody has it, so that it can always be revoked. A second pair leaves the first valid.

@@ -5,7 +5,7 @@ use super::health;
 use crate::host::record;
 use crate::paths::COMMON;
 use crate::paths::backups::{REPORT, REPORTS};
-use crate::tls::{self, Certificate};
+use crate::tls::{self, Certificate, Validity};
 use crate::world::InstalledCertificates;
 use crate::world::backups::BackupReport;
 use crate::world::reserve::MemberDisk;
@@ -15,8 +15,8 @@ use crate::{clock, observe};
 struct Facts {
     has_store: bool,
     report: Option<BackupReport>,
-    /// The certificates in use, each with the name of its file.
-    certificates: Vec<(&'static str, Certificate)>,
+    /// The certificates in use, each with its label.
+    certificates: Vec<(&'static str, Validity)>,
 }
 
 /// What only hooks know, and pass to the service in its arguments.
@@ -26,10 +26,12 @@ pub(super) struct Settings {
     pub has_store: bool,
     /// When the charm next replaces one of its CAs (Unix time, in seconds).
     pub ca_change_s: Option<u64>,
+    /// The lifetime of the shared client certificate, while a port accepts it.
+    pub shared: Option<Validity>,
 }
 
 /// The text of all metrics at this moment.
-pub(super) fn now(Settings { has_store, ca_change_s }: Settings) -> String {
+pub(super) fn now(Settings { has_store, ca_change_s, shared }: Settings) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
     // Of the CAs only those in use count: an earlier one stays in the file for a while.
@@ -37,10 +39,14 @@ pub(super) fn now(Settings { has_store, ca_change_s }: Settings) -> String {
         InstalledCertificates::read(&text("ca"), &[&server]).map(|own| own.issuers).unwrap_or_default();
     let ca = issuers.certificates().iter().min_by_key(|ca| ca.not_after_s).cloned();
     let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
+    let all = all.into_iter().filter_map(|(name, one)| {
+        let Certificate { not_before_s, not_after_s, .. } = one?;
+        Some((name, Validity { not_before_s, not_after_s }))
+    });
     let facts = Facts {
         has_store,
         report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
-        certificates: all.into_iter().filter_map(|(name, one)| Some((name, one?))).collect(),
+        certificates: all.chain(shared.map(|life| ("shared", life))).collect(),
     };
     let healthy =
         gauge("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from));
@@ -111,14 +117,14 @@ fn backups(facts: &Facts, now_s: u64) -> String {
 }
 
 fn certificates(facts: &Facts, now_s: i64) -> String {
-    let gauge = |name: &str, help: &str, unit_s: fn(&Certificate) -> i64| {
+    let gauge = |name: &str, help: &str, unit_s: fn(&Validity) -> i64| {
         let series = facts.certificates.iter().map(|(file, one)| {
             let left = one.not_after_s.saturating_sub(now_s) as f64 / unit_s(one).max(1) as f64;
             format!("etcd_charm_{name}{{certificate=\"{file}\"}} {left:.4}\n")
         });
         head(name, help) + &series.collect::<String>()
     };
-    let life_s = |one: &Certificate| one.not_after_s.saturating_sub(one.not_before_s);
+    let life_s = |one: &Validity| one.not_after_s.saturating_sub(one.not_before_s);
     gauge("certificate_days_left", "Days until a certificate in use expires.", |_| 86_400)
         + &gauge("certificate_life_left_ratio", "The part of a certificate's lifetime that is left.", life_s)
 }
@@ -155,8 +161,7 @@ mod tests {
 
     #[test]
     fn what_is_left_of_a_certificate_is_told_in_days_and_as_a_part() {
-        let mut one = Certificate::leaf(include_str!("../../crates/ports/src/tls/fixtures/rsa.crt")).unwrap();
-        (one.not_before_s, one.not_after_s) = (0, 10 * 86_400);
+        let one = Validity { not_before_s: 0, not_after_s: 10 * 86_400 };
         let facts = Facts { has_store: false, report: None, certificates: vec![("server", one)] };
         let expected = [
             "certificate_days_left{certificate=\"server\"} 2.0000",

@@ -66,6 +66,9 @@ const TIMED: &[fn(&World) -> Option<u64>] = &[
     ca_schedule::note_changes_s,
     client_certificates::renewal_s,
     certificates::created_pairs::due_s,
+    certificates::deadlines::next_s,
+    certificates::notice::ends_s,
+    certificates::related_authority::due_s,
     defragmentation::opens_s,
     port_trust::due_s,
     healing::note_ends_s,
@@ -180,6 +183,7 @@ fn prepare(w: &World) -> Option<Next> {
         .or_else(|| housekeeping::trust(w))
         .or_else(|| ownership::claim(w))
         .or_else(|| storage::why_not_start(w))
+        .or_else(|| ca_rotation::before_joining(w))
 }
 
 /// An interrupted recovery or restore.

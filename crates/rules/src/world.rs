@@ -7,6 +7,7 @@ mod attempts;
 mod authority;
 pub mod backups;
 pub mod by_hand;
+pub mod ca_renewal;
 mod certificates;
 pub mod changes;
 pub mod ciphers;

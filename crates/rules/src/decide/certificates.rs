@@ -6,7 +6,9 @@ pub(crate) mod ca_rotation;
 pub mod client_certificates;
 mod client_time;
 pub(crate) mod created_pairs;
+pub(crate) mod deadlines;
 pub mod internal_authority;
+pub mod notice;
 pub(crate) mod own_request;
 pub(crate) mod related_authority;
 
@@ -17,7 +19,7 @@ use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Certificate};
 use crate::world::limits::CERTIFICATE_LAST_DAYS;
-use crate::world::{AuthorityReply, Credentials, Unread, World};
+use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World};
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     // Without a certificate nothing can continue; with one, nothing else has to wait for its replacement.
@@ -54,7 +56,10 @@ pub(crate) fn trouble(w: &World) -> Option<Reason> {
         AuthorityReply::Refused(why) => {
             Some(CertificateReason::Unusable { authority: authority.to_owned(), why: why.to_string() }.into())
         }
-        AuthorityReply::Usable(_) => ca_rotation::rotation_blocker(w).or_else(|| rejected(w, authority)),
+        AuthorityReply::Usable(_) => rejected(w, authority).or_else(|| {
+            let blocker = ca_rotation::rotation_blocker(w)?;
+            not_renewed(w).or(Some(blocker))
+        }),
         AuthorityReply::Nothing | AuthorityReply::Incomplete(_) => rejected(w, authority),
     }
 }
@@ -84,7 +89,10 @@ pub(crate) fn expired(w: &World) -> Option<Reason> {
 
 /// The last days of a certificate or CA in use whose renewal has not happened.
 pub(crate) fn not_renewed(w: &World) -> Option<Reason> {
-    let own = w.host.tls.certificates.as_ref()?;
+    // An outdated member takes no new certificates.
+    let successors =
+        if w.is_outdated() { None } else { ca_rotation::pending(w).and_then(InstalledCertificates::of) };
+    let own = successors.as_ref().or(w.host.tls.certificates.as_ref())?;
     let is_overdue = |ca: &&Certificate| tls::seconds(w.now_s) >= ca.overdue_s();
     let authorities = own.issuers.certificates().iter().filter(is_overdue);
     let leaves_s = own.is_overdue(w.now_s).then(|| tls::seconds(own.not_after_s));

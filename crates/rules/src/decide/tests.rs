@@ -376,6 +376,7 @@ fn expiring_certificates_are_reported_in_time() {
     w.host.tls.certificates.as_mut().unwrap().due_s = w.now_s;
     assert!(!certificates_need_a_look(&w.host, w.now_s), "its renewal is timed work");
     let own = OwnRequest {
+        renews_on: None,
         key: credentials().server_key,
         request: String::new(),
         certificate: None,

@@ -89,7 +89,7 @@ reasons! {
         remedy: "nothing; if that unit is down, start it or remove it";
     AwaitsUse { name: String = "etcd1" }
         Waiting: "Changing the CA: waiting until {name} uses the new CA",
-        meaning: "all members trust the new CA, and switch to its certificates one at a time",
+        meaning: "all members trust the new CA, and that one has yet to switch to its certificate",
         remedy: "nothing; if that unit is down, start it or remove it";
     ClientsLoading { until: String = "2026-03-14 09:30:00 UTC", what: String = "the new CA" }
         Waiting: "Changing the CA: clients have until {until} to load {what}; the next check after that \

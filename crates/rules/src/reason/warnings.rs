@@ -38,6 +38,16 @@ reasons! {
         Active: "certificates expire in {days} days",
         meaning: "this unit's certificates are not being renewed, or their CA expires soon",
         remedy: "check the authority, or [change it](../how-to/certificates.md#change-the-authority)";
+    RequestOpen { authority: String = "manual-tls-certificates", since: String = "2027-03-01" }
+        Active: "{authority} has yet to sign a certificate request of {since}",
+        meaning: "healthy; the certificate in use stays until its successor is signed",
+        remedy: "[get the request signed](../how-to/certificates.md#renewal)";
+    CaRenewed { authority: String = "vault", until: String = "2027-03-14 09:30:00 UTC" }
+        Active: "{authority} has a new CA: run package-client-credentials again before {until}",
+        meaning: "healthy; this member keeps its old certificate until then, because credentials that were \
+            packed earlier know only the old CA. New names in `extra_sans` wait too",
+        remedy: "[hand out new credentials](../how-to/certificates.md#when-the-authority-renews-its-ca); \
+            `ca_change_delay=0` ends the wait";
     CaChanges { changes: String = "the server CA is replaced on 2033-08-27" }
         Active: "{changes}: plan to restart clients and to pack their credentials again",
         meaning: "healthy; the charm replaces its own CAs after six years and eight months, and says so 90 days \

@@ -48,6 +48,9 @@ pub struct OwnRequest {
     /// When the request was created (Unix time, in seconds); 0 in a file that does not say.
     #[serde(default)]
     pub made_s: u64,
+    /// The tag of the relation whose authority had answered the request that this one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renews_on: Option<String>,
     /// For the shared client certificate, on a unit that has requested one from the related authority.
     #[serde(default)]
     pub client: Option<ClientRequest>,

@@ -7,6 +7,7 @@ use crate::tls::Bundle;
 
 const TRUSTED: &str = "trusted-ca";
 const NEEDED: &str = "needed-ca";
+const PACKED: &str = "packed-until";
 const TOLD: &str = "clients-told";
 
 /// What one unit publishes about trust. Missing until it has certificates, and for units of an earlier charm.
@@ -16,6 +17,8 @@ pub struct UnitTrust {
     pub trusted: Option<Bundle>,
     /// The issuers of its certificates, and of those to which it wants to change: all others must trust them.
     pub needed: Option<Bundle>,
+    /// When the last shared pair that was packed for a person expires (Unix time, in seconds).
+    pub packed_until_s: Option<u64>,
 }
 
 impl UnitTrust {
@@ -23,7 +26,8 @@ impl UnitTrust {
     /// of it.
     pub fn read(bag: &Databag) -> UnitTrust {
         let bundle = |key: &str| bag.get(key).and_then(|pem| Bundle::parse(pem).ok());
-        UnitTrust { trusted: bundle(TRUSTED), needed: bundle(NEEDED) }
+        let packed_until_s = bag.get(PACKED).and_then(|text| text.parse().ok());
+        UnitTrust { trusted: bundle(TRUSTED), needed: bundle(NEEDED), packed_until_s }
     }
 
     /// To this unit's databag. Unknown values are left unchanged.
@@ -31,7 +35,8 @@ impl UnitTrust {
         let pem = |bundle: &Bundle| Some(bundle.to_pem()).filter(|pem| !pem.is_empty());
         let trusted = self.trusted.as_ref().and_then(pem).map(|pem| (TRUSTED.to_owned(), Some(pem)));
         let needed = self.needed.as_ref().and_then(pem).map(|pem| (NEEDED.to_owned(), Some(pem)));
-        trusted.into_iter().chain(needed).collect()
+        let packed = self.packed_until_s.map(|until_s| (PACKED.to_owned(), Some(until_s.to_string())));
+        trusted.into_iter().chain(needed).chain(packed).collect()
     }
 }
 
@@ -66,7 +71,7 @@ mod tests {
         let one = Bundle::parse(include_str!("../../../ports/src/tls/fixtures/rsa.crt")).unwrap();
         let both =
             one.union(&Bundle::parse(include_str!("../../../ports/src/tls/fixtures/ecdsa.crt")).unwrap());
-        let said = UnitTrust { trusted: Some(both), needed: Some(one) };
+        let said = UnitTrust { trusted: Some(both), needed: Some(one), packed_until_s: Some(7) };
         let bag: Databag = said.write().into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
         assert_eq!(UnitTrust::read(&bag), said);
         assert_eq!(UnitTrust::default().write(), Changes::new(), "unknown values delete nothing");

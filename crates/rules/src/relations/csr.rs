@@ -4,12 +4,15 @@
 //! An answer belongs to the request whose text it repeats. Its keys do not collide with those of the older
 //! protocol, so both are used at once until the authority has shown which one it understands.
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::databag::ended;
+use crate::json;
 use crate::juju::Databag;
-use crate::{json, tls};
+use crate::tls::{self, Bundle, Certificate};
 
 const REQUESTS: &str = "certificate_signing_requests";
 const ANSWERS: &str = "certificates";
@@ -159,13 +162,14 @@ impl CsrReplies {
         self.all().iter().rfind(|signed| signed.request == wanted)
     }
 
-    /// The current CA: from the answer to `request` if there is one, otherwise from any answer.
-    pub fn ca(&self, request: Option<&str>) -> Option<&str> {
-        let own = request.and_then(|request| self.to(request));
-        own.or(self.all().last()).map(|signed| signed.ca.as_str())
+    /// The CAs of all answers. An authority that has renewed its CA leaves its earlier answers as they are.
+    pub fn cas(&self) -> Bundle {
+        let texts: BTreeSet<&String> = self.all().iter().map(|signed| &signed.ca).collect();
+        texts.into_iter().flat_map(|ca| Certificate::parse_chain(ca).unwrap_or_default()).collect()
     }
 
-    fn all(&self) -> &[Signed] {
+    /// The answers to all units.
+    pub fn all(&self) -> &[Signed] {
         match self {
             CsrReplies::Said(all) => all,
             CsrReplies::Silent | CsrReplies::Unreadable(_) => &[],
@@ -227,8 +231,7 @@ mod tests {
         assert_eq!((one.certificate.as_str(), one.ca.as_str()), (RSA, "CA\n"));
         assert_eq!(answers.to("TWO\nLINES").unwrap().certificate, "BROKEN", "a later check rejects it");
         assert_eq!(answers.to("THREE"), None, "it was revoked");
-        assert_eq!(answers.ca(Some("ONE")), Some("CA\n"));
-        assert_eq!(answers.ca(Some("FIVE")), Some("NEW\n"));
+        assert_eq!(answers.to("ONE").unwrap().ca, "CA\n");
     }
 
     #[test]

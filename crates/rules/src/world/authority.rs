@@ -68,7 +68,12 @@ impl World {
     /// This unit's requests once `made` has replaced the one for its server.
     pub fn with_request(&self, made: tls::Request) -> OwnRequest {
         let before = self.host.tls.request.as_ref();
+        let renews_on = before.and_then(|own| match self.authority.signed.to(&own.request) {
+            Some(_) => self.authority.relation.as_ref().map(|(relation, _)| relation.tag()),
+            None => own.renews_on.clone(),
+        });
         OwnRequest {
+            renews_on,
             key: made.key_pem,
             request: made.csr_pem,
             certificate: None,

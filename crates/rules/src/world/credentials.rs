@@ -22,6 +22,12 @@ impl Credentials {
         Pair { certificate: self.server_certificate.clone(), key: self.server_key.clone() }
     }
 
+    /// The same with another pair for the server.
+    #[must_use]
+    pub fn with_server(&self, pair: Pair) -> Credentials {
+        Credentials { server_certificate: pair.certificate, server_key: pair.key, ..self.clone() }
+    }
+
     /// The server's certificate, and then the shared client's if there is one.
     pub fn leaves(&self) -> Vec<&str> {
         let mut all = vec![self.server_certificate.as_str()];

@@ -65,6 +65,9 @@ pub fn has_waited_for_quorum(w: &World) -> bool {
 
 /// The member that keeps this one from restarting now, and why: `etcd/2 (10.0.0.3) has not started`.
 pub fn why_not_restart(w: &World) -> Option<String> {
+    if must_load_ca(w) {
+        return None;
+    }
     let own = w.own_status()?.member;
     let mut others = w.members()?.iter().filter(|member| member.id != own);
     others.find_map(|member| {
@@ -106,10 +109,19 @@ pub fn removal_needs_lock(w: &World, member: MemberId) -> bool {
 fn is_cut_off(w: &World, own: MemberId) -> bool {
     let registered = w.last_known().iter().filter(|one| one.id == own).flat_map(|one| &one.peer_urls);
     let has_moved = registered.map(|url| host_of(url)).any(|host| !w.addresses.all.contains(host));
+    has_moved || has_stale_trust(w)
+}
+
+fn has_stale_trust(w: &World) -> bool {
     let trusted = UnitTrust::read(&w.peers.own).trusted;
-    let has_stale_trust = trusted.is_some()
-        && trusted != w.host.tls.certificates.as_ref().map(|certificates| certificates.trusted.clone());
-    has_moved || has_stale_trust
+    trusted.is_some() && trusted.as_ref() != w.host.tls.certificates.as_ref().map(|own| &own.trusted)
+}
+
+/// The clients' certificate is about to expire, and this server has yet to load the CA of its successor. A restart
+/// beside a member that is down may pause the cluster for seconds; waiting would lock all clients out.
+fn must_load_ca(w: &World) -> bool {
+    let is_last_chance = w.host.issued_client().is_some_and(|client| w.now_s >= client.last_chance_s());
+    is_last_chance && w.host.server.restart_due.is_some() && has_stale_trust(w)
 }
 
 /// How long, in seconds, Juju's answer is recent enough to be compared with the lock: a unit added since

@@ -9,7 +9,7 @@ use super::renewal::{PairState, wants_successor};
 use crate::relations::authority::{AuthorityRecord, Client, ClientRequest, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::relations::csr::{CsrReplies, Signed};
-use crate::tls::{self, Bundle};
+use crate::tls;
 
 /// The shared pair, and this unit's part in it.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +17,7 @@ pub struct SharedClient<'a> {
     shared: Option<&'a Pair>,
     own: Option<&'a ClientRequest>,
     signed: Option<&'a Signed>,
-    ca: Option<&'a str>,
+    answers: &'a CsrReplies,
     leads: bool,
     now_s: u64,
 }
@@ -37,7 +37,7 @@ impl<'a> SharedClient<'a> {
             shared: record.client(whose),
             own: client,
             signed: client.and_then(|client| answers.to(&client.request)),
-            ca: answers.ca(own.map(|own| own.request.as_str())),
+            answers,
             leads,
             now_s,
         }
@@ -66,8 +66,16 @@ impl<'a> SharedClient<'a> {
             return false;
         }
         let Some(own) = self.own else { return true };
-        let is_over = |certificate: &str| wants_successor(certificate, own.made_s, self.now_s);
-        self.signed.is_some_and(|signed| is_over(&signed.certificate))
+        let is_over = |certificate: &str| {
+            wants_successor(certificate, own.made_s, self.now_s)
+                || self.answers.is_ca_ending(certificate, own.made_s, self.now_s)
+        };
+        // An answer is shared before its request is given up for a newer CA's sake.
+        let is_superseded = self
+            .answered()
+            .is_some_and(|pair| self.shared == Some(&pair) && self.answers.supersede(&pair.certificate));
+        is_superseded
+            || self.signed.is_some_and(|signed| is_over(&signed.certificate))
             || (self.is_owner() && self.shared.is_some_and(|pair| is_over(&pair.certificate)))
     }
 
@@ -97,24 +105,31 @@ impl<'a> SharedClient<'a> {
         self.own.zip(self.shared).is_some_and(|(own, pair)| own.key == pair.key)
     }
 
-    /// The shared pair works and is not due yet.
+    /// The shared pair works, and neither its age nor its CA calls for another.
     fn is_good(&self) -> bool {
         let is_due = |pair: &Pair| match self.own {
             Some(own) if self.is_owner() => wants_successor(&pair.certificate, own.made_s, self.now_s),
             _ => PairState::of(&pair.certificate, self.now_s).is_due(),
         };
-        self.shared.is_some_and(|pair| self.is_usable(pair) && !is_due(pair))
+        self.shared.is_some_and(|pair| {
+            self.is_usable(pair) && !is_due(pair) && !self.answers.supersede(&pair.certificate)
+        }) && self.ca_due_s().is_none_or(|due_s| self.now_s < due_s)
+    }
+
+    /// When the shared pair is requested again because it outlasts its CA (Unix time, in seconds).
+    pub fn ca_due_s(&self) -> Option<u64> {
+        let asked_s = if self.is_owner() { self.own?.made_s } else { 0 };
+        self.answers.ca_due_s(&self.shared?.certificate, asked_s)
     }
 
     fn is_usable(&self, pair: &Pair) -> bool {
-        let Some(ca) = self.ca else { return false };
-        tls::why_not_usable(&pair.certificate, &pair.key, ca, &[], self.now_s).is_none()
+        let cas = self.answers.cas().to_pem();
+        tls::why_not_usable(&pair.certificate, &pair.key, &cas, &[], self.now_s).is_none()
     }
 
     /// It comes from the current authority, whether or not it has expired.
     fn is_issued(&self, pair: &Pair) -> bool {
-        let authorities = self.ca.and_then(|ca| Bundle::parse(ca).ok()).unwrap_or_default();
-        !tls::issuers(&pair.certificate, &authorities).certificates().is_empty()
+        !tls::issuers(&pair.certificate, &self.answers.cas()).certificates().is_empty()
     }
 }
 
@@ -144,6 +159,7 @@ mod tests {
     fn own() -> OwnRequest {
         let (server, client) = (Request::new("etcd-0", &[]).unwrap(), Request::new("client", &[]).unwrap());
         OwnRequest {
+            renews_on: None,
             key: server.key_pem,
             request: server.csr_pem,
             certificate: None,

@@ -1,12 +1,12 @@
-//! A change of the server CA, by the three rules of [`rotation`]. Units switch in the order of their numbers.
+//! A change of the server CA, by the three rules of [`rotation`].
 //!
-//! Clients get the same bundle as the members, and time before rules 2 and 3: see `client_time`.
+//! Clients get the same bundle as the members, and time before rules 2 and 3: see `client_time`. People with packed
+//! credentials get more: see `notice`. No waiting outlasts a certificate: see `deadlines`.
 
 use super::client_time::{Load, Round};
+use super::{deadlines, notice};
 use crate::decide::Next;
-use crate::decide::rotation::{
-    self, may_have_certificates, needs_only, trusts, who_does_not, who_does_not_trust, who_needs_more,
-};
+use crate::decide::rotation::{self, may_have_certificates, trusts, who_does_not, who_needs_more};
 use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
@@ -14,6 +14,9 @@ use crate::relations::port_trust::Anchor;
 use crate::step::{Step, StepKind};
 use crate::tls::{self, Bundle, PemError};
 use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
+
+/// How long a unit with an expired client certificate waits for each earlier one, in seconds: two regular checks.
+const TURN_S: u64 = 600;
 
 /// The available certificates, and the CAs that came with them.
 struct Offer<'a> {
@@ -46,7 +49,11 @@ pub(crate) fn rotation_blocker(w: &World) -> Option<Reason> {
 pub(crate) fn own(w: &World) -> UnitTrust {
     let Some(certificates) = &w.host.tls.certificates else { return UnitTrust::default() };
     let is_loaded = w.host.server.restart_due.is_none();
-    UnitTrust { trusted: is_loaded.then(|| certificates.trusted.clone()), needed: Some(own_needs(w)) }
+    UnitTrust {
+        trusted: is_loaded.then(|| certificates.trusted.clone()),
+        needed: Some(own_needs(w)),
+        packed_until_s: notice::packed_until_s(w),
+    }
 }
 
 /// Every CA that some unit needs.
@@ -85,24 +92,79 @@ fn movement(w: &World) -> Option<Next> {
         if w.host.disk.data == Data::Empty && w.host.server.service.is_stopped() {
             return write(new, &needed);
         }
+        let renewed = with_plain_renewals(old, new, &certificates.trusted);
+        if renewed != *old {
+            return write(&renewed, &certificates.trusted);
+        }
         // If the files cannot be written, stopping the server does not help.
-        if certificates.are_useless(w.now_s) && w.attempts.failed(StepKind::WriteCredentials).is_none() {
+        let is_cut_off = certificates.are_useless(w.now_s) && deadlines::members_use_server_ca(w);
+        if is_cut_off && w.attempts.failed(StepKind::WriteCredentials).is_none() {
             return replace_useless(w, offer, &all);
         }
     }
     if !certificates.trusted.contains_all(&needed) {
         return trust(w, &all);
     }
+    if let Some(Offer { new, authorities }) = differs.filter(|offer| offer.new.server() != old.server())
+        && deadlines::server_switches_now(w, &Round { load: Load::Authority, authorities, certificates })
+    {
+        return write(&old.with_server(new.server()), &certificates.trusted);
+    }
     if w.host.server.restart_due.is_some() {
         return None;
     }
     match (differs, &offer) {
         (Some(offer), _) => take(w, certificates, offer),
-        (None, Some(Offer { authorities, .. })) if certificates.trusted != authorities.clone().sorted() => {
-            drop_the_rest(w, &Round { load: Load::Certificate, authorities, certificates }, &needed)
+        (None, Some(offer)) => {
+            let authorities = &remaining(w, offer);
+            let round = Round { load: Load::Certificate, authorities, certificates };
+            if certificates.trusted == *authorities { None } else { drop_the_rest(w, &round, &needed) }
         }
-        (None, _) => None,
+        (None, None) => None,
     }
+}
+
+/// The CAs that rule 3 leaves. While the authority's answers have several, or people get their notice, other units may
+/// need another CA for weeks, and this one does not wait for them.
+fn remaining(w: &World, offer: &Offer<'_>) -> Bundle {
+    let has_others = !offer.authorities.contains_all(&w.authority.signed.cas());
+    let is_gradual = !w.authority.is_internal() && (has_others || notice::is_owed(w));
+    if is_gradual { needed(w) } else { offer.authorities.clone().sorted() }
+}
+
+/// Rule 2 for a new unit: it joins once the members that serve trust its CA. A member that they already count does not
+/// wait, since none of them restarts while it is down.
+pub(crate) fn before_joining(w: &World) -> Option<Next> {
+    let is_new = w.host.disk.data == Data::Empty && w.host.server.service.is_stopped();
+    if !is_new || w.own_entry(w.members()?).is_some() {
+        return None;
+    }
+    let issuers = &w.host.tls.certificates.as_ref()?.issuers;
+    let mut staying = w.peers.existing().filter(|(unit, _)| !w.peers.leaving.contains(*unit));
+    let (unit, _) = staying.find(|(_, peer)| {
+        deadlines::serves(w, peer) && peer.trust.trusted.is_some() && !trusts(peer, issuers)
+    })?;
+    Some(Next::done(CertificateReason::AwaitsTrust { name: unit.member_name() }))
+}
+
+/// The `old` files with each of the `new` pairs that has the same CA as its predecessor.
+fn with_plain_renewals(old: &Credentials, new: &Credentials, trusted: &Bundle) -> Credentials {
+    let mut renewed = old.clone();
+    if has_same_ca(&old.server_certificate, &new.server_certificate, trusted) {
+        renewed = renewed.with_server(new.server());
+    }
+    let pairs = old.shared.as_ref().zip(new.shared.as_ref());
+    if new.shared.is_none()
+        || pairs.is_some_and(|(old, new)| has_same_ca(&old.certificate, &new.certificate, trusted))
+    {
+        renewed.shared.clone_from(&new.shared);
+    }
+    renewed
+}
+
+pub(super) fn has_same_ca(one: &str, other: &str, trusted: &Bundle) -> bool {
+    let issuers = tls::issuers(one, trusted);
+    issuers != Bundle::default() && issuers == tls::issuers(other, trusted)
 }
 
 /// Nobody accepts its certificates any more, so there is nothing to protect. But if only the client
@@ -112,15 +174,13 @@ fn replace_useless(w: &World, Offer { new, authorities }: &Offer<'_>, all: &Bund
     let old = w.host.tls.credentials.as_ref()?;
     let serves =
         tls::why_not_usable(&old.server_certificate, &old.server_key, &old.ca, &[], w.now_s).is_none();
-    if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && !trusts(peer, authorities)) {
+    let turn_s = TURN_S * earlier(w).count() as u64;
+    let has_patience = w.now_s < w.host.tls.certificates.as_ref()?.not_after_s + turn_s;
+    if let Some((unit, _)) = earlier(w).find(|(_, peer)| serves && has_patience && !trusts(peer, authorities))
+    {
         return Some(Next::done(CertificateReason::AwaitsTrust { name: unit.member_name() }));
     }
-    let server = if serves { old } else { *new };
-    let new = Credentials {
-        server_certificate: server.server_certificate.clone(),
-        server_key: server.server_key.clone(),
-        ..(*new).clone()
-    };
+    let new = new.with_server(if serves { old.server() } else { new.server() });
     if w.host.server.service.is_stopped() { write(&new, all) } else { Some(Next::Do(Step::StopService)) }
 }
 
@@ -138,13 +198,16 @@ fn take(
     certificates: &InstalledCertificates,
     Offer { new, authorities }: &Offer<'_>,
 ) -> Option<Next> {
-    if let Some(name) = who_does_not_trust(w, authorities) {
+    let old = w.host.tls.credentials.as_ref()?;
+    let new = new.with_server(if notice::ends_s(w).is_some() { old.server() } else { new.server() });
+    if same_leaves(old, &new) {
+        return None;
+    }
+    if let Some(name) = deadlines::who_is_awaited(w, authorities) {
         return Some(Next::done(CertificateReason::AwaitsTrust { name }));
     }
-    let before = earlier(w).find(|(_, peer)| !needs_only(peer, authorities));
-    let turn = before.map(|(unit, _)| Next::done(CertificateReason::AwaitsUse { name: unit.member_name() }));
     let round = Round { load: Load::Authority, authorities, certificates };
-    round.holds(w, turn.is_none()).or(turn).or_else(|| write(new, &certificates.trusted))
+    round.holds(w).or_else(|| write(&new, &certificates.trusted))
 }
 
 /// Rule 3.
@@ -152,39 +215,48 @@ fn drop_the_rest(w: &World, round: &Round<'_>, needed: &Bundle) -> Option<Next> 
     if let Some(name) = who_needs_more(w, round.authorities) {
         return Some(Next::done(CertificateReason::AwaitsUse { name }));
     }
-    round.holds(w, true).or_else(|| trust(w, needed))
+    round.holds(w).or_else(|| trust(w, needed))
 }
 
 /// The round that comes next on this unit, if the authority changes, and whether all other units are ready for
 /// it. A unit tells its clients in the same hook as its peers.
-fn round<'a>(w: &'a World, Offer { new, authorities }: &'a Offer<'_>) -> Option<(Round<'a>, bool)> {
+fn round<'a>(w: &'a World, offer: &'a Offer<'_>, remaining: &'a Bundle) -> Option<(Round<'a>, bool)> {
     let (old, certificates) = (w.host.tls.credentials.as_ref()?, w.host.tls.certificates.as_ref()?);
+    let Offer { new, authorities } = offer;
     if !certificates.trusted.contains_all(authorities) {
         return None;
     }
-    let (load, late) = if !same_leaves(old, new) {
-        (Load::Authority, who_does_not_trust(w, authorities))
-    } else if !authorities.contains_all(&certificates.trusted) {
-        (Load::Certificate, who_needs_more(w, authorities))
-    } else {
-        return None;
-    };
-    Some((Round { load, authorities, certificates }, late.is_none()))
+    if !same_leaves(old, new) {
+        let is_ripe =
+            deadlines::who_is_awaited(w, authorities).is_none() || deadlines::is_servers_last_chance(w);
+        return Some((Round { load: Load::Authority, authorities, certificates }, is_ripe));
+    }
+    let round = Round { load: Load::Certificate, authorities: remaining, certificates };
+    (!remaining.contains_all(&certificates.trusted)).then(|| (round, who_needs_more(w, remaining).is_none()))
 }
 
 /// What this unit records about its clients' time; `tells`: this hook writes to a client. Without a usable answer
 /// of the authority the record stays as it is.
 pub(crate) fn clients_told(w: &World, tells: bool) -> Option<(String, Option<String>)> {
     let offer = offered(w)?;
-    Some(ClientsTold::write(round(w, &offer).and_then(|(round, is_ripe)| round.record(w, is_ripe, tells))))
+    let remaining = remaining(w, &offer);
+    let told = round(w, &offer, &remaining).and_then(|(round, is_ripe)| round.record(w, is_ripe, tells));
+    Some(ClientsTold::write(told))
 }
 
-/// When the clients' time ends (Unix time, in seconds).
+/// When the clients' time ends (Unix time, in seconds). During a notice nothing may follow from that.
 pub(crate) fn continues_s(w: &World) -> Option<u64> {
     let offer = offered(w)?;
-    round(w, &offer)
+    round(w, &offer, &remaining(w, &offer))
         .filter(|(round, is_ripe)| *is_ripe && round.concerns_clients(w))
         .map(|(round, _)| round.until_s(w))
+        .filter(|until_s| *until_s > w.now_s || notice::ends_s(w).is_none())
+}
+
+/// The certificates that are signed and usable, but not in use yet.
+pub(super) fn pending(w: &World) -> Option<&Credentials> {
+    let AuthorityReply::Usable(new) = &w.authority.answer else { return None };
+    (!same_leaves(w.host.tls.credentials.as_ref()?, new)).then_some(new)
 }
 
 fn same_leaves(old: &Credentials, new: &Credentials) -> bool {

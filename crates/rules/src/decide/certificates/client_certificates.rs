@@ -19,7 +19,7 @@ use crate::relations::certificates::{Pair, clients_asked_for};
 use crate::relations::csr::CsrReplies;
 use crate::tls::{self, Bundle, Certificate};
 use crate::world::renewal::PairState;
-use crate::world::{AuthorityReply, Related, World};
+use crate::world::{AuthorityReply, Credentials, Related, World};
 
 /// The pair for this consumer: its own, if that comes from the same authority as this unit's certificates,
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
@@ -136,7 +136,7 @@ fn own(w: &World, tag: &str, name: &str) -> Option<Pair> {
 /// pair counts as in use.
 fn is_in_use(w: &World, pair: &Pair) -> bool {
     let AuthorityReply::Usable(offered) = &w.authority.answer else { return true };
-    is_usable(w, pair, &offered.ca) || serves(w, pair)
+    is_usable(w, pair, &current_cas(w, offered)) || serves(w, pair)
 }
 
 /// The client whose pair from the authority cannot be used, and why, for the operator. That client keeps
@@ -154,7 +154,7 @@ pub(crate) fn refused(w: &World) -> Option<Warning> {
     w.client_names().into_iter().find_map(|(tag, name)| {
         let shared = w.peers.authority.consumers.get(&tag);
         let new = answered(&tag, &name).filter(|_| !shared.is_some_and(|pair| is_good(w, pair)))?;
-        let why = tls::why_not_usable(&new.certificate, &new.key, &offered.ca, &[], w.now_s)?;
+        let why = tls::why_not_usable(&new.certificate, &new.key, &current_cas(w, offered), &[], w.now_s)?;
         Some(Warning::ClientCertificate { name, why: why.to_string() })
     })
 }
@@ -164,6 +164,11 @@ fn made<'a>(w: &'a World, name: &str) -> Option<&'a Pair> {
     w.authority.clients.get(name).filter(|_| clients_asked_for(&w.authority.published).contains_key(name))
 }
 
+/// The CAs of this unit's answer and of all others, as PEM.
+fn current_cas(w: &World, offered: &Credentials) -> String {
+    offered.ca.clone() + &w.authority.signed.cas().to_pem()
+}
+
 fn is_fresh(w: &World, pair: &Pair) -> bool {
     !PairState::of(&pair.certificate, w.now_s).is_due()
 }
@@ -171,7 +176,7 @@ fn is_fresh(w: &World, pair: &Pair) -> bool {
 /// A pair that needs no replacement, as far as is known now.
 fn is_good(w: &World, pair: &Pair) -> bool {
     match &w.authority.answer {
-        AuthorityReply::Usable(offered) => is_usable(w, pair, &offered.ca) && is_fresh(w, pair),
+        AuthorityReply::Usable(offered) => is_usable(w, pair, &current_cas(w, offered)) && is_fresh(w, pair),
         AuthorityReply::Nothing | AuthorityReply::Incomplete(_) | AuthorityReply::Refused(_) => true,
     }
 }
@@ -198,8 +203,8 @@ pub(crate) fn renewal_s(w: &World) -> Option<u64> {
     let renews = w.authority.is_internal() || matches!(w.authority.signed, CsrReplies::Said(_));
     let all = record.client.iter().chain(record.consumers.values()).filter(|_| renews && w.leads());
     let due = all.filter_map(|pair| u64::try_from(Certificate::leaf(&pair.certificate)?.due_s()).ok());
-    let own = w.related.iter().filter_map(|one| record.consumers.get(&one.relation.tag()));
-    let late = own.filter(|pair| serves(w, pair)).filter_map(overdue_s);
+    let own = w.related.iter().filter_map(|one| pair(w, one)).filter(|own| Some(own) != w.host.shared_pair());
+    let late = own.filter_map(|own| overdue_s(&own));
     due.chain(late).min()
 }
 

@@ -16,7 +16,7 @@ use crate::world::{InstalledCertificates, Related, World};
 /// A hook waits for this many seconds itself; anything longer is left to a later one.
 const WAITED_S: u64 = 12;
 /// Members switch this long before their certificates expire, in seconds: two regular checks.
-const BEFORE_EXPIRY_S: u64 = 600;
+pub(super) const BEFORE_EXPIRY_S: u64 = 600;
 
 /// What clients have to load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
@@ -37,8 +37,8 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// `None` once the clients' time is over. `may_wait`: nothing else holds this unit up.
-    pub fn holds(&self, w: &World, may_wait: bool) -> Option<Next> {
+    /// `None` once the clients' time is over.
+    pub fn holds(&self, w: &World) -> Option<Next> {
         if !self.concerns_clients(w) {
             return None;
         }
@@ -47,7 +47,7 @@ impl Round<'_> {
             return None;
         }
         let reason = self.reason(until_s.max(w.now_s));
-        let is_soon = is_told && may_wait && until_s - w.now_s <= WAITED_S;
+        let is_soon = is_told && until_s - w.now_s <= WAITED_S;
         Some(if is_soon { Next::Wait(Waiting::Clients(reason)) } else { Next::Done(reason) })
     }
 

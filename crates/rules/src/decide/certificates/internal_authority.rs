@@ -198,6 +198,7 @@ mod tests {
         let sans: Vec<String> = wanted.sans.iter().cloned().collect();
         let made = Request::new(&wanted.common_name, &sans).unwrap();
         OwnRequest {
+            renews_on: None,
             key: made.key_pem,
             request: made.csr_pem,
             certificate: None,

@@ -19,9 +19,18 @@ pub(crate) fn make(
     let is_current = w.host.tls.request.as_ref().is_some_and(|own| {
         let asked = tls::asked(&own.request).filter(|asked| asked.is_for(&wanted.common_name, &sans));
         asked.is_some_and(|asked| match certificate(own) {
-            Some(pem) => !wants_successor(&pem, own.made_s, w.now_s),
+            Some(pem) => !wants_successor(&pem, own.made_s, w.now_s) && !is_of_passing_ca(w, own, &pem),
             None => asked.key == key,
         })
     });
     (!is_current).then(|| Step::MakeRequest { common_name: wanted.common_name.clone(), sans, key })
+}
+
+/// Whether the related authority's CA for this answer ends soon, or has a successor. A new request makes the authority
+/// drop the answer, so it is put to use first.
+fn is_of_passing_ca(w: &World, own: &OwnRequest, certificate: &str) -> bool {
+    let signed = &w.authority.signed;
+    let is_used =
+        w.host.tls.credentials.as_ref().is_some_and(|files| files.server_certificate == certificate);
+    signed.is_ca_ending(certificate, own.made_s, w.now_s) || (is_used && signed.supersede(certificate))
 }

@@ -6,8 +6,8 @@
 //! The keys are RSA: some authorities sign nothing else, and do not say so. Creating one takes up to a second,
 //! so it is left until the authority has a unit, and is not done for one that creates keys.
 //!
-//! A request stays the same until its certificate is due or the unit's names change. An unanswered request is
-//! created again only for another kind of key, and an unusable certificate is rejected, not requested again.
+//! A request stays the same until its certificate is due, its CA has a successor or ends, or the unit's names
+//! change. An unanswered request is created again only for another kind of key, and an unusable certificate is rejected, not requested again.
 //! Only one that is not valid because a clock was wrong is requested again, after a day at the latest.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +15,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::own_request;
 use crate::decide::Next;
 use crate::etcd::cipher_suites::missing_for;
+use crate::reason::Warning;
 use crate::relations::authority::{Client, OwnRequest, SHARED_NAME};
 use crate::relations::csr::CsrReplies;
 use crate::step::Step;
+use crate::times;
 use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::shared_client::SharedClient;
+
+/// The status names a request that has been open for this many seconds. A person may have to answer it.
+const OPEN_S: u64 = 600;
 
 /// This unit's keys and requests. Failures are ignored: the authority may speak the older protocol.
 pub(crate) fn next(w: &World) -> Option<Next> {
@@ -91,6 +96,33 @@ pub(crate) fn requests(w: &World) -> Vec<&str> {
     let own = w.host.tls.request.as_ref().map(|own| own.request.as_str());
     let clients = wanted(w).into_keys().filter_map(|whose| client(w, &whose).request());
     own.into_iter().chain(clients).collect()
+}
+
+/// When this unit made the oldest request that is still unanswered (Unix time, in seconds).
+fn open_since_s(w: &World) -> Option<u64> {
+    if w.authority.is_internal() || w.authority.created.ca.is_some() || w.why_unread("certificates").is_some()
+    {
+        return None;
+    }
+    let own = w.host.tls.request.as_ref()?;
+    let server = w.authority.signed.to(&own.request).is_none().then_some(own.made_s);
+    let awaited = wanted(w).into_keys().filter(|whose| client(w, whose).awaited().is_some());
+    awaited.filter_map(|whose| Some(own.client(&whose)?.made_s)).chain(server).min()
+}
+
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    let since_s = open_since_s(w).filter(|since_s| w.now_s >= since_s + OPEN_S)?;
+    Some(Warning::RequestOpen { authority: w.authority.signer().to_owned(), since: times::day(since_s) })
+}
+
+/// When an open request gets its warning, or a certificate that outlasts its CA is due (Unix time, in seconds).
+pub(crate) fn due_s(w: &World) -> Option<u64> {
+    let own = w.host.tls.request.as_ref()?;
+    let signed = &w.authority.signed;
+    let server = signed.to(&own.request).and_then(|answer| signed.ca_due_s(&answer.certificate, own.made_s));
+    let clients = wanted(w).into_keys().filter_map(|whose| client(w, &whose).ca_due_s());
+    let warning = open_since_s(w).map(|since_s| since_s + OPEN_S);
+    clients.chain(server).chain(warning).filter(|at_s| *at_s > w.now_s).min()
 }
 
 /// Whose certificate is in use here although the authority, which answers others, has withdrawn it.

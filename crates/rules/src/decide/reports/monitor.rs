@@ -3,12 +3,14 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
+use crate::decide::certificates::notice;
 use crate::decide::daemon::Wanted;
 use crate::decide::server::{addresses, metrics};
 use crate::decide::{Next, backups, ca_schedule};
 use crate::reason::Warning;
 use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
+use crate::tls::Certificate;
 use crate::world::World;
 
 /// Where the charm's metrics are served.
@@ -58,8 +60,12 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     if backups::are_expected(w) {
         arguments += " backups";
     }
-    if let Some(change) = ca_schedule::coming(w).first() {
-        arguments += &format!(" ca-change={}", change.at_s);
+    let changes_s = ca_schedule::coming(w).into_iter().map(|change| change.at_s);
+    if let Some(at_s) = changes_s.chain(notice::ends_s(w)).min() {
+        arguments += &format!(" ca-change={at_s}");
+    }
+    if let Some(shared) = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate)) {
+        arguments += &format!(" shared={}..{}", shared.not_before_s, shared.not_after_s);
     }
     if is_related(w, Endpoint::Prometheus) {
         arguments += &format!(" remote={}", listener(w, remote)?);

@@ -325,7 +325,7 @@ pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
         request: None,
         unread: None,
         port_trust: Default::default(),
-        trust: UnitTrust { trusted: Some(authority()), needed: Some(authority()) },
+        trust: UnitTrust { trusted: Some(authority()), needed: Some(authority()), packed_until_s: None },
     }
 }
 

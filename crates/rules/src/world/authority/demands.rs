@@ -4,8 +4,8 @@ use super::uses::trusting_ports;
 use super::{AuthorityFacts, AuthorityReply};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::port_trust::Anchor;
-use crate::tls::{self, Certificate};
-use crate::world::{Credentials, Host};
+use crate::tls::{self, Bundle, Certificate};
+use crate::world::{Credentials, Host, InstalledCertificates};
 
 /// What this unit demands of an answer.
 #[derive(Debug, Clone, Copy)]
@@ -62,6 +62,28 @@ impl<'a> Demands<'a> {
             server_key: server.key,
             shared,
         })
+    }
+
+    /// The files in use, with that part of a faulty or incomplete answer that is good. Once they are due, neither pair
+    /// may wait for the other. `None` if they would stay the same.
+    pub fn usable_part(&self, answer: &LegacyReply, host: &Host) -> Option<Credentials> {
+        let old = host.tls.credentials.as_ref()?;
+        let installed = host.tls.certificates.as_ref()?;
+        let mut issuers = installed.issuers.certificates().iter();
+        if self.now_s < installed.due_s && issuers.all(|ca| tls::seconds(self.now_s) < ca.overdue_s()) {
+            return None;
+        }
+        let ca = answer.ca.as_deref().unwrap_or_default();
+        let server = answer.server.clone().filter(|pair| self.why_not_server(pair, ca).is_none());
+        let client = answer.client.clone().filter(|pair| self.why_not_client(pair, ca).is_none());
+        let mut new = old.with_server(server.unwrap_or_else(|| old.server()));
+        new.shared = if self.needs_client { client.or(new.shared) } else { None };
+        if new == *old {
+            return None;
+        }
+        new.ca = installed.trusted.union(&Bundle::parse(ca).unwrap_or_default()).to_pem();
+        new.ca = InstalledCertificates::of(&new)?.issuers.to_pem();
+        Some(new)
     }
 
     fn why_not_server(&self, pair: &Pair, ca: &str) -> Option<String> {

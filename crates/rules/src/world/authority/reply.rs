@@ -8,7 +8,7 @@ use crate::options::CertificateAuthority;
 use crate::relations::authority::{AuthorityRecord, Client, Draft};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::CsrReplies;
-use crate::tls;
+use crate::tls::{self, Bundle};
 use crate::world::shared_client::SharedClient;
 use crate::world::{
     Authority, AuthorityBags, AuthorityReply, Credentials, Host, InstalledCertificates, JujuFacts,
@@ -49,7 +49,10 @@ impl Authority {
         let mut older = older_answer(&all, &demands);
         let clients = std::mem::take(&mut older.clients);
         let created = older.clone();
-        let checked = |answer| demands.check(&answer);
+        let checked = |answer| match demands.check(&answer) {
+            usable @ AuthorityReply::Usable(_) => usable,
+            other => demands.usable_part(&answer, host).map_or(other, AuthorityReply::Usable),
+        };
         let answer = match (kind, &related.signed) {
             (CertificateAuthority::Internal, _) => checked(internal_answer(facts, host, now_s)),
             (CertificateAuthority::Relation, CsrReplies::Unreadable(why)) => {
@@ -118,17 +121,28 @@ fn related_answer(
     let leads = facts.juju.leadership == Leadership::Leader;
     let client =
         SharedClient::new(&Client::Shared, &facts.juju.peers.authority, own, signed, leads, demands.now_s);
+    let client = if demands.needs_client { client.pair() } else { None };
     let newer = LegacyReply {
-        ca: server.map(|(_, signed)| signed.ca.clone()),
+        ca: with_issuer(server.map(|(_, signed)| signed.ca.clone()), client.as_ref(), &signed.cas()),
         server: server
             .map(|(own, signed)| Pair { certificate: signed.certificate.clone(), key: own.key.clone() }),
-        client: client.pair(),
+        client,
         clients: BTreeMap::new(),
     };
     if demands.is_complete(&newer) || (*signed != CsrReplies::Silent && !demands.is_complete(&older)) {
         return newer;
     }
     older
+}
+
+/// The CAs of the server's answer, and that of the shared client pair if another of `all` has signed it.
+fn with_issuer(of_server: Option<String>, client: Option<&Pair>, all: &Bundle) -> Option<String> {
+    let Some(client) = client else { return of_server };
+    let cas = of_server.as_ref().and_then(|pem| Bundle::parse(pem).ok()).unwrap_or_default();
+    if tls::issuers(&client.certificate, &cas) != Bundle::default() {
+        return of_server;
+    }
+    Some(of_server.unwrap_or_default() + &tls::issuers(&client.certificate, all).to_pem())
 }
 
 /// The authority's shared pair is never renewed. The leader requests its successors, and the other units take

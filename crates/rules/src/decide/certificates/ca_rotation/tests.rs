@@ -157,7 +157,7 @@ fn half_written_files_are_completed_without_a_quorum() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(new.clone());
     w.etcd.membership = Membership::Unconfirmed { cause: "wrong key".into(), last_known: vec![] };
-    let trust = UnitTrust { trusted: Some(both.clone()), needed: Some(both.clone()) };
+    let trust = UnitTrust { trusted: Some(both.clone()), needed: Some(both.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
     install(&mut w, &old, &both);
     assert_eq!(next(&w), None, "the others may not trust the new certificates yet");
@@ -179,7 +179,7 @@ fn the_old_ca_stays_trusted_while_a_units_databag_cannot_be_read() {
     let mut w = settled(0, &three());
     install(&mut w, &new, &both);
     w.authority.answer = AuthorityReply::Usable(new);
-    let told = UnitTrust { trusted: Some(both), needed: Some(after.clone()) };
+    let told = UnitTrust { trusted: Some(both), needed: Some(after.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = told.clone());
     assert_eq!(next(&w), trust(&w, &after));
     let etcd3: UnitName = "etcd/3".parse().unwrap();
@@ -198,7 +198,7 @@ fn a_new_ca_that_comes_together_with_the_old_one_is_still_new() {
     let mut w = settled(0, &three());
     w.authority.answer = AuthorityReply::Usable(Credentials { ca: both.to_pem(), ..new.clone() });
     install(&mut w, &old, &both);
-    let trust = UnitTrust { trusted: Some(before.clone()), needed: Some(before) };
+    let trust = UnitTrust { trusted: Some(before.clone()), needed: Some(before), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
     assert_eq!(next(&w), None, "the others do not trust it yet");
     w.peers.units.values_mut().for_each(|peer| peer.trust.trusted = Some(both.clone()));

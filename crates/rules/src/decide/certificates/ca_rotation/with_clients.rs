@@ -28,7 +28,8 @@ fn publish(w: &mut World) {
 }
 
 fn others(w: &mut World, trusted: &Bundle, needed: &Bundle) {
-    let trust = UnitTrust { trusted: Some(trusted.clone()), needed: Some(needed.clone()) };
+    let trust =
+        UnitTrust { trusted: Some(trusted.clone()), needed: Some(needed.clone()), packed_until_s: None };
     w.peers.units.values_mut().for_each(|peer| peer.trust = trust.clone());
 }
 

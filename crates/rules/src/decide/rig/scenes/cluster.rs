@@ -226,7 +226,7 @@ impl Other {
     }
 
     fn peer(&self) -> Peer {
-        let trust = UnitTrust { trusted: Some(authority()), needed: Some(authority()) };
+        let trust = UnitTrust { trusted: Some(authority()), needed: Some(authority()), packed_until_s: None };
         let record = self.published.record(&self.unit(), self.version);
         let replaces =
             three().into_iter().map(|member| member.id).filter(|id| id.0 != u64::from(100 + self.number));

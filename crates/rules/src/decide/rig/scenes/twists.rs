@@ -222,6 +222,7 @@ pub(super) const FOUND: [Twist; 54] = [
     }),
     twist("a certificate was requested", |w| {
         w.host.tls.request = Some(OwnRequest {
+            renews_on: None,
             key: String::new(),
             request: String::new(),
             certificate: None,

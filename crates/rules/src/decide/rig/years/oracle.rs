@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use super::authority::{Kind, asks_for_clients};
 use super::cluster::{Cluster, Unit};
 use crate::decide::access::people;
+use crate::decide::certificates::notice;
 use crate::decide::reports::monitor;
+use crate::decide::rig::access::steps::write;
 use crate::decide::rig::worlds::member;
 use crate::juju::{Databag, RelationId, StatusKind};
 use crate::reason::Reason;
@@ -264,6 +266,8 @@ impl Cluster {
             old_end_s: 0,
             is_warned: false,
         };
+        let record = notice::record_packed(w, &pair);
+        write(&mut w.peers.own, record);
         if is_calm && is_quiet {
             self.ledger.packed = Some(packed);
         }
@@ -283,11 +287,7 @@ impl Cluster {
             return self.demand(is_due && (packed.is_warned || was_red), Verdict::NoNotice, number);
         }
         drop(members);
-        let installed = self.units.values().filter_map(|unit| unit.world.host.tls.certificates.as_ref());
-        let handed = self.held().map(|held| end_s(&held.leaf, &held.cas));
-        let ends = installed.map(|own| own.not_after_s).chain(self.units.values().filter_map(Unit::end_s));
-        let earlier_s = if packed.is_warned { packed.old_end_s } else { u64::MAX };
-        packed.old_end_s = ends.chain(handed).fold(earlier_s, u64::min);
+        packed.old_end_s = self.units.values().filter_map(Unit::end_s).fold(u64::MAX, u64::min);
         packed.is_warned |= self.awake().any(|(_, unit)| unit.says("pack"));
         self.ledger.packed = Some(packed);
         Ok(())
@@ -329,7 +329,8 @@ impl Cluster {
             service.split_whitespace().find_map(|word| word.strip_prefix("shared=")?.split_once(".."));
         let alerts = unit.end_s() <= Some(soon_s)
             || watched.is_some_and(|(_, end)| end.parse::<u64>().unwrap() <= soon_s);
-        let is_explained = unit.is_blocked() || unit.says("expire") || unit.says("clients have until");
+        let is_explained =
+            unit.is_blocked() || unit.says("expire") || unit.says("clients have until") || unit.says("pack");
         alerts && is_explained
     }
 

@@ -1,0 +1,66 @@
+//! Packed credentials have a copy of the server CA that no relation updates. If a related authority renews that CA
+//! unasked, each member keeps its old certificate for as long as it safely can, and says until when. Credentials that
+//! are packed meanwhile have both CAs.
+//!
+//! A change that an operator has caused gets no notice: it may be the answer to a stolen key.
+
+use super::ca_rotation::{has_same_ca, pending};
+use crate::reason::Warning;
+use crate::relations::Changes;
+use crate::relations::access::Holder;
+use crate::relations::ca_trust::UnitTrust;
+use crate::relations::certificates::Pair;
+use crate::relations::csr::CsrReplies;
+use crate::times;
+use crate::tls::{self, Certificate};
+use crate::world::World;
+
+/// When the last shared pair that was packed expires (Unix time, in seconds). Every unit repeats what the others know,
+/// since the one that packed it may be removed.
+pub(super) fn packed_until_s(w: &World) -> Option<u64> {
+    let of_others = w.peers.all().filter_map(|peer| peer.trust.packed_until_s).max();
+    of_others.max(UnitTrust::read(&w.peers.own).packed_until_s)
+}
+
+/// What a unit writes to its peer databag when it packs the shared pair. A person's pair is in the access list.
+pub fn record_packed(w: &World, pair: &Pair) -> Changes {
+    let ends_s = Certificate::leaf(&pair.certificate).and_then(|leaf| u64::try_from(leaf.not_after_s).ok());
+    UnitTrust { packed_until_s: ends_s.max(packed_until_s(w)), ..UnitTrust::default() }.write()
+}
+
+/// Whether a quiet renewal of the CA would get a notice.
+pub(super) fn is_owed(w: &World) -> bool {
+    let is_waived = w.options.as_ref().is_ok_and(|options| options.ca_change_delay_s == 0);
+    if is_waived || w.authority.is_internal() || !matches!(w.authority.signed, CsrReplies::Said(_)) {
+        return false;
+    }
+    let people = w.peers.access.grants.values().filter(|grant| grant.holder == Holder::Person);
+    let mut leaves = people.filter_map(|grant| grant.leaf());
+    leaves.any(|leaf| leaf.is_valid(tls::seconds(w.now_s))) || packed_until_s(w) > Some(w.now_s)
+}
+
+/// When the notice ends that this unit is giving (Unix time, in seconds). An authority that revokes signs the same key
+/// again, and a machine with a new address cannot wait.
+pub(crate) fn ends_s(w: &World) -> Option<u64> {
+    let new = pending(w)?;
+    let old = w.host.tls.credentials.as_ref()?;
+    let (relation, _) = w.authority.relation.as_ref()?;
+    let is_renewal =
+        w.host.tls.request.as_ref()?.renews_on == Some(relation.tag()) && new.server_key != old.server_key;
+    let keeps_ca = has_same_ca(
+        &old.server_certificate,
+        &new.server_certificate,
+        &w.host.tls.certificates.as_ref()?.trusted,
+    );
+    let leaf = Certificate::leaf(&old.server_certificate)?;
+    let has_moved = !w.addresses.all.iter().all(|address| leaf.covers(address));
+    let ends_s = w.host.issued_server()?.notice_ends_s();
+    (is_renewal && !keeps_ca && !has_moved && w.now_s < ends_s && is_owed(w)).then_some(ends_s)
+}
+
+pub(crate) fn note(w: &World) -> Option<Warning> {
+    Some(Warning::CaRenewed {
+        until: times::deadline(ends_s(w)?),
+        authority: w.authority.signer().to_owned(),
+    })
+}
