@@ -10,7 +10,7 @@ use rcgen::{
 use time::OffsetDateTime;
 
 use super::certificate::key_matches;
-use super::request::{params, usages};
+use super::request::{new_key, params, usages};
 use super::revocation::{number, serial_for};
 use super::shows_only;
 
@@ -39,7 +39,7 @@ shows_only!(Authority, certificate_pem);
 impl Authority {
     /// A new authority, ECDSA P-256, that may only sign leaf certificates.
     pub fn create(common_name: &str, validity: Validity) -> Result<Authority> {
-        let key = KeyPair::generate().context(CANNOT_SIGN)?;
+        let key = new_key().context(CANNOT_SIGN)?;
         let mut params = draft(common_name, &[], Vec::new(), validity, key.der_bytes())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

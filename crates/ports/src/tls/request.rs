@@ -38,7 +38,7 @@ shows_only!(Request, csr_pem);
 impl Request {
     /// A new ECDSA key, and a request for these names and addresses.
     pub fn new(common_name: &str, sans: &[String]) -> Result<Request> {
-        Request::signed(&KeyPair::generate().context(CANNOT_CREATE)?, common_name, sans)
+        Request::signed(&new_key().context(CANNOT_CREATE)?, common_name, sans)
     }
 
     /// The same for an existing key (PKCS#8 PEM).
@@ -52,6 +52,11 @@ impl Request {
         let csr = params.serialize_request(key).and_then(|csr| csr.pem()).context(CANNOT_CREATE)?;
         Ok(Request { key_pem: key.serialize_pem(), csr_pem: csr })
     }
+}
+
+/// An ECDSA key on P-256. The library's default is P-384, with which every handshake and check takes many times as long.
+pub(super) fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 /// A certificate with `sans` is a server's, with which some versions of etcd also connect. Any other is a client's.

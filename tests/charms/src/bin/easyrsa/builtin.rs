@@ -15,7 +15,7 @@ pub fn create(name: &str) -> Result<Pair> {
     let mut params = params(name, Vec::new(), Duration::days(AUTHORITY_DAYS), Duration::ZERO)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyCertSign, CrlSign];
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok(Pair { cert: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
@@ -30,7 +30,7 @@ pub fn issue(root: &Pair, request: &Request, life: Life) -> Result<Pair> {
         Role::Client => vec![ClientAuth],
     };
     let issuer = Issuer::from_ca_cert_pem(&root.cert, KeyPair::from_pem(&root.key)?)?;
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok(Pair { cert: params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
 }
 
