@@ -7,6 +7,7 @@ mod authority;
 mod bundle;
 mod certificate;
 mod chain;
+mod memo;
 mod plain;
 mod request;
 mod revocation;

@@ -11,6 +11,7 @@ use rustls::sign::CertifiedKey;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::memo::{Memo, recall};
 use crate::digest::{hex, sha256};
 
 /// The object identifier of RSA keys.
@@ -70,9 +71,10 @@ pub struct Certificate {
 impl Certificate {
     /// All certificates in `pem`, at least one, in their order: for a chain, the leaf first.
     pub fn parse_chain(pem: &str) -> Result<Vec<Certificate>, PemError> {
-        let chain = CertificateDer::pem_slice_iter(pem.as_bytes())
-            .map(|der| Certificate::parse(&der.map_err(bad)?))
-            .collect::<Result<Vec<_>, _>>()?;
+        thread_local!(static CHAINS: Memo<Vec<Certificate>> = Memo::default());
+        let parsed =
+            CertificateDer::pem_slice_iter(pem.as_bytes()).map(|der| Certificate::parse(&der.map_err(bad)?));
+        let chain = recall(&CHAINS, &[pem], || parsed.collect())?;
         if chain.is_empty() { Err(PemError::NoCertificate) } else { Ok(chain) }
     }
 
@@ -177,6 +179,11 @@ fn matches(pattern: &str, name: &str) -> bool {
 /// Whether the key belongs to the first certificate of the chain: [`PemError::WrongKey`] if both can be read
 /// but do not match. Supports RSA (PKCS#1, PKCS#8), ECDSA (SEC1, PKCS#8) and Ed25519 keys.
 pub fn key_matches(certificate_pem: &str, key_pem: &str) -> Result<(), PemError> {
+    thread_local!(static PAIRS: Memo<()> = Memo::default());
+    recall(&PAIRS, &[certificate_pem, key_pem], || compare_keys(certificate_pem, key_pem))
+}
+
+fn compare_keys(certificate_pem: &str, key_pem: &str) -> Result<(), PemError> {
     if ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"].iter().any(|mark| key_pem.contains(mark)) {
         return Err(PemError::BadKey("it is encrypted with a passphrase".to_owned()));
     }

@@ -12,6 +12,7 @@ use rustls::{CertificateError, RootCertStore};
 
 use super::bundle::Bundle;
 use super::certificate::{Certificate, PemError, key_matches, provider, seconds};
+use super::memo::{Memo, recall};
 use super::{DAY_S, unusual};
 
 const NOT_SIGNED: &str = "it was not signed by the CA that came with it";
@@ -92,6 +93,21 @@ fn trusted(
 }
 
 fn signed(
+    leaf: &Certificate,
+    intermediates: &[Certificate],
+    authorities: &[&Certificate],
+    now_s: i64,
+) -> Result<()> {
+    thread_local!(static VERIFIED: Memo<()> = Memo::default());
+    let mut inputs = Vec::new();
+    for one in [leaf].into_iter().chain(intermediates) {
+        inputs.extend([one.fingerprint.as_str(), if one.is_valid(now_s) { "valid" } else { "not valid" }]);
+    }
+    inputs.extend(authorities.iter().map(|ca| ca.fingerprint.as_str()));
+    recall(&VERIFIED, &inputs, || verify(leaf, intermediates, authorities, now_s))
+}
+
+fn verify(
     leaf: &Certificate,
     intermediates: &[Certificate],
     authorities: &[&Certificate],
