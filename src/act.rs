@@ -76,6 +76,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::SetSnapd(options) => Ok(snap::set_snapd(options, world).await?),
         Step::HoldSnap => Ok(snap::hold(world).await?),
         Step::WriteDropIn(text) => Ok(snap::write_drop_in(text).await?),
+        Step::SpellOutV2(text) => Ok(files::write_settings(text)?),
         Step::MakeRequest { common_name, sans, key } => {
             Ok(authority::make_request(common_name, sans, *key, world).await?)
         }

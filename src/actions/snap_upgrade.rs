@@ -23,6 +23,7 @@ use crate::etcd::{Channel, Member, MemberId, Version};
 use crate::host::{self, Snap, directory, disk, files, package};
 use crate::juju::Tools;
 use crate::observe::{self, Facts};
+use crate::options::EnableV2;
 use crate::paths::{COMMON, DATA, PARTIAL_COPY};
 use crate::process::Run;
 use crate::step::Step;
@@ -207,7 +208,8 @@ impl Migration<'_> {
         if matches!(world.host.software.snap, Reading::Known(None)) {
             self.perform(&Step::InstallSnap(self.source.clone()), &world).await?;
         }
-        check_version(&self.look().await?, self.size).await?;
+        let version = package_version().await?;
+        check_version(&version, &self.look().await?, self.size)?;
         match self.size {
             Size::One => {
                 self.tools.progress("copying the data").await;
@@ -220,7 +222,7 @@ impl Migration<'_> {
         // The operator has said that this data belongs to the unit.
         let world = self.look().await?;
         self.perform(&Step::ClaimMachine(ownership::claim_of(&world)), &world).await?;
-        self.start().await?;
+        self.start(serves_v2(&version, self.options.get("ETCD_ENABLE_V2"))).await?;
         Ok(archive)
     }
 
@@ -256,12 +258,18 @@ impl Migration<'_> {
     }
 
     /// Runs the ordinary runbook, which finds a stopped member with its data, until it serves and has its new
-    /// peer URL.
-    async fn start(&self) -> Result<()> {
+    /// peer URL. With `enable_v2=auto` it serves the v2 API if the package did, until a hook finds that store empty.
+    async fn start(&self, served_v2: bool) -> Result<()> {
         let deadline = Instant::now() + START;
         let mut started = false;
         while Instant::now() < deadline {
-            let world = self.look().await?;
+            let mut world = self.look().await?;
+            if let Ok(options) = &mut world.juju.options
+                && served_v2
+                && options.enable_v2 == EnableV2::Auto
+            {
+                options.enable_v2 = EnableV2::On;
+            }
             if let (true, Service::Failing(words)) = (started, &world.host.server.service) {
                 bail!("the snap's etcd does not start: {words}");
             }
@@ -329,15 +337,22 @@ fn copy_member(from: &Path, home: &Path) -> Result<()> {
     directory::copy(from, home.join(PARTIAL_COPY), to).context("cannot copy the data")
 }
 
-/// The snap must have the package's minor version or the next one: etcd's data cannot go any other way. With
-/// several members it must be the same minor version, so that each can be rolled back while there are others.
-/// A version for which members have to prepare first is not allowed.
-async fn check_version(world: &World, size: Size) -> Result<()> {
+async fn package_version() -> Result<Version> {
     let run = Run::new("/usr/bin/etcd").env(crate::etcd::UNSUPPORTED_ARCH, crate::etcd::architecture());
     let version = run.arg("--version").output().await?.text();
     let version = version.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-    let package: Version =
-        version.unwrap_or_default().parse().context("cannot tell the version of the package")?;
+    version.unwrap_or_default().parse().context("cannot tell the version of the package")
+}
+
+/// Whether the package serves the v2 API. etcd reads its variable as Go does a boolean.
+fn serves_v2(version: &Version, variable: Option<&str>) -> bool {
+    variable.map_or(version.is_outdated(), |value| value.starts_with(['1', 't', 'T']))
+}
+
+/// The snap must have the package's minor version or the next one: etcd's data cannot go any other way. With
+/// several members it must be the same minor version, so that each can be rolled back while there are others.
+/// A version for which members have to prepare first is not allowed.
+fn check_version(package: &Version, world: &World, size: Size) -> Result<()> {
     let snap = world.installed_version().context("cannot tell the version of the snap")?;
     let (from, to) = (package.minor_version(), snap.minor_version());
     ensure!(
@@ -375,6 +390,13 @@ async fn purge(options: &package::PackageOptions) -> Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_package_serves_v2_by_default_only_before_3_4() {
+        let [old, new] = ["3.3.25", "3.4.23"].map(|version| version.parse().unwrap());
+        assert!(serves_v2(&old, None) && !serves_v2(&old, Some("false")));
+        assert!(!serves_v2(&new, None) && serves_v2(&new, Some("true")));
+    }
 
     #[test]
     fn a_backup_is_not_written_to_a_file_that_others_have_open() {

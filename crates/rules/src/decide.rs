@@ -127,6 +127,7 @@ fn bring_along(w: &World) -> Option<Next> {
         .or_else(|| set_back::next(w))
         .or_else(|| etcd_users::next(w))
         .or_else(|| membership::next(w))
+        .or_else(|| versions::outdated::spell_out_v2(w))
         .or_else(|| upgrade::next(w))
         .or_else(|| attached_snap::next(w))
         .or_else(|| snapd::hold(w))

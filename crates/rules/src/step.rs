@@ -64,6 +64,9 @@ pub enum Step {
     /// Install the restart rules for etcd's service.
     #[display("Writing the service's restart rules")]
     WriteDropIn(&'static str),
+    /// Replace an outdated etcd's configuration with this text, which means the same to it.
+    #[display("Recording in etcd's configuration that it serves the v2 API")]
+    SpellOutV2(String),
     /// Create a new key on this unit, and a request for a certificate with these names.
     #[display("Creating a key and a certificate request")]
     MakeRequest {

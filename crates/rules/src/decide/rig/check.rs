@@ -179,6 +179,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         | Step::SetSnapd(_)
         | Step::HoldSnap
         | Step::WriteDropIn(_)
+        | Step::SpellOutV2(_)
         | Step::MakeRequest { .. }
         | Step::RenewClientRequests { .. }
         | Step::SignOwn

@@ -347,6 +347,7 @@ pub fn written(host: &mut Host, step: &Step) -> bool {
     match step {
         Step::WriteShellProfile(text) => host.tls.shell_profile = Some(text.clone()),
         Step::WriteReleaseUnit(text) => host.software.releases.unit = Some(text.clone()),
+        Step::SpellOutV2(text) => host.server.config = Some(ConfigFile::new(text)),
         Step::WriteDropIn(text) => host.server.drop_in = Some((*text).to_owned()),
         Step::TrustAuthority(ca) => host.tls.trusted = Some(ca.clone()),
         Step::DistrustAuthority => host.tls.trusted = None,

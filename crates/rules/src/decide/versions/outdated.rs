@@ -2,12 +2,12 @@
 //! members run 3.4, each keeps that charm's configuration and certificates, and nobody joins.
 //!
 //! Such a member is started if it is down, leaves with its unit, and follows `channel` or an attached snap like any
-//! other. The earlier charm's file suits every version up to 3.4.
+//! other. The earlier charm's file suits every version up to 3.4, once it says whether v2 is served.
 
 use super::{attached_snap, goal, install, upgrade, version_skew};
 use crate::decide::Next;
 use crate::decide::wording::wrong_options;
-use crate::etcd::{Channel, Minor, OLDEST_MANAGED, Track, Version, is_own_config};
+use crate::etcd::{Channel, Minor, OLDEST_MANAGED, Track, Version, changed_settings, is_own_config};
 use crate::host::Installed;
 use crate::paths::DATA;
 use crate::reason::{Reason, VersionReason};
@@ -19,6 +19,16 @@ use crate::world::{Source, World};
 pub(crate) fn keeps_file(w: &World) -> bool {
     let is_inherited = w.host.config_text().is_some_and(|file| !is_own_config(file));
     is_inherited && w.is_outdated()
+}
+
+/// Before 3.4 etcd serves the v2 API unless its file says otherwise, and from then on only if the file says so. Early
+/// revisions of the Python charm wrote neither. No upgrade comes before this step has succeeded.
+pub(crate) fn spell_out_v2(w: &World) -> Option<Next> {
+    w.host.valid_config()?;
+    let file = w.host.config_text()?;
+    let is_implied =
+        w.installed_version()?.is_outdated() && !changed_settings("", file).contains_key("enable-v2");
+    is_implied.then(|| Next::Do(Step::SpellOutV2(format!("{}\nenable-v2: true\n", file.trim_end()))))
 }
 
 /// Keeps a unit without data from starting a cluster or joining one. Nothing depends on its own etcd yet, so that may

@@ -21,6 +21,10 @@ pub(super) fn check(w: &World, step: &Step) -> Verdict {
                 w.host.config_text().is_some_and(|file| !file.contains("Written by the charm"));
             demand(!is_inherited && w.own_status().is_none(), "an outdated member keeps its configuration")
         }
+        Step::SpellOutV2(text) => {
+            let keeps_all = w.host.config_text().is_some_and(|file| text.starts_with(file.trim_end()));
+            demand(keeps_all, "an outdated member keeps its settings")
+        }
         Step::WriteCredentials(_) => {
             demand(w.host.tls.credentials.is_none(), "an outdated member keeps its certificates")
         }

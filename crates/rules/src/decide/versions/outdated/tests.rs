@@ -11,7 +11,8 @@ use crate::relations::certificates::Request;
 use crate::step::Removal;
 use crate::world::{ConfigFile, Data, Leadership, Membership, OwnServer, Reading, Service};
 
-const EARLIER_FILE: &str = "data-dir: /var/snap/etcd/current\nlisten-client-urls: https://0.0.0.0:2379\n";
+const EARLIER_FILE: &str =
+    "enable-v2: true\ndata-dir: /var/snap/etcd/current\nlisten-client-urls: https://0.0.0.0:2379\n";
 
 fn install(w: &mut World, version: &str) {
     w.host.software.snap =
@@ -38,6 +39,19 @@ fn set_channel(w: &mut World, channel: &str) {
 
 fn told(w: &World) -> String {
     done(next(w)).to_string()
+}
+
+#[test]
+fn a_v2_api_that_is_on_by_default_is_written_down_before_any_upgrade() {
+    let mut w = left(0, "3.3.15", "3.3.15");
+    set_channel(&mut w, "3.4/stable");
+    for (line, is_on) in [("", true), ("# enable-v2: false", true), ("enable-v2: false", false)] {
+        w.host.server.config = Some(ConfigFile::new(EARLIER_FILE.replace("enable-v2: true", line)));
+        if let Next::Do(Step::SpellOutV2(text)) = next(&w) {
+            w.host.server.config = Some(ConfigFile::new(text));
+        }
+        assert_eq!((w.host.valid_config().unwrap().enable_v2, spell_out_v2(&w)), (is_on, None), "{line}");
+    }
 }
 
 #[test]
