@@ -95,7 +95,8 @@ options:
       How long related applications get to load new files when the CA changes: first the new CA, before the members
       use it, then their new certificates, if any, before the members drop the old CA. Allow enough time to restart all
       Kubernetes API servers. A time such as 90s, 10m or 2h, up to 30 days; 0 gives them none. It is cut short if the
-      old CA, or during the first wait an old certificate, is about to expire.
+      old CA, or during the first wait an old certificate, is about to expire. 0 also ends the notice that holders of
+      packed credentials get when a related authority renews its CA.
   client_authority:
     type: string
     default: auto

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::certificates::{SIGNERS_CLIENTS, assert_identities_stay, in_use, shared};
-use crate::sim::{Kind, Model, Writer, wait_until};
+use crate::sim::{Kind, Model, RESTART_MS, Writer, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const COMMON: &str = "/var/snap/etcd/common";
@@ -128,7 +128,9 @@ fn what_is_withdrawn_is_used_until_it_is_given_again(model: &Model) {
 #[test]
 fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
     let model = with_authority(COMING);
-    model.make_cluster(3);
+    model.deploy_easyrsa();
+    model.deploy_etcd_with(3, SIGNERS_CLIENTS);
+    model.integrate("etcd", "easyrsa").settle(3);
     model.configure(crate::certificates::SHORT_DELAY);
     let writer = Writer::deploy(&model);
     let before = file(&model, "etcd/0", "ca.crt");
@@ -143,12 +145,70 @@ fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
         model.units("etcd").iter().all(|unit| file(&model, unit, "ca.crt").matches("BEGIN").count() == 1)
     });
     model.assert_known_by_their_own(&["consumer"]);
-    writer.stop(2000);
+    writer.stop(RESTART_MS);
     assert_each_has_its_own(&model);
 }
 
 mod long {
     use super::*;
+    use crate::certificates::{SHORT_DELAY, authorities};
+
+    /// Waits until every unit and the consumer have one CA, which is not the one `before`.
+    fn await_next_ca(model: &Model, before: &str) {
+        let units = model.units("etcd");
+        wait_until("the next CA everywhere", || {
+            model.check_all().wait_all_idle();
+            let ca = model.shell("consumer/0", "cat /var/lib/consumer/ca.crt");
+            let is_next = ca != before && ca.matches("BEGIN").count() == 1;
+            is_next && units.iter().all(|unit| file(model, unit, "ca.crt") == ca)
+        });
+        model.settle(units.len());
+    }
+
+    /// A new unit is the first to meet the second CA, and a new name brings the third.
+    #[test]
+    fn units_of_different_ages_follow_two_quiet_renewals_of_the_ca() {
+        let model = Model::with_quick_retries(PRESENT);
+        model.deploy_charm("authority", "ca");
+        model.deploy_etcd_with(1, SIGNERS_CLIENTS);
+        model.integrate("etcd", "ca").configure(SHORT_DELAY).settle(1);
+        for (units, validity) in [(2, "validity=7776000"), (3, "validity=2592000")] {
+            model.run(&["config", "ca", validity]);
+            model.wait_idle("ca");
+            model.add_units(1).settle(units);
+        }
+        let writer = Writer::deploy(&model);
+
+        let first = authorities(&model);
+        model.run_action("ca/0", &["renew-ca"]);
+        model.add_units(1).wait_all_idle();
+        await_next_ca(&model, &first);
+
+        let second = authorities(&model);
+        model.run_action("etcd/1", &["package-client-credentials"]);
+        model.run_action("ca/0", &["renew-ca"]);
+        model.configure("extra_sans=etcd.example.com");
+        wait_until("the notice on every unit", || {
+            model.check_all().wait_all_idle();
+            model.units("etcd").iter().all(|unit| model.shown(unit).contains("ca has a new CA"))
+        });
+        let with_packed = "cd $(mktemp -d) && tar xzf ~ubuntu/etcd_credentials.tar.gz && \
+            curl -fsS --noproxy '*' --cacert ca.crt --cert client.crt --key client.key https://127.0.0.1:2379/version";
+        model.shell("etcd/1", with_packed);
+        wait_until("credentials that outlast the change", || {
+            model.check_all().wait_all_idle();
+            model.run_action("etcd/1", &["package-client-credentials"])["expires-because"]
+                == "the certificate expires"
+        });
+        model.configure("ca_change_delay=0");
+        await_next_ca(&model, &second);
+        model.shell("etcd/1", with_packed);
+
+        writer.stop(RESTART_MS);
+        model.assert_known_by_their_own(&["consumer"]);
+        model.assert_one_cluster();
+        model.assert_no_hook_failed();
+    }
 
     #[test]
     fn short_lived_certificates_are_renewed_without_a_restart() {

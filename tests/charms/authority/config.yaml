@@ -16,4 +16,4 @@ options:
     default: false
     description: |
       Sign as the Vault charms do: with an intermediate CA whose root is never published. It takes effect when a CA is
-      created: at deployment, and in new-ca.
+      created: at deployment, in new-ca and in renew-ca.

@@ -96,6 +96,10 @@ class Authority(ops.CharmBase):
         for event in (self.on.config_changed, self.on.update_status, self.on["certificates"].relation_changed):
             framework.observe(event, self.answer)
         framework.observe(self.on["new-ca"].action, self.replace_ca)
+        framework.observe(self.on["renew-ca"].action, self.renew_ca)
+
+    def renew_ca(self, _: ops.ActionEvent) -> None:
+        create_ca(self.app.name, bool(self.config["intermediate"]))
 
     def replace_ca(self, event: ops.ActionEvent) -> None:
         CA_FILE.unlink()
