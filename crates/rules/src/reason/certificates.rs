@@ -78,7 +78,7 @@ reasons! {
         remedy: "allow the name or address at the authority; a name in `extra_sans` can also be removed there";
     Withdrawn { authority: String = "vault", whose: String = "the server" }
         Blocked: "{authority} withdrew the certificate of {whose}, which stays in use until replaced: remove \
-            the relation to {authority} and add it again",
+            the relation to {authority}, and relate it again",
         meaning: "the authority has withdrawn or revoked a certificate in use here, or a client's if the \
             status names one. It stays in use until it is replaced",
         remedy: "[certificates](../how-to/certificates.md#when-the-authority-revokes-a-certificate)";

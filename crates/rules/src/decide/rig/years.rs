@@ -26,7 +26,7 @@ const DAYS: u64 = 3647;
 #[derive(Debug, Clone, Copy)]
 struct Start {
     kind: Kind,
-    /// The authority's options make its lifetimes this many times their defaults.
+    /// 1 for the authority's default lifetimes, and more for longer ones.
     stretch: u64,
     units: usize,
     client_authority: &'static str,
@@ -60,7 +60,7 @@ const MODES: [&str; 2] = ["own", "relation"];
 
 /// The default lifetimes take the most hooks, so most histories have longer ones.
 fn starts() -> impl Strategy<Value = Start> {
-    let stretch = prop_oneof![1 => Just(1), 9 => Just(4)];
+    let stretch = prop_oneof![1 => Just(1), 24 => Just(6)];
     let mode = prop::sample::select(&MODES[..]);
     let version = prop::sample::select(&["3.4.23", "3.5.16"][..]);
     (prop::sample::select(&Kind::ALL[..]), stretch, 1..=3usize, mode, version, any::<u64>()).prop_map(
@@ -132,7 +132,7 @@ fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(6) })]
+    #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
     #[test]
     fn certificates_look_after_themselves(start in starts(), ops in prop::collection::vec(ops(), 0..40)) {

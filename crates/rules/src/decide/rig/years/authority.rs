@@ -40,14 +40,15 @@ impl Kind {
     ];
 
     fn lifetimes(self, stretch: u64) -> Lifetimes {
-        // Vault's certificates are so short that they are stretched further.
-        let of_vault = if stretch == 1 { 30 } else { 75 * stretch };
         let [leaf, ca, renewal] = match self {
             Kind::SelfSigned => [90, 365, 275].map(|days| days * stretch),
-            Kind::VaultIntermediate | Kind::EarlierVault => [of_vault, 10 * of_vault, 9 * of_vault],
-            Kind::VaultRoot => [of_vault, 3650, 1500],
+            Kind::VaultIntermediate | Kind::EarlierVault if stretch == 1 => [30, 365, 328],
+            Kind::VaultRoot if stretch == 1 => [30, 3650, 1500],
+            // With its own proportions a stretched intermediate would outlast the run.
+            Kind::VaultIntermediate | Kind::EarlierVault => [90, 300, 210].map(|days| days * stretch),
+            Kind::VaultRoot => [90 * stretch, 3650, 1500],
             Kind::Manual => [100, 300, 260].map(|days| days * stretch),
-            Kind::Alternating => [100 * stretch, 5000, 1000],
+            Kind::Alternating => [100 * stretch, 5000, 2000],
             Kind::EasyRsa => [if stretch == 1 { 3650 } else { 825 }, 3650, 5000],
             Kind::Internal => [365, 3650, 2433],
         };

@@ -120,7 +120,7 @@ impl Cluster {
     }
 
     fn after(&self, percent: u64) -> u64 {
-        self.now_s + self.authority.life.leaf_s.min(400 * 86_400) * percent / 100
+        self.now_s + self.authority.life.leaf_s.min(825 * 86_400) * percent / 100
     }
 
     fn add_unit(&mut self) {
