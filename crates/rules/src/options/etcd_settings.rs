@@ -33,8 +33,14 @@ pub(super) fn read(text: &str) -> Result<Tuning, String> {
     }
     let mut settings = Tuning::new();
     let mut problems = Vec::new();
-    for entry in listing::entries(text) {
-        if let Err(problem) = add(&entry, &mut settings) {
+    let entries = listing::entries(text);
+    if let Some(problem) =
+        entries.iter().zip(entries.iter().skip(1)).find_map(|(one, next)| why_apart(one, next))
+    {
+        return Err(problem);
+    }
+    for entry in &entries {
+        if let Err(problem) = add(entry, &mut settings) {
             problems.push(problem);
         }
     }
@@ -52,8 +58,28 @@ pub(crate) fn metrics_urls(settings: &Tuning) -> Vec<String> {
     urls.iter().flat_map(|urls| urls.split(',')).map(|url| url.trim().to_owned()).collect()
 }
 
-fn add(Entry { name, value }: &Entry, settings: &mut Tuning) -> Result<(), String> {
-    let tunable = Tunable::named(name).ok_or_else(|| why_refused(name))?;
+/// Manifests and scripts put a name and its value into two items. Judged one by one, each would get a false cause.
+fn why_apart(one: &Entry, next: &Entry) -> Option<String> {
+    let names = [one.name.as_str(), next.name.as_str()];
+    if names == ["name", "value"] || names == ["value", "name"] {
+        return Some(
+            "a list with name: and value: is not read; accepted: pairs such as max-txn-ops=256".to_owned(),
+        );
+    }
+    let is_setting = Tunable::named(&next.name).is_some()
+        || tuning::reserved(&next.name).is_some()
+        || nearest(&next.name).is_some();
+    let awaits_value = match Tunable::named(&one.name)?.kind {
+        Kind::Flag | Kind::Gate(_) => flag(&next.name).is_some(),
+        _ => !is_setting,
+    };
+    (one.value.is_none() && awaits_value).then(|| {
+        format!("{} has no value on its line; accepted: {}=VALUE, on one line", quoted(&one.typed), one.name)
+    })
+}
+
+fn add(Entry { name, typed, value }: &Entry, settings: &mut Tuning) -> Result<(), String> {
+    let tunable = Tunable::named(name).ok_or_else(|| why_refused(name, typed))?;
     let value = match (value.as_deref(), tunable.kind) {
         (None, Kind::Flag | Kind::Gate(_)) => Value::from(true),
         (None | Some(""), _) => return Err(format!("{name} has no value: write {name}=VALUE, or remove it")),
@@ -66,7 +92,7 @@ fn add(Entry { name, value }: &Entry, settings: &mut Tuning) -> Result<(), Strin
     }
 }
 
-fn why_refused(name: &str) -> String {
+fn why_refused(name: &str, typed: &str) -> String {
     match (tuning::reserved(name), nearest(name)) {
         (Some(Reserved::HasOption(option)), _) => {
             format!("{name} is set by the charm: use the option {option}")
@@ -74,9 +100,9 @@ fn why_refused(name: &str) -> String {
         (Some(Reserved::Owned), _) => format!("{name} is set by the charm: remove it"),
         (Some(Reserved::Dangerous(harm)), _) => format!("{name} is refused, since {harm}: remove it"),
         (Some(Reserved::OnlyAFlag), _) => format!("etcd cannot read {name} from a file: remove it"),
-        (None, Some(meant)) => format!("etcd has no setting {}: did you mean {meant}?", quoted(name)),
+        (None, Some(meant)) => format!("etcd has no setting {}: did you mean {meant}?", quoted(typed)),
         (None, None) => {
-            format!("etcd has no setting {}; accepted: pairs such as max-txn-ops=256", quoted(name))
+            format!("etcd has no setting {}; accepted: pairs such as max-txn-ops=256", quoted(typed))
         }
     }
 }

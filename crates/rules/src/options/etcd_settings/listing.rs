@@ -13,6 +13,8 @@ const DASHES: [char; 3] = ['-', '–', '—'];
 pub(super) struct Entry {
     /// In lower case and with hyphens. It is the whole piece of text if that begins with no name.
     pub name: String,
+    /// The name as it was typed, without the dashes of a flag.
+    pub typed: String,
     /// `None` for a name alone, as flags are written.
     pub value: Option<String>,
 }
@@ -30,7 +32,8 @@ fn from_mapping(text: &str) -> Option<Vec<Entry>> {
         let (name, rest) = split_name(key.as_str()?);
         // In `a: 1 --b=2` YAML sees one value.
         let is_one = rest.is_empty() && value.as_str().is_none_or(|text| next_setting(text).is_none());
-        is_one.then(|| Entry { name, value: Some(flat(value)) })
+        let typed = key.as_str()?.trim_start_matches(DASHES).to_owned();
+        is_one.then(|| Entry { name, typed, value: Some(flat(value)) })
     };
     mapping.iter().map(entry).collect()
 }
@@ -58,7 +61,8 @@ fn pieces(line: &str) -> Vec<&str> {
     loop {
         rest = rest.trim_start_matches(|c| is_separator(c) || matches!(c, '[' | '{'));
         let (piece, later) = rest.split_at(next_setting(rest).unwrap_or(rest.len()));
-        let piece = piece.trim_end_matches(|c| is_separator(c) || matches!(c, ']' | '}' | '\\'));
+        let piece = piece.strip_suffix("export ").filter(|rest| rest.ends_with([' ', ';'])).unwrap_or(piece);
+        let piece = piece.trim_end_matches(|c| is_separator(c) || matches!(c, '&' | ']' | '}' | '\\'));
         // Dashes alone begin a YAML document.
         if !piece.trim_start_matches(DASHES).is_empty() {
             pieces.push(piece);
@@ -103,10 +107,10 @@ fn split_name(text: &str) -> (String, &str) {
 fn entry(piece: &str) -> Entry {
     let (name, rest) = split_name(piece);
     if name.is_empty() {
-        return Entry { name: piece.to_owned(), value: None };
+        return Entry { name: piece.to_owned(), typed: piece.to_owned(), value: None };
     }
-    let is_padding = |c: char| c.is_whitespace() || QUOTES.contains(&c);
-    let rest = rest.trim_start_matches(is_padding);
-    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_padding);
-    Entry { name, value: (!rest.is_empty()).then(|| value.to_owned()) }
+    let typed = piece[..piece.len() - rest.len()].trim_start_matches(DASHES).to_owned();
+    let rest = rest.trim_start_matches(is_separator);
+    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_separator);
+    Entry { name, typed, value: (!rest.is_empty()).then(|| value.to_owned()) }
 }

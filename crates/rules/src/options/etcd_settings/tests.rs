@@ -44,6 +44,8 @@ fn every_way_to_write_a_list_gives_the_same_settings() {
         r#"{"max-txn-ops":1024,"log-level":"warn","enable-pprof":true}"#,
         "{max-txn-ops: 1.024e+03, log-level: warn, enable-pprof: \"true\"}",
         "ETCD_MAX_TXN_OPS=\"1024\"\nexport ETCD_LOG_LEVEL=warn\nETCD_ENABLE_PPROF=true",
+        r#"["--max-txn-ops", "1024", "--log-level", "warn", "--enable-pprof"]"#,
+        "export ETCD_MAX_TXN_OPS=1024; export ETCD_LOG_LEVEL=warn && export ETCD_ENABLE_PPROF=true",
         "max_txn_ops=1024 Log-Level=warn enable-pprof=true max-txn-ops=1024",
     ];
     for form in forms {
@@ -91,6 +93,21 @@ fn sizes_and_times_become_the_numbers_of_etcds_file() {
     for time in ["90s", "1m30s", "1.5m", "90000ms", "90000000000"] {
         let read = of(&format!("--experimental-corrupt-check-time={time}"));
         assert_eq!(read, Ok(json!({"corrupt-check-time": 90_000_000_000_u64})), "{time}");
+    }
+}
+
+#[test]
+fn a_form_that_is_not_read_is_refused_in_words_that_were_typed() {
+    for (form, cause) in [
+        ("- --max-txn-ops\n- \"301\"", "\"max-txn-ops\" has no value on its line"),
+        ("--log-level \\\n  warn", "\"log-level\" has no value on its line"),
+        ("- --enable-pprof\n- false", "\"enable-pprof\" has no value on its line"),
+        ("- name: ETCD_MAX_TXN_OPS\n  value: \"305\"", "a list with name: and value: is not read"),
+        ("--etcd-arg=max-txn-ops=307", "etcd has no setting \"etcd-arg\""),
+        ("ETCD_OPTS=\"--max-txn-ops=308\"", "etcd has no setting \"ETCD_OPTS\""),
+    ] {
+        let told = of(form).unwrap_err();
+        assert!(told.starts_with(&format!("{cause}; accepted: ")), "{form}: {told}");
     }
 }
 
