@@ -9,23 +9,68 @@ use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
 use super::{compact, defrag};
-use crate::etcd::{AlarmKind, Client, Taken, patience};
+use crate::etcd::{AlarmKind, Client, Share, Taken, largest_prefixes, patience, quota_bytes};
 use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
 use crate::retry::poll;
+use crate::world::limits::FILLING_PERCENT;
 
 /// etcd removes old revisions in batches, with shorter pauses than this between them.
 const PAUSE: Duration = Duration::from_millis(500);
+const PREFIXES_SHOWN: usize = 10;
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
     let mut report = maintain(&cluster, unit, tools).await?;
-    if !look.host.compacts() && matches!(compact::is_done_by_kubernetes(&cluster.client).await, Ok(false)) {
+    // Only a run that has got as far as the alarms has freed all that it can.
+    let percent =
+        if report.results.contains_key("disarmed") { percent_used(&cluster, look).await } else { None };
+    if let Some(percent) = percent.filter(|percent| *percent >= FILLING_PERCENT) {
+        tools.progress("adding up what fills the database").await;
+        report.results.insert("largest-prefixes".to_owned(), prefixes(look).await);
+        let advice = format!(
+            "live keys take {percent}% of the quota: delete keys or raise quota_backend_bytes, then run the action again"
+        );
+        if percent >= 100 {
+            report.failure.get_or_insert_with(|| advice.clone());
+        }
+        report.results.insert("advice".to_owned(), advice);
+    } else if !look.host.compacts()
+        && matches!(compact::is_done_by_kubernetes(&cluster.client).await, Ok(false))
+    {
         let advice =
             "the database will fill again unless a client compacts: set auto_compaction_retention=1h";
         report.results.insert("advice".to_owned(), advice.to_owned());
     }
     Ok(report)
+}
+
+/// How much of its quota the database takes now.
+async fn percent_used(cluster: &Cluster, look: &Local) -> Option<u64> {
+    let bytes = cluster.client.status().await.ok()?.db_size_bytes.unsigned_abs();
+    Some(bytes.saturating_mul(100) / quota_bytes(look.host.valid_config()?.quota_backend_bytes))
+}
+
+/// A line for each of the largest prefixes in this unit's database, or why they are unknown.
+async fn prefixes(look: &Local) -> String {
+    let database = look.host.disk.place.database();
+    let read = tokio::task::spawn_blocking(move || largest_prefixes(&database, PREFIXES_SHOWN)).await;
+    let found = match read.unwrap_or_else(|error| Err(error.into())) {
+        Ok(found) => found,
+        Err(error) => return format!("unknown: {error}"),
+    };
+    let mut lines = Vec::new();
+    for (prefix, Share { bytes, records }) in &found.largest {
+        let prefix = if prefix.is_empty() { "(in no folder)" } else { prefix };
+        lines.push(format!("{prefix}: {:.1} MiB, keys: {records}", *bytes as f64 / f64::from(1 << 20)));
+    }
+    if found.cut_short.is_some() {
+        lines.push(
+            "the newest keys are not counted: the file could not be read to its end while etcd writes"
+                .to_owned(),
+        );
+    }
+    lines.join("\n")
 }
 
 pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {

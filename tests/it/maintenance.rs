@@ -106,6 +106,18 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     assert_eq!(model.run_action("etcd/2", &["alarm-list"])["alarms"], "none");
     model.etcdctl("etcd/2", "put key small");
     assert_eq!(model.run_action("etcd/0", &["maintain"])["disarmed"], "none");
+    let live =
+        "for n in $(seq 15); do head -c 700000 /dev/zero | base64 | etcdctl put /registry/scans/$n; done";
+    model.shell("etcd/0", &format!("bash -lc '{live}'"));
+    let results = model.run_action("etcd/0", &["maintain"]);
+    assert!(results["advice"].as_str().unwrap().starts_with("live keys take"), "{results}");
+    assert!(
+        results["largest-prefixes"].as_str().unwrap().contains("/registry/scans/: 13.5 MiB"),
+        "{results}"
+    );
+    model.etcdctl("etcd/0", "del --prefix /registry/scans/");
+    model.etcdctl("etcd/0", "put after deletion");
+    assert!(model.run_action("etcd/0", &["maintain"])["largest-prefixes"].is_null());
     model.check_all().settle(3);
     model.assert_no_hook_failed();
 }
