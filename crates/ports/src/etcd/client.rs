@@ -261,6 +261,13 @@ impl Client {
         Ok(answer.count() > 0)
     }
 
+    /// The value of this key, according to this member's own data.
+    pub async fn value(&self, key: &str) -> Result<Option<Vec<u8>>> {
+        let options = GetOptions::new().with_serializable();
+        let answer = self.call("a read", async |mut client| client.get(key, Some(options)).await).await?;
+        Ok(answer.kvs().first().map(|pair| pair.value().to_vec()))
+    }
+
     /// Deletes one key. Returns whether it existed.
     pub async fn delete(&self, key: &[u8]) -> Result<bool> {
         let answer = self.call("delete", async |mut client| client.delete(key, None).await).await?;

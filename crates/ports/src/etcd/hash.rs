@@ -1,4 +1,4 @@
-//! etcd's hash of all keys, by which a drill compares a rebuilt database with the cluster's.
+//! etcd's hash of all keys, by which members are compared with each other, and with a rebuilt database.
 
 use super::Result;
 use super::client::Client;
@@ -20,10 +20,13 @@ impl Client {
     /// a compaction some versions refuse, and others give the hash from before it.
     pub async fn hash_at(&self, revision: Option<i64>) -> Result<Hash> {
         let ask = async |revision| self.call("hash", async |mut client| client.hash_kv(revision).await).await;
-        let mut answer = ask(0).await?;
-        let present = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
-        let revision = revision.unwrap_or(present);
-        if revision != present {
+        let present = self.status().await?.revision;
+        let earlier = revision.filter(|revision| *revision != present);
+        let mut answer = ask(earlier.unwrap_or(0)).await?;
+        let hashed =
+            earlier.unwrap_or_else(|| answer.header().map_or(0, etcd_client::ResponseHeader::revision));
+        let revision = revision.unwrap_or(hashed);
+        if revision != hashed {
             answer = ask(revision).await?;
         }
         Ok(Hash { revision, compacted: answer.compact_version().max(0), hash: answer.hash() })
