@@ -25,6 +25,10 @@ use crate::world::{AuthorityReply, Credentials, Related, World};
 /// since every member trusts that one. While the authority changes, the consumer keeps the pair it has as
 /// long as that condition holds for it.
 pub(crate) fn pair(w: &World, one: &Related) -> Option<Pair> {
+    // The members do not trust this new unit's CA yet, so it repeats what the leader publishes.
+    if ca_rotation::before_joining(w).is_some() {
+        return None;
+    }
     let for_all = w.host.shared_pair()?.clone();
     if w.inherited_relations().contains(&one.relation.tag()) {
         return Some(for_all);

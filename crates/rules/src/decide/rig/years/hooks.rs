@@ -94,7 +94,7 @@ impl Cluster {
             unit.changed_s = now_s;
         }
         if unit.steady_until_s <= now_s {
-            times.push(now_s + (40 * (now_s - unit.changed_s)).clamp(CHECK_S, longest_s));
+            times.push(now_s + (200 * (now_s - unit.changed_s)).clamp(CHECK_S, longest_s));
         }
         times.extend(w.host.tls.certificates.as_ref().map(|own| own.due_s + CHECK_S));
         unit.check_s = times.into_iter().filter(|at_s| *at_s > now_s).fold(u64::MAX, u64::min);
