@@ -196,7 +196,8 @@ checkup:
   description: |
     Say what the cluster still lacks for production: its options, alarms, voters and availability zones, backups,
     monitoring, the client port, compaction, the version of etcd, and this unit's disk and room. Each check is ok, or
-    says what to run; the result steps lists the commands in the order in which to run them. It changes nothing.
+    says what to run; the result steps lists the commands in the order in which to run them. It also compares the
+    members' data, which reads each database once. If that differs, the units' status says so; nothing else changes.
   additionalProperties: false
 cis-benchmark:
   description: |
@@ -433,6 +434,16 @@ pause:
       type: boolean
       default: false
       description: Set to true to stop the member even if the cluster then accepts no writes.
+  additionalProperties: false
+replace-data:
+  description: |
+    Give this unit's member the data of the others, if a comparison shows that a majority agrees without it. The member
+    leaves the cluster and joins again; its own data is kept. If all then agree, a CORRUPT alarm is disarmed.
+  params:
+    force:
+      type: boolean
+      default: false
+      description: Set to true to give up this member's data although no majority agrees on other data.
   additionalProperties: false
 resume:
   description: |

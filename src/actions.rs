@@ -24,6 +24,7 @@ mod pause;
 mod recover_quorum;
 mod redact;
 mod remove_old_data;
+mod replace_data;
 mod report;
 mod restore;
 mod restore_keys;
@@ -72,6 +73,7 @@ pub(crate) enum Action {
     Pause(pause::Parameters),
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
+    ReplaceData(replace_data::Parameters),
     Restart,
     Restore(restore::Parameters),
     RestoreKeys(restore_keys::Parameters),
@@ -101,7 +103,9 @@ impl Action {
         match self {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
             | RevokeClient(_) | Pause(_) | Resume => Follows::Hook,
-            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart => Follows::OwnHook,
+            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart | ReplaceData(_) => {
+                Follows::OwnHook
+            }
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Defrag
             | Downgrade(_) | Health | ListClients | Snapshot(_) | Upgrade(_) | Checkup | ListChanges(_)
             | RestoreKeys(_) | CisBenchmark(_) => Follows::Nothing,
@@ -125,7 +129,7 @@ impl Action {
         match self.with_parameters(tools).await? {
             Action::AlarmDisarm => alarms::disarm(&machine().await?).await,
             Action::AlarmList => alarms::list(&machine().await?).await,
-            Action::Checkup => Ok(checkup::run(&world?.world, tools).await),
+            Action::Checkup => Ok(checkup::run(call, &world?.world).await),
             Action::CisBenchmark(given) => cis_benchmark::run(&world?.world, &given),
             Action::Compact(given) => compact::run(unit, &machine().await?, &given, tools).await,
             Action::CreateBackup(given) => backups::create(&machine().await?.host, &given, tools).await,
@@ -153,6 +157,7 @@ impl Action {
             Action::Pause(given) => pause::pause(call, &world?, &given).await,
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
+            Action::ReplaceData(given) => replace_data::run(call, &world?, &given).await,
             Action::Restart => pause::restart(call, &world?).await,
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,

@@ -8,6 +8,7 @@
 //! - `backups` says that the operator has asked for backups.
 //! - `ca-change=SECONDS` says when the charm will next switch to another CA, in Unix time.
 //! - `shared=BEGIN..END` is the lifetime of the server CA's shared client certificate, which this service cannot read.
+//! - `diverged` says that a comparison has found this member's data wrong, or no majority for any.
 //! - `log` copies etcd's log from the journal to a file.
 
 mod health;
@@ -34,6 +35,7 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
                 let (begin, end) = life.split_once("..").context("shared= needs BEGIN..END")?;
                 settings.shared = Some(Validity { not_before_s: begin.parse()?, not_after_s: end.parse()? });
             }
+            None if argument == "diverged" => settings.has_diverged = true,
             None if argument == "backups" => settings.has_store = true,
             _ => tasks.push(argument),
         }

@@ -19,6 +19,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No majority of voters reports a raft leader."
+      - alert: EtcdMemberDiverged
+        expr: etcd_charm_member_diverged{juju_application="etcd"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The data of {{ or $labels.juju_unit $labels.instance }} differs from other members'."
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{juju_application="etcd"} == 0
         for: 1m

@@ -87,7 +87,7 @@ pub(super) async fn remove(
             }
         }
         Removal::NeverHeardOf if !is_silent(&cluster(world).await?, member).await? => return Ok(()),
-        Removal::NeverHeardOf | Removal::Leaving | Removal::GivesWay => {}
+        Removal::Diverged | Removal::NeverHeardOf | Removal::Leaving | Removal::GivesWay => {}
     }
     let client = cluster(world).await?;
     let lock = if removal_needs_lock(world, member) { take_lock(&client, world).await? } else { None };

@@ -1,4 +1,5 @@
-//! `checkup`: what the cluster still lacks for production. It changes nothing, and succeeds whatever it finds.
+//! `checkup`: what the cluster still lacks for production. It succeeds whatever it finds, and changes nothing but the
+//! record of members whose data differs.
 
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
@@ -7,12 +8,15 @@ use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::listing::{self, Depth};
 
 use super::backups::Opened;
+use super::call::Call;
 use super::cluster::own_client;
-use super::compact;
 use super::report::{Report, Results};
+use super::{compact, replace_data};
 use crate::decide::reports::checkup::{self, Check, Measured, Stored};
 use crate::juju::Tools;
+use crate::reconcile::remembered;
 use crate::world::backups::Location;
+use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
@@ -22,7 +26,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The time limit for listing the backup store.
 const LISTING: Duration = Duration::from_secs(300);
 
-pub(super) async fn run(world: &World, tools: &Tools) -> Report {
+pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
+    let tools = call.tools;
     let data = world.host.disk.place.data.clone();
     let store = super::backups::settings(&world.host).map(|settings| settings.location.clone());
     let is_shared = move || match store {
@@ -34,6 +39,7 @@ pub(super) async fn run(world: &World, tools: &Tools) -> Report {
         is_store_shared: measure(is_shared).await,
         stored: stored(world, tools).await.into(),
         kubernetes_compacts: kubernetes_compacts(world).await.into(),
+        data: compare(call, world).await,
     };
     let checks = checkup::all(world, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
@@ -44,6 +50,19 @@ pub(super) async fn run(world: &World, tools: &Tools) -> Report {
         results.insert(format!("checks.{topic}"), finding.map_or("ok".to_owned(), |it| it.to_string()));
     }
     Report::of(results)
+}
+
+/// Compares the members, and updates this unit's status if that has news for it.
+async fn compare(call: Call<'_>, world: &World) -> Verdict {
+    let verdict = match replace_data::compare(world, call.tools).await {
+        Ok(comparison) => comparison.verdict(),
+        Err(error) => Verdict::Unknown(format!("{error:#}")),
+    };
+    let has_news = matches!(verdict, Verdict::Diverged(_)) || world.etcd.divergence.is_some();
+    if has_news && remembered::forget().is_ok() {
+        call.tell_what_stands_now().await;
+    }
+    verdict
 }
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.

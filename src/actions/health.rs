@@ -155,6 +155,8 @@ async fn report(look: &Local) -> Result<Report> {
         Some(format!(
             "the cluster has no quorum: {cause}; bring the missing members back; after the next update-status, juju status names the cause and what to do"
         ))
+    } else if look.etcd.divergence.is_some() {
+        Some("the members' data differs; the action checkup says what to do".to_owned())
     } else if !look.etcd.has_no_alarms() && !is_explained {
         Some(format!("alarms: {alarms}; for NOSPACE run maintain, for others see juju status"))
     } else {

@@ -80,7 +80,7 @@ pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) 
     }
     if !of_kind(&alarms, AlarmKind::Corrupt).is_empty() {
         bail!(
-            "the members disagree about the data (CORRUPT), which maintenance cannot fix: take a snapshot of each member and restore the correct one"
+            "the members disagree about the data (CORRUPT), which maintenance cannot fix: run the action checkup, which compares them"
         );
     }
     // Checked before anything changes: do not start what cannot be finished.

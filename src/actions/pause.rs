@@ -80,6 +80,11 @@ pub(super) async fn resume(call: Call<'_>, world: &World) -> Result<Report> {
     if let Some(why) = pause_plan::why_not_resume(world) {
         bail!(why);
     }
+    come_back(call, world).await
+}
+
+/// Ends a pause, and does the hooks' work until this unit's member votes and has caught up.
+pub(super) async fn come_back(call: Call<'_>, world: &World) -> Result<Report> {
     Box::pin(act::perform(&Step::EndPause, world, call.tools)).await?;
     let deadline = Instant::now() + retry::time_to_copy(world.etcd.largest_database_bytes.unwrap_or(0));
     loop {
@@ -124,7 +129,10 @@ pub(super) async fn restart(call: Call<'_>, seen: &Seen) -> Result<Report> {
 }
 
 /// Repeats an attempt while other members hold it up.
-async fn in_turn<T>(call: Call<'_>, attempt: impl AsyncFn() -> Result<T, StepError>) -> Result<T, StepError> {
+pub(super) async fn in_turn<T>(
+    call: Call<'_>,
+    attempt: impl AsyncFn() -> Result<T, StepError>,
+) -> Result<T, StepError> {
     let deadline = Instant::now() + TURN_MAX;
     let mut told = String::new();
     loop {

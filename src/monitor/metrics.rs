@@ -28,10 +28,12 @@ pub(super) struct Settings {
     pub ca_change_s: Option<u64>,
     /// The lifetime of the shared client certificate, while a port accepts it.
     pub shared: Option<Validity>,
+    /// No majority has confirmed this member's data in the last comparison.
+    pub has_diverged: bool,
 }
 
 /// The text of all metrics at this moment.
-pub(super) fn now(Settings { has_store, ca_change_s, shared }: Settings) -> String {
+pub(super) fn now(Settings { has_store, ca_change_s, shared, has_diverged }: Settings) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
     // Of the CAs only those in use count: an earlier one stays in the file for a while.
@@ -52,7 +54,13 @@ pub(super) fn now(Settings { has_store, ca_change_s, shared }: Settings) -> Stri
         gauge("member_healthy", "Whether etcd finds this member healthy.", health::latest().map(u64::from));
     let days = ca_change_s.map(|at_s| at_s.saturating_sub(clock::now_s()) / 86_400);
     let ca_change = gauge("ca_change_days_left", "Whole days until the charm replaces a CA.", days);
+    let diverged = gauge(
+        "member_diverged",
+        "Whether this member's data was found to differ.",
+        Some(has_diverged.into()),
+    );
     healthy.unwrap_or_default()
+        + &diverged.unwrap_or_default()
         + &ca_change.unwrap_or_default()
         + &observe::configured_room().map(|room| disks(&room.disks())).unwrap_or_default()
         + &backups(&facts, clock::now_s())

@@ -81,8 +81,10 @@ mod tests {
     async fn ask(request: &[u8]) -> (Result<()>, String) {
         let (mut near, far) = tokio::io::duplex(1 << 20);
         near.write_all(request).await.unwrap();
-        let (outcome, mut text) =
-            (answer(far, Settings { has_store: true, ca_change_s: Some(7) }).await, String::new());
+        let (outcome, mut text) = (
+            answer(far, Settings { has_store: true, ca_change_s: Some(7), ..Settings::default() }).await,
+            String::new(),
+        );
         near.read_to_string(&mut text).await.unwrap();
         (outcome, text)
     }

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use etcd_charm_backups::comparison;
 use futures_util::future::join_all;
 
 use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
@@ -35,6 +36,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         largest_database_bytes: None,
         fragmented: BTreeSet::new(),
         rivals: BTreeSet::new(),
+        divergence: None,
         contacts: Reading::Unknown("they were not tried".to_owned()),
         alarms: Reading::Unknown("this unit has no certificates yet".to_owned()),
         users: Reading::Unknown("it was not asked".to_owned()),
@@ -45,7 +47,19 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     let (membership, asked, permission) = membership(&own_server, own, servers, &credentials, doubt).await;
     let cluster = counting(servers, &own_server);
     let answers = answers(membership.last_known(), cluster, &own_server, &credentials);
-    let ((health, statuses), alarms) = tokio::join!(answers, alarms(asked));
+    let recorded = async {
+        match (&asked, cluster, &membership, permission) {
+            (Some(client), Some(cluster), Membership::Confirmed(members), Permission::Granted) => {
+                comparison::recorded(client, cluster, members).await
+            }
+            _ => Ok(None),
+        }
+    };
+    let ((health, statuses), mut alarms, recorded) = tokio::join!(answers, alarms(asked.clone()), recorded);
+    let divergence = recorded.unwrap_or_else(|error| {
+        alarms = Reading::Unknown(error.to_string());
+        None
+    });
     Etcd {
         own_server,
         health,
@@ -53,6 +67,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         largest_database_bytes: statuses.values().filter_map(|one| one.db_size_bytes.try_into().ok()).max(),
         fragmented: statuses.values().filter(|one| one.is_fragmented()).map(|one| one.member).collect(),
         alarms,
+        divergence,
         membership,
         permission,
         ..unasked

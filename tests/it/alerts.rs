@@ -70,6 +70,7 @@ const WATCHED: &[&str] =
 const CASES: &[Case] = &[
     ("EtcdMembersMissing", 20, VOTERS, "0 stale", "0 stale _x10 0x9"),
     ("EtcdNoQuorum", 5, LAST_VOTERS, "1 stale", "1x20"),
+    ("EtcdMemberDiverged", 3, &["etcd_charm_member_diverged{} ?x3"], "1", "0"),
     ("EtcdNoLeader", 2, &["etcd_server_has_leader{} ?"], "1 0 0", "1 1 0"),
     ("EtcdMemberUnhealthy", 6, &["etcd_charm_member_healthy{} ?"], "0x6", "1 1 0x4"),
     ("EtcdMostMembersUnhealthy", 4, HEALTHY, "0x4", "1x4"),

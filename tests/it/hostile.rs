@@ -94,6 +94,7 @@ const NOTHING_INSTALLED: Rows = &[
     (&["recover-quorum", "confirm=true"], NO_DATA),
     (&["remove-old-data", "confirm=true"], Well),
     (&["retry-change"], NO_ROLLBACK),
+    (&["replace-data"], Failed("nothing was changed: no quorum lists a voter of this unit")),
     (&["debug"], Well),
 ];
 
@@ -133,6 +134,7 @@ const STOPPED: Rows = &[
     (&["resume"], Well),
     (&["remove-old-data", "confirm=true"], Well),
     (&["retry-change"], NO_ROLLBACK),
+    (&["replace-data"], Failed("nothing was changed: this member has the majority's data")),
     (&["debug"], Well),
 ];
 
@@ -181,6 +183,7 @@ const DISK_FULL: Rows = &[
     (&["recover-quorum", "confirm=true"], NOT_LOST),
     (&["remove-old-data", "confirm=true"], Well),
     (&["retry-change"], NO_ROLLBACK),
+    (&["replace-data"], Failed("nothing was changed: this member has the majority's data")),
     (&["debug"], Failed("cannot write /home/ubuntu/etcd-debug-")),
 ];
 

@@ -50,6 +50,7 @@
 pub mod backup;
 pub mod catalog;
 pub mod cli;
+pub mod comparison;
 pub mod coordinator;
 pub mod format;
 pub mod front;

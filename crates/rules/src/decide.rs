@@ -185,6 +185,7 @@ fn prepare(w: &World) -> Option<Next> {
         .or_else(|| ownership::claim(w))
         .or_else(|| storage::why_not_start(w))
         .or_else(|| ca_rotation::before_joining(w))
+        .or_else(|| members::divergence::before_joining(w))
 }
 
 /// An interrupted recovery or restore.

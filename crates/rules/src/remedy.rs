@@ -61,6 +61,13 @@ pub enum Remedy {
     Restore,
     #[display("run the action alarm-disarm here")]
     Disarm,
+    /// That action compares the members' data.
+    #[display("juju run {_0} checkup --wait=30m")]
+    Checkup(UnitName),
+    #[display("juju run {_0} replace-data --wait=30m")]
+    ReplaceData(String),
+    #[display("save a snapshot of each unit, and run replace-data force=true on one whose data you give up")]
+    ChooseData,
     /// Only the operator can find out whether these units' machines will return. `they_are` names them, with its verb.
     #[display("if {they_are} lost for good, {then}")]
     IfLost { units: Vec<String>, they_are: String, then: Advice },

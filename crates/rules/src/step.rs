@@ -397,6 +397,9 @@ pub enum Removal {
     /// It belongs to this unit, which has lost its data.
     #[display("its data is lost")]
     DataLost,
+    /// It belongs to this unit, whose data the operator has the action `replace-data` replace.
+    #[display("its data is replaced")]
+    Diverged,
     /// It was added but never started, and this unit is waiting to join.
     #[display("it has not started, and this unit is waiting to join")]
     NeverHeardOf,

@@ -15,6 +15,7 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         etcd.own_server.status().is_some() && etcd.permission == Permission::Granted && etcd.is_all_well();
     let has_work = host.server.restart_due.is_some()
         || host.server.change.is_some()
+        || etcd.divergence.is_some()
         || host.disk.deleted.is_some()
         || !host.has_whole_port_trust()
         || host.half_done().is_some()

@@ -114,12 +114,17 @@ reasons! {
         Blocked: "NOSPACE alarm: the database is full and rejects writes; run the action maintain",
         meaning: "the database is full and rejects writes",
         remedy: "[the database is full](../how-to/full-database.md)";
-    Corrupt
-        Blocked: "CORRUPT alarm: members disagree about the data; run the action alarm-list",
-        meaning: "members disagree about the data",
-        remedy: "stop the writers and save a snapshot of each unit. Most versions of etcd do not say which \
-            member is wrong: compare with `juju exec --unit etcd/0 -- bash -lc 'etcdctl endpoint hashkv \
-            --cluster -w table'`. If exactly one differs, remove that unit, run `alarm-disarm`, and add \
-            another; otherwise restore the time before the alarm [from the \
-            store](../how-to/restore.md), or [the correct snapshot](../how-to/restore.md)";
+    Corrupt { remedy: Advice = "juju run etcd/0 checkup --wait=30m" }
+        Blocked: "CORRUPT alarm: members disagree about the data; to find out which: {remedy}",
+        meaning: "etcd's own check has stopped all writes. Its message does not reliably say which member is wrong",
+        remedy: "[compare the members](../how-to/replace-a-lost-machine.md#a-member-with-other-data)";
+    Diverged { who: String = "etcd/1", remedy: Advice = "juju run etcd/1 replace-data --wait=30m" }
+        Blocked: "The data of {who} differs from the majority's: {remedy}",
+        meaning: "that member gives its clients wrong answers, and supplies no backups. No member is restarted, and \
+            no unit joins",
+        remedy: "[replace its data](../how-to/replace-a-lost-machine.md#a-member-with-other-data)";
+    NoMajority { remedy: Advice = "save a snapshot of each unit, and run replace-data force=true on one whose data you give up" }
+        Blocked: "The members' data differs, and no majority agrees: {remedy}",
+        meaning: "the charm cannot tell which data is right, and chooses none",
+        remedy: "[choose yourself](../how-to/replace-a-lost-machine.md#a-member-with-other-data)";
 }

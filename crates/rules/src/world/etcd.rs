@@ -29,6 +29,9 @@ pub struct Etcd {
     /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
     /// proves one without them.
     pub rivals: BTreeSet<UnitName>,
+    /// What the last comparison of the members has found, if that still holds. It is read with the `alarms`, and unknown
+    /// whenever they are.
+    pub divergence: Option<super::comparison::Divergence>,
     /// Raised alarms. No answer does not mean "none".
     pub alarms: Reading<Vec<Alarm>>,
     /// Its users and the charm's roles. Only the leader asks, and only if they may be the charm's.

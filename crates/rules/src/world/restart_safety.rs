@@ -65,6 +65,9 @@ pub fn has_waited_for_quorum(w: &World) -> bool {
 
 /// The member that keeps this one from restarting now, and why: `etcd/2 (10.0.0.3) has not started`.
 pub fn why_not_restart(w: &World) -> Option<String> {
+    if w.etcd.divergence.is_some() {
+        return Some("etcd does not start beside a member with other data".to_owned());
+    }
     if must_load_ca(w) {
         return None;
     }

@@ -12,6 +12,7 @@ mod tests;
 use std::fmt;
 use std::time::Duration;
 
+use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
 
 /// What the action finds out beyond the [`World`].
@@ -25,6 +26,8 @@ pub struct Measured {
     pub stored: Reading<Stored>,
     /// An API server of Kubernetes has begun to compact the database.
     pub kubernetes_compacts: Reading<bool>,
+    /// Whether all voters have the same data.
+    pub data: Verdict,
 }
 
 /// Counts of objects in the backup store.
@@ -104,7 +107,8 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
     vec![
         // These hold up every other change.
         check("options", cluster::options(w)),
-        check("alarms", cluster::alarms(w)),
+        check("same-data", cluster::same_data(w, measured)),
+        check("alarms", cluster::alarms(w, measured)),
         check("voters", cluster::voters(w)),
         check("zones", cluster::zones(w)),
         check("disk", database::disk(w, measured)),

@@ -12,6 +12,7 @@ use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
 use crate::tls::Certificate;
 use crate::world::World;
+use crate::world::comparison::Divergence;
 
 /// Where the charm's metrics are served.
 #[derive(Debug, Clone, Copy)]
@@ -59,6 +60,14 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     let mut arguments = format!("local=127.0.0.1:{local} etcd={}", metrics::url(w)?);
     if backups::are_expected(w) {
         arguments += " backups";
+    }
+    if w.etcd
+        .divergence
+        .as_ref()
+        .zip(w.own_record().member)
+        .is_some_and(|(found, own)| found.names(own) || matches!(found, Divergence::Split(_)))
+    {
+        arguments += " diverged";
     }
     let changes_s = ca_schedule::coming(w).into_iter().map(|change| change.at_s);
     if let Some(at_s) = changes_s.chain(notice::ends_s(w)).min() {

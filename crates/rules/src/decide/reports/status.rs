@@ -6,7 +6,7 @@ use super::{monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{deleted, inherited, kept, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
-use crate::decide::members::{healing, leaving, paused};
+use crate::decide::members::{divergence, healing, leaving, paused};
 use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
@@ -16,6 +16,7 @@ use crate::decide::{Next, Waiting, access, advice, backups, ca_schedule, certifi
 use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
 use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
+use crate::remedy::Remedy;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::naming::name_and_address;
 use crate::world::{Etcd, Host, Membership, OwnServer, Reading, TrackedChannel, World};
@@ -154,8 +155,11 @@ fn alarms(w: &World) -> Option<Reason> {
 fn raised_alarm(w: &World) -> Option<Reason> {
     let all = w.etcd.alarms.known()?;
     let raised = |kind| all.iter().any(|alarm| alarm.kind == kind && alarm.fenced_by().is_none());
+    if let Some(diverged) = divergence::status(w) {
+        return Some(diverged);
+    }
     if raised(AlarmKind::Corrupt) {
-        return Some(HealthReason::Corrupt.into());
+        return Some(HealthReason::Corrupt { remedy: Remedy::Checkup(w.unit.clone()).into() }.into());
     }
     raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
 }

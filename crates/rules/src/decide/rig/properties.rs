@@ -113,6 +113,7 @@ proptest! {
                     prop_assert!(w.peers.expected.is_some(), "Juju was not asked");
                     prop_assert!(w.own_status().is_none_or(|status| status.member != member));
                 }
+                Removal::Diverged => prop_assert!(false, "only an operator replaces such data"),
                 Removal::NeverHeardOf => prop_assert!(own.learner && !own.is_started()),
                 Removal::Leaving | Removal::DataLost | Removal::GivesWay => {
                     prop_assert!(own.name == w.member_name() || !own.is_started());

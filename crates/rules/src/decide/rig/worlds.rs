@@ -94,6 +94,7 @@ pub fn first_hook(number: u32) -> World {
             largest_database_bytes: None,
             fragmented: BTreeSet::new(),
             rivals: BTreeSet::new(),
+            divergence: None,
             contacts: Reading::Known(BTreeMap::new()),
             alarms: Reading::Known(vec![]),
             users: Reading::Unknown("it was not asked".into()),

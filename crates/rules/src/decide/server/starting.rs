@@ -47,6 +47,10 @@ fn does_not_start(w: &World, words: &str) -> Reason {
     let may_be_option =
         !w.own_record().was_member() && w.options.as_ref().is_ok_and(|it| !it.etcd_settings.is_empty());
     let remedy = match may_be_option {
+        // Either side of a difference says this, so the action asks the majority first.
+        _ if words.contains("found data inconsistency with peers") => {
+            Remedy::ReplaceData(w.unit.to_string()).into()
+        }
         true => advise!("if etcd_settings is the cause, {}; {}", Remedy::CorrectOption, advice::see_log(w)),
         false => advice::see_log(w).into(),
     };

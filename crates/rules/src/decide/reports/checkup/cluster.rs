@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::Finding;
+use super::{Finding, Measured};
+use crate::decide::members::divergence;
 use crate::decide::reports::status;
 use crate::decide::wording;
 use crate::etcd::{self, AlarmKind, Channel, Member};
 use crate::options::WantedRelease;
+use crate::remedy::Remedy;
 use crate::world::World;
+use crate::world::comparison::{Divergence, Verdict};
 use crate::world::naming::unit_of;
 
 /// Whether a quorum has confirmed the members, and each has reported its version and size.
@@ -23,12 +26,38 @@ pub(super) fn options(w: &World) -> Option<Finding> {
     Some(Finding::new(reason.to_string()))
 }
 
-pub(super) fn alarms(w: &World) -> Option<Finding> {
+pub(super) fn same_data(w: &World, measured: &Measured) -> Option<Finding> {
+    if let Some(why) = w.host.why_not_stop() {
+        return Some(Finding::new(why).see_status(w));
+    }
+    Some(match &measured.data {
+        Verdict::Same => return None,
+        Verdict::Unknown(_) if !all_answer(w) => Finding::unanswered(w),
+        Verdict::Unknown(why) => Finding::new(format!("unknown, since {why}")).see_status(w),
+        Verdict::Diverged(split @ Divergence::Split(_)) => {
+            Finding::new(divergence::reason(w, split).to_string())
+        }
+        Verdict::Diverged(odd) => {
+            let units = divergence::odd_units(w, odd);
+            let finding =
+                Finding::new(format!("the data of {} differs from the majority's", units.join(" and ")));
+            units
+                .into_iter()
+                .map(|unit| Remedy::ReplaceData(unit).to_string())
+                .fold(finding, Finding::command)
+        }
+    })
+}
+
+pub(super) fn alarms(w: &World, measured: &Measured) -> Option<Finding> {
     let Some(raised) = w.etcd.alarms.known() else { return Some(Finding::unanswered(w)) };
     let gravest = raised.iter().max_by_key(|alarm| alarm.kind == AlarmKind::Corrupt)?;
     Some(match gravest.kind {
         _ if gravest.fenced_by().is_some() => Finding::new("a restore has stopped all writes").see_status(w),
-        AlarmKind::Corrupt => Finding::new("members disagree about the data").run(w, "alarm-list"),
+        AlarmKind::Corrupt => same_data(w, measured).unwrap_or_else(|| {
+            Finding::new("CORRUPT has stopped all writes, but the members have the same data")
+                .run(w, "alarm-disarm")
+        }),
         AlarmKind::NoSpace => {
             Finding::new("the database is full and rejects writes").run(w, "maintain --wait=30m")
         }

@@ -32,6 +32,7 @@ impl Scene {
             is_store_shared: Reading::Known(true),
             stored: Reading::Known(Stored { encrypted: 3, plain: 0 }),
             kubernetes_compacts: Reading::Known(true),
+            data: Verdict::Same,
         };
         Scene { w, measured }
     }

@@ -64,7 +64,7 @@ fn fields(w: &World) -> Vec<(&'static str, String)> {
         texts!(&w.host.disk.volume => Volume { mounted, unit, rules, adopted, used, formatting, unused_bytes }),
         texts!(&w.etcd => Etcd {
             own_server, membership, permission, health, versions, rivals, alarms, v2_store, largest_database_bytes,
-            fragmented, users, contacts,
+            divergence, fragmented, users, contacts,
         }),
         texts!(&w.attempts => Attempts { done, failed, refused, run_age_s, silent }),
     ]

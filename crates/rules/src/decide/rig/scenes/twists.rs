@@ -24,6 +24,7 @@ use crate::state::snapd_options::HTTP;
 use crate::state::store_check::StoreCheck;
 use crate::step::StepKind;
 use crate::world::backups::BackupService;
+use crate::world::comparison::Divergence;
 use crate::world::{
     AuthorityReply, ConfigFile, Data, Deleted, KeptCopy, Lifetime, Membership, OwnServer, Peer, Peers, Place,
     Reading, SecretContent, Service, Source, TrackedChannel, Unread, Unready, World,
@@ -183,7 +184,7 @@ pub(super) const TOLD: [Twist; 36] = [
 ];
 
 /// What is on this machine, and what etcd says.
-pub(super) const FOUND: [Twist; 54] = [
+pub(super) const FOUND: [Twist; 55] = [
     twist("this unit is paused", |w| w.host.server.is_paused = true),
     twist("Ubuntu is being upgraded", |w| {
         w.host.server.is_paused = true;
@@ -348,6 +349,10 @@ pub(super) const FOUND: [Twist; 54] = [
         if own_status(w).is_some() && w.members().is_some() {
             w.etcd.rivals = w.peers.units.keys().take(1).cloned().collect();
         }
+    }),
+    twist("a comparison has found a member with other data", |w| {
+        let odd = w.members().and_then(|members| members.get(1));
+        w.etcd.divergence = odd.map(|odd| Divergence::Odd([odd.id].into()));
     }),
     twist("the members disagree about the data", |w| {
         w.etcd.alarms = Reading::Known(vec![Alarm { member: None, kind: AlarmKind::Corrupt }]);

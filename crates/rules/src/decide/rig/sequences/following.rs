@@ -119,6 +119,8 @@ impl Model {
             Remedy::Restore => {
                 self.leader.is_some_and(|leader| self.replace_data(leader, Deed::Restore(Restore::Plan)))
             }
+            // The members of this model never diverge, so these could not help.
+            Remedy::Checkup(_) | Remedy::ReplaceData(_) | Remedy::ChooseData => false,
             Remedy::Disarm => self.disarm(on),
         }
     }

@@ -1,0 +1,153 @@
+//! Compares the data of all voters at one revision, and keeps the finding in etcd. A difference counts only if two
+//! rounds in a row find the same one.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_ports::etcd::{self, Client, ClusterId, Member, MemberId, MemberStatus};
+use etcd_charm_rules::world::comparison::{
+    Answer, Comparison, Contents, Divergence, RECORD_KEY, Record, Verdict,
+};
+use futures_util::future::join_all;
+
+const ROUNDS_MAX: usize = 4;
+/// Between two rounds, so that a compaction can reach every member.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long a member that lags gets to catch up.
+const CATCHING_UP: Duration = Duration::from_secs(10);
+
+/// This unit's member has data that a majority has found wrong.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this member's data differs from the majority's, so it supplies no backups; run the action replace-data"
+)]
+pub struct OddMember;
+
+/// Compares the voters of this client's cluster, and records the result.
+pub async fn run(client: &Client) -> Result<Comparison> {
+    client.confirm_quorum().await?;
+    let cluster = client.status().await?.cluster;
+    let client = &client.clone().of_cluster(Some(cluster));
+    let mut voters = client.members().await?;
+    voters.retain(|member| !member.learner);
+    let mut before = None;
+    for _ in 0..ROUNDS_MAX {
+        let comparison = round(client, &voters).await;
+        let verdict = comparison.verdict();
+        let is_repeated = matches!((&before, &verdict), (Some(Verdict::Unknown(_)), Verdict::Unknown(_)))
+            || before.as_ref() == Some(&verdict);
+        if verdict == Verdict::Same || is_repeated {
+            record(client, cluster, &voters, verdict).await.context("cannot record the result")?;
+            return Ok(comparison);
+        }
+        before = Some(verdict);
+        tokio::time::sleep(PAUSE).await;
+    }
+    bail!("the members' answers keep changing")
+}
+
+/// A voter that has applied all that was committed when it was asked.
+struct Voter {
+    client: Client,
+    status: MemberStatus,
+    /// Its revision at a first read through the quorum.
+    first: i64,
+    /// Its revision at a second one, which has begun after all voters' first.
+    second: i64,
+}
+
+/// No sound member's second revision is below another's first. So the medians show who is behind or ahead, however much
+/// is written meanwhile, and a member that merely lags is waited for.
+async fn round(client: &Client, members: &[Member]) -> Comparison {
+    let voters = join_all(members.iter().map(|member| Voter::reach(client, member))).await;
+    let voters = join_all(voters.into_iter().map(async |voter| voter?.read_again().await)).await;
+    let revision = median(voters.iter().flatten().map(|voter| voter.first));
+    let latest = median(voters.iter().flatten().map(|voter| voter.second));
+    let answers = join_all(voters.into_iter().map(async |voter| voter?.answer(revision, latest).await)).await;
+    let answers = answers.into_iter().map(|answer| answer.map_err(|error| format!("{error:#}")));
+    Comparison(members.iter().cloned().zip(answers).collect())
+}
+
+fn median(revisions: impl Iterator<Item = i64>) -> i64 {
+    let mut sorted = Vec::from_iter(revisions);
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied().unwrap_or(0)
+}
+
+impl Voter {
+    async fn reach(client: &Client, member: &Member) -> Result<Voter> {
+        let client = client.of_endpoint(member.client_urls.first().context("it has not started")?);
+        let status = client.status().await?;
+        ensure!(status.member == member.id, "another member answers at its address");
+        let client = client.with_timeout(CATCHING_UP);
+        let first = client.confirm_quorum().await?;
+        Ok(Voter { client, status, first, second: first })
+    }
+
+    async fn read_again(self) -> Result<Voter> {
+        Ok(Voter { second: self.client.confirm_quorum().await?, ..self })
+    }
+
+    async fn answer(self, revision: i64, latest: i64) -> Result<Answer> {
+        let contents = if self.second < revision {
+            Contents::Behind
+        } else if self.first > latest {
+            Contents::Ahead
+        } else {
+            let hashing = self.client.with_timeout(etcd::patience(self.status.db_size_bytes));
+            Contents::Hashed(hashing.hash_at(Some(revision)).await?)
+        };
+        Ok(Answer { version: self.status.version, contents })
+    }
+}
+
+/// Writes nothing to a sound cluster. Under an alarm etcd takes no record, and every status shows that alarm.
+async fn record(client: &Client, cluster: ClusterId, voters: &[Member], verdict: Verdict) -> Result<()> {
+    let written = match (verdict, recorded(client, cluster, voters).await?) {
+        (Verdict::Same, _) if client.has_key(RECORD_KEY).await? => {
+            client.delete(RECORD_KEY.as_bytes()).await.map(drop)
+        }
+        // A majority's finding stands while one of its members is away.
+        (Verdict::Diverged(Divergence::Split(compared)), Some(Divergence::Odd(_)))
+            if compared.len() < voters.len() =>
+        {
+            Ok(())
+        }
+        (Verdict::Diverged(divergence), before) if before.as_ref() != Some(&divergence) => {
+            let record = serde_json::to_vec(&Record { cluster, divergence })?;
+            client.put(RECORD_KEY.as_bytes(), &record).await.map(drop)
+        }
+        _ => Ok(()),
+    };
+    match written {
+        Err(etcd::Error::Corrupt | etcd::Error::NoSpace) => Ok(()),
+        written => Ok(written?),
+    }
+}
+
+/// What the last comparison has found, if that still holds for these members.
+pub async fn recorded(
+    client: &Client,
+    cluster: ClusterId,
+    members: &[Member],
+) -> etcd::Result<Option<Divergence>> {
+    let record = client.value(RECORD_KEY).await?;
+    Ok(record.and_then(|record| Divergence::standing(&record, cluster, members)))
+}
+
+/// Fails with [`OddMember`] if `found` names this member.
+pub(crate) fn ensure_not_odd(found: Option<Divergence>, member: MemberId) -> Result<()> {
+    ensure!(!found.is_some_and(|found| found.names(member)), OddMember);
+    Ok(())
+}
+
+/// Fails if this client's member must not supply a full backup. etcd's own alarm leaves no record, so the members are
+/// then compared.
+pub(crate) async fn ensure_sound(client: &Client) -> Result<()> {
+    let status = client.status().await?;
+    let is_alarmed = status.errors.iter().any(|words| words.contains("CORRUPT"));
+    if is_alarmed && let Verdict::Diverged(found) = run(client).await?.verdict() {
+        ensure_not_odd(Some(found), status.member)?;
+    }
+    ensure_not_odd(recorded(client, status.cluster, &client.members().await?).await?, status.member)
+}

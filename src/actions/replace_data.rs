@@ -1,0 +1,90 @@
+//! `replace-data`: gives this unit's member the other members' data, and keeps its own.
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_backups::comparison;
+use serde::{Deserialize, Serialize};
+
+use super::call::{Call, Seen};
+use super::cluster::{NO_CERTIFICATES, current_world};
+use super::report::{Report, Results};
+use super::{alarms, backups, pause};
+use crate::act;
+use crate::decide::members::divergence;
+use crate::etcd::{AlarmKind, Client};
+use crate::juju::Tools;
+use crate::servers::Servers;
+use crate::world::World;
+use crate::world::comparison::{Comparison, Verdict};
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    force: bool,
+}
+
+pub(super) async fn run(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Report> {
+    divergence::replaceable(&seen.world).map_err(|why| anyhow!("nothing was changed: {why}"))?;
+    let replaced = Box::pin(replace(call, seen, given)).await;
+    // A comparison may change the status even if it leads to a refusal.
+    call.tell_what_stands_now().await;
+    replaced
+}
+
+async fn replace(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Report> {
+    let tools = call.tools;
+    let before = compare(&seen.world, tools).await?;
+    let mut results = Results::from([("before".to_owned(), before.lines())]);
+    let world = current_world(&seen.facts, tools).await?;
+    let steps = match divergence::plan(&world, &before, given.force) {
+        Ok(steps) => steps,
+        Err(why) => return Ok(Report { results, failure: Some(format!("nothing was changed: {why}")) }),
+    };
+    for step in &steps {
+        tools.progress(&step.to_string()).await;
+        let performed =
+            pause::in_turn(call, async || Box::pin(act::perform(step, &world, tools)).await).await;
+        performed.with_context(|| step.to_string())?;
+    }
+    pause::come_back(call, &world).await?;
+
+    let now = call.look_again().await?.world;
+    let kept = now.host.disk.kept.copies.iter().map(|copy| &copy.path);
+    let kept = kept.filter(|path| world.host.disk.kept.copies.iter().all(|old| old.path != **path));
+    results.insert("kept".to_owned(), Vec::from_iter(kept.cloned()).join("\n"));
+    let confirmed = confirm(&now, tools, &mut results).await;
+    Ok(Report::ended(results, confirmed))
+}
+
+/// Compares again, and lets the cluster take writes if etcd's own check had stopped them.
+async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<()> {
+    match compare(world, tools).await?.verdict() {
+        Verdict::Same => {}
+        Verdict::Diverged(found) => {
+            bail!("this member has joined again. {}", divergence::reason(world, &found))
+        }
+        Verdict::Unknown(why) => {
+            bail!("this member has joined again, but {why}; run the action checkup later")
+        }
+    }
+    let client = voter(world).await?;
+    let raised = alarms::of_kind(&client.alarms().await?, AlarmKind::Corrupt);
+    for alarm in raised.iter().filter(|alarm| alarm.fenced_by().is_none()) {
+        client.disarm(alarm).await.context("cannot end the CORRUPT alarm; run the action alarm-disarm")?;
+    }
+    results.insert("output".to_owned(), "all members have the same data".to_owned());
+    if backups::settings(&world.host).is_some() {
+        results.insert("warning".to_owned(), "earlier backups may have this member's wrong data".to_owned());
+        results.insert("next".to_owned(), format!("juju run {} create-backup --wait=30m", world.unit));
+    }
+    Ok(())
+}
+
+async fn voter(world: &World) -> Result<Client> {
+    let credentials = world.host.client_credentials().context(NO_CERTIFICATES)?;
+    Ok(Servers::voters(world).any_voter(&credentials).await?)
+}
+
+pub(super) async fn compare(world: &World, tools: &Tools) -> Result<Comparison> {
+    let client = voter(world).await?;
+    tools.progress("comparing the members").await;
+    Box::pin(comparison::run(&client)).await.context("cannot compare the members")
+}
