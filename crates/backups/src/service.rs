@@ -30,7 +30,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use self::lister::Lister;
+use self::recorder::MemberState;
 use self::shared::{Places, Shared, Task};
+use crate::comparison;
 use crate::coordinator::Member;
 use crate::coordinator::clocks::ClockReading;
 use crate::time::Timestamp;
@@ -123,6 +125,7 @@ async fn poll_member(shared: &Shared) {
     let mut compared = None;
     loop {
         let outcome = ask_member(shared, &mut compared).await;
+        shared.member_state.set(MemberState::of(&outcome));
         if shared.note(Task::Member, outcome).is_none() {
             compared = None;
             shared.disconnect();
@@ -136,6 +139,7 @@ async fn ask_member(shared: &Shared, compared: &mut Option<Comparison>) -> Resul
     let client = shared.client().await?;
     let status = client.status().await?;
     let mut voters = client.members().await?;
+    comparison::ensure_not_odd(comparison::recorded(&client, status.cluster, &voters).await?, status.member)?;
     voters.retain(|member| !member.learner);
     if compared.as_ref().is_none_or(|last| last.at.elapsed() >= COMPARE_EVERY || last.voters != voters) {
         let others = voters.iter().filter(|voter| voter.id != status.member);

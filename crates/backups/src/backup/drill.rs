@@ -1,10 +1,11 @@
-//! A drill: rebuilds the cluster's present revision from the store, and compares the hashes of both. An earlier
-//! backup can be checked too, but the cluster has no hash for it.
+//! A drill: rebuilds the cluster's present revision from the store, and compares its hash with that of a majority of
+//! the members. An earlier backup can be checked too, but the cluster has no hash for it.
 //!
 //! Invariant: a drill fails only if the backups are at fault. If anything else keeps it from its end, it has no result.
 
 use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use etcd_charm_ports::etcd::{self, Hash};
+use etcd_charm_rules::world::comparison::{Comparison, Verdict};
 
 use super::full::Taker;
 use crate::catalog::history;
@@ -17,7 +18,7 @@ use crate::restore::plan::{self, Plan};
 use crate::restore::rebuild::Rebuild;
 use crate::service::state_file;
 use crate::undo::keys::selection::Selection;
-use crate::{member, room};
+use crate::{comparison, member, room};
 
 /// A drill that has come to a result.
 pub struct Drilled {
@@ -40,12 +41,18 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     let bytes = client.status().await?.db_size_bytes;
     // Two copies exist at a time: the backup and the result, then the result and the scratch server's data.
     room::check(rebuild.scratch_dir, 2 * bytes.unsigned_abs())?;
+    let comparison = compare_members(taker).await?;
+    let agreed = comparison.agreed().with_context(|| match comparison.verdict() {
+        Verdict::Unknown(why) => format!("cannot get the cluster's hash: {why}"),
+        _ => "the members' data differs, and no majority agrees; run the action checkup".to_owned(),
+    })?;
     // Without a change log only a new backup has a revision that the cluster can still hash.
     let taken = if settings.has_log() { None } else { Some(taker.take().await?.id) };
-    client.confirm_quorum().await?;
     let hashing = client.clone().with_timeout(etcd::patience(bytes));
-    let wanted =
-        hashing.hash_at(taken.map(|id| id.revision)).await.context("cannot get the cluster's hash")?;
+    let wanted = match taken {
+        Some(id) => hashing.hash_at(Some(id.revision)).await.context("cannot get the cluster's hash")?,
+        None => agreed,
+    };
 
     rebuild.progress.say(format!("waiting until the store has revision {}", wanted.revision));
     let depth = Depth::since_revision(wanted.revision);
@@ -63,6 +70,19 @@ pub async fn run(rebuild: &Rebuild<'_>, taker: Taker<'_>) -> Result<Drilled> {
     };
     store.writer(settings).put(&source.path(&drilled.drill.to_string()), note.into()).await?;
     Ok(drilled)
+}
+
+/// A member that differs does no drill: it records no change log, and cannot tell which history is the cluster's.
+async fn compare_members(Taker { client, progress, .. }: Taker<'_>) -> Result<Comparison> {
+    progress.say("comparing the members");
+    let comparison = Box::pin(comparison::run(client)).await.context("cannot compare the members")?;
+    if let Verdict::Diverged(found) = comparison.verdict() {
+        let words = format!("the members' data differs: {}", comparison.lines().replace('\n', "; "));
+        tracing::error!("{words}");
+        progress.say(words);
+        comparison::ensure_not_odd(Some(found), client.status().await?.member)?;
+    }
+    Ok(comparison)
 }
 
 /// Checks the full backup `id` with its change log up to the next one. If that log leads to the cluster's present, this

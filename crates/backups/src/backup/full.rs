@@ -24,7 +24,7 @@ use crate::service::state_file;
 use crate::snapshot::{receive, while_locked};
 use crate::store::Store;
 use crate::time::Timestamp;
-use crate::{member, room};
+use crate::{comparison, member, room};
 
 /// How long a backup waits for the change log to reach its revision. That is enough for another unit to take the log
 /// over.
@@ -50,6 +50,7 @@ impl Taker<'_> {
     pub async fn take(&self) -> Result<Full> {
         let Taker { settings, store, client, scratch_dir, progress, .. } = *self;
         client.confirm_quorum().await?;
+        Box::pin(comparison::ensure_sound(client)).await?;
         let path = scratch_dir.join("full.db");
         let mut at = Timestamp::ZERO;
         let open = |bytes| {

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{Arrival, History, Recorded};
+use etcd_charm_ports::etcd::{self, Arrival, History, Recorded};
 use tokio::time::sleep;
 
 use super::shared::{Shared, Task, random_writer};
+use crate::comparison::OddMember;
 use crate::coordinator::{Start, WatchEnd};
 use crate::format::segment::Open;
 use crate::member;
@@ -21,6 +22,29 @@ const PAUSE_MAX: Duration = Duration::from_secs(16);
 /// A recorder that has worked for this long is over its last failure.
 const SETTLED: Duration = Duration::from_secs(10);
 
+/// What the last question to this unit's member means for the watch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MemberState {
+    /// It answers, or is only slow or without a quorum.
+    Present,
+    /// It takes no more requests. A server that shuts down waits seven seconds for open watches, so this one ends once
+    /// it has delivered everything.
+    Closing,
+    /// Its data is wrong.
+    Odd,
+}
+
+impl MemberState {
+    pub fn of(outcome: &Result<()>) -> MemberState {
+        let Err(error) = outcome else { return MemberState::Present };
+        match error.downcast_ref() {
+            _ if error.is::<OddMember>() => MemberState::Odd,
+            Some(etcd::Error::Unreachable(..) | etcd::Error::NobodyServes(_)) => MemberState::Closing,
+            _ => MemberState::Present,
+        }
+    }
+}
+
 /// Records whenever the coordinator says so. Returns once the service is stopping and the last segment is closed.
 pub(super) async fn run(shared: &Shared) {
     let mut pause = TICK;
@@ -28,8 +52,8 @@ pub(super) async fn run(shared: &Shared) {
         let start = shared.coordinator().where_to_start();
         let since = Instant::now();
         let outcome = match start {
-            Some(start) => record(shared, start).await,
-            None => Ok(()),
+            Some(start) if shared.member_state.get() == MemberState::Present => record(shared, start).await,
+            _ => Ok(()),
         };
         let has_failed = shared.note(Task::Record, outcome.context("cannot record the log")).is_none();
         pause = if has_failed && since.elapsed() < SETTLED { PAUSE_MAX.min(2 * pause) } else { TICK };
@@ -73,6 +97,10 @@ async fn follow(shared: &Shared, mut history: History) -> Result<WatchEnd> {
             break Ok(WatchEnd::Interrupted);
         }
         match history.next(TICK).await {
+            _ if shared.member_state.get() == MemberState::Odd => break Ok(WatchEnd::Interrupted),
+            Ok(Arrival::Nothing) if shared.member_state.get() == MemberState::Closing => {
+                break Ok(WatchEnd::Interrupted);
+            }
             Ok(Arrival::Nothing) => {}
             Ok(Arrival::Revision(revision)) => writer.add(revision)?,
             Ok(Arrival::Gap) => break Ok(WatchEnd::Gap),

@@ -12,6 +12,7 @@ use etcd_charm_ports::host::files;
 use etcd_charm_ports::paths::backups::SPOOL;
 use etcd_charm_rules::world::backups::{BackupReport, Settings};
 
+use super::recorder::MemberState;
 use super::spool::Spool;
 use super::state_file;
 use crate::coordinator::trouble::Failure;
@@ -59,6 +60,7 @@ pub(super) struct Shared {
     pub places: Places,
     pub spool: Spool,
     pub is_stopping: Cell<bool>,
+    pub member_state: Cell<MemberState>,
     coordinator: RefCell<Coordinator>,
     store: RefCell<Option<Rc<Store>>>,
     client: RefCell<Option<Client>>,
@@ -73,6 +75,7 @@ impl Shared {
         Ok(Shared {
             spool: Spool::open(places.work.join(SPOOL))?,
             is_stopping: Cell::new(false),
+            member_state: Cell::new(MemberState::Present),
             coordinator: RefCell::new(coordinator),
             store: RefCell::default(),
             client: RefCell::default(),
