@@ -6,6 +6,7 @@
 
 #[cfg(target_arch = "x86_64")]
 mod backups;
+mod comparing;
 #[cfg(target_arch = "x86_64")]
 mod cost;
 mod deploying;

@@ -30,6 +30,7 @@ mod crashes;
 mod csr;
 mod dashboards;
 mod deploying;
+mod diverging;
 mod documentation;
 mod downgrading;
 mod echoes;

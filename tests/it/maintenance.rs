@@ -119,6 +119,7 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     model.etcdctl("etcd/0", "put after deletion");
     assert!(model.run_action("etcd/0", &["maintain"])["largest-prefixes"].is_null());
     model.check_all().settle(3);
+    crate::diverging::a_member_with_other_data_is_named_and_replaced(&model);
     model.assert_no_hook_failed();
 }
 

@@ -1,0 +1,93 @@
+//! One member's data differs from the others', while etcd finds all of them healthy.
+
+use crate::sim::{Model, wait_until};
+
+/// Writes a key, and changes its value in one member's file, as a failing disk would.
+fn falsify(model: &Model, unit: &str) {
+    model.etcdctl(unit, "put /account sum-1111");
+    let overwrite = "db=/var/snap/etcd/current/member/snap/db; for at in $(grep -abo sum-1111 $db | cut -d: -f1); do \
+                     printf sum-9999 | dd of=$db bs=1 seek=$at conv=notrunc status=none; done";
+    wait_until("the wrong value to be served", || {
+        model.shell(unit, overwrite);
+        model.get(unit, "/account") == "sum-9999"
+    });
+}
+
+fn finding(model: &Model) -> String {
+    model.run_action("etcd/0", &["checkup"])["checks"]["same-data"].as_str().unwrap().trim().to_owned()
+}
+
+/// Takes three healthy units. The member that differs is the raft leader, from which a new member would copy.
+pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
+    let units = model.units("etcd");
+    assert_eq!(finding(model), "ok");
+    let odd = &model.raft_leader(&units);
+    falsify(model, odd);
+    let words = format!("data of {odd} differs from the majority's: juju run {odd} replace-data --wait=30m");
+    assert_eq!(finding(model), format!("the {words}"));
+    model.check_all().wait_all_blocked(&words);
+    assert!(model.failing_action(odd, &["health"]).contains("differs"));
+    let sound = units.iter().find(|unit| *unit != odd).unwrap();
+    assert!(model.failing_action(sound, &["replace-data", "force=true"]).contains(&words));
+
+    let results = model.run_action(odd, &["replace-data"]);
+    model.shell(odd, &format!("grep -rqa sum-9999 {}", results["kept"].as_str().unwrap()));
+    assert_eq!(model.get(odd, "/account"), "sum-1111");
+    model.check_all().settle(3);
+}
+
+mod long {
+    use super::*;
+    use crate::sim::{Kind, RESTART_MS, Status, Writer};
+    use crate::{OLD, PRESENT};
+
+    fn cluster(kind: Kind, units: u32) -> Model {
+        let model = Model::new(kind);
+        model.deploy_etcd_with(units, &["--config", "certificate_authority=internal"]);
+        model.settle(units as usize);
+        model
+    }
+
+    #[test]
+    fn writes_and_compactions_raise_no_alarm_and_a_drill_finds_the_odd_member() {
+        let model = cluster(PRESENT, 3);
+        let writer = Writer::deploy(&model);
+        for _ in 0..3 {
+            model.run_action("etcd/1", &["compact"]);
+            assert_eq!(finding(&model), "ok");
+        }
+        a_member_with_other_data_is_named_and_replaced(&model);
+        writer.stop(RESTART_MS);
+
+        falsify(&model, "etcd/2");
+        model.run(&["exec", "--application", "etcd", "--", "mkdir", "/srv/backups"]);
+        model.configure("backup_directory=/srv/backups");
+        wait_until("a drill to name the member", || {
+            model.check_all().shown("etcd/0").contains("etcd/2 differs")
+        });
+        assert!(model.failing_action("etcd/2", &["create-backup"]).contains("supplies no backups"));
+        model.run_action("etcd/2", &["replace-data"]);
+        model.run_action("etcd/2", &["create-backup"]);
+        assert_eq!(model.run_action("etcd/2", &["verify-backup"])["outcome"], "passed");
+    }
+
+    #[test]
+    fn etcds_own_alarm_leads_to_the_same_command_and_two_members_need_a_choice() {
+        let model = cluster(OLD, 3);
+        model.configure("etcd_settings=corrupt-check-time=5s").settle(3);
+        falsify(&model, "etcd/1");
+        wait_until("the alarm", || model.etcdctl("etcd/0", "alarm list").contains("CORRUPT"));
+        model.check("etcd/0").wait_for("etcd/0", Status::Blocked, "juju run etcd/0 checkup");
+        assert!(finding(&model).contains("juju run etcd/1 replace-data"));
+        model.run_action("etcd/1", &["replace-data"]);
+        model.reset("etcd_settings").settle(3);
+
+        model.remove_units(&["etcd/2"], 2);
+        falsify(&model, "etcd/1");
+        assert!(finding(&model).contains("no majority agrees"));
+        assert!(model.failing_action("etcd/1", &["replace-data"]).contains("force=true"));
+        model.run_action("etcd/1", &["replace-data", "force=true"]);
+        model.check_all().settle(2);
+        assert_eq!(model.get("etcd/1", "/account"), "sum-1111");
+    }
+}
