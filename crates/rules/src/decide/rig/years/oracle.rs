@@ -279,7 +279,8 @@ impl Cluster {
         if packed.until_s <= tls::seconds(self.now_s) {
             return Ok(());
         }
-        let mut members = self.awake().filter(|(number, _)| packed.members.contains(number));
+        let mut members =
+            self.awake().filter(|(number, _)| packed.members.contains(number) && self.is_counted(*number));
         if let Some((number, _)) = members.find(|(_, unit)| !unit.is_known_by(&packed.cas, self.now_s)) {
             let is_due = packed.old_end_s <= self.now_s + self.authority.life.leaf_s / 6 + DAY_S;
             let was_red =
