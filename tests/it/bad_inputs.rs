@@ -115,9 +115,14 @@ const AUTHORITY: &[(&str, Option<&str>, &str)] = &[
 fn every_answer_is_the_one_in_the_table() {
     let model = Model::with_cluster(PRESENT, 1);
     let pid = || model.server_pid("etcd/0");
-    let before = pid();
+    let mut before = pid();
     options(&model);
     actions(&model);
+    assert_eq!(pid(), before, "etcd was restarted");
+    // Only in this mode does the authority's client certificate count.
+    model.configure("client_authority=relation").wait_all_idle();
+    model.settle(1);
+    before = pid();
     authority(&model);
     a_unit_of_the_cluster(&model);
     bad_archives::are_refused(&model);

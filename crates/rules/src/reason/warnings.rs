@@ -43,7 +43,8 @@ reasons! {
         meaning: "healthy; the certificate in use stays until its successor is signed",
         remedy: "[get the request signed](../how-to/certificates.md#renewal)";
     CaRenewed { authority: String = "vault", until: String = "2027-03-14 09:30:00 UTC" }
-        Active: "{authority} has a new CA: run package-client-credentials again before {until}",
+        Active: "{authority} has a new CA, and new certificates wait until {until}: run package-client-credentials \
+            again before then",
         meaning: "healthy; this member keeps its old certificate until then, because credentials that were \
             packed earlier know only the old CA. New names in `extra_sans` wait too",
         remedy: "[hand out new credentials](../how-to/certificates.md#when-the-authority-renews-its-ca); \

@@ -52,10 +52,26 @@ pub(crate) fn ends_s(w: &World) -> Option<u64> {
         &new.server_certificate,
         &w.host.tls.certificates.as_ref()?.trusted,
     );
-    let leaf = Certificate::leaf(&old.server_certificate)?;
-    let has_moved = !w.addresses.all.iter().all(|address| leaf.covers(address));
     let ends_s = w.host.issued_server()?.notice_ends_s();
-    (is_renewal && !keeps_ca && !has_moved && w.now_s < ends_s && is_owed(w)).then_some(ends_s)
+    (is_renewal && !keeps_ca && !has_moved(w) && !is_revoked_meanwhile(w) && w.now_s < ends_s && is_owed(w))
+        .then_some(ends_s)
+}
+
+/// Whether this unit has an address or a host name that its certificate lacks. Only `extra_sans` can wait.
+fn has_moved(w: &World) -> bool {
+    let leaf = w.host.tls.credentials.as_ref().and_then(|old| Certificate::leaf(&old.server_certificate));
+    let (Some(leaf), Some(request), Ok(options)) = (leaf, &w.authority.request, &w.options) else {
+        return false;
+    };
+    request.sans.iter().any(|name| !leaf.covers(name) && !options.extra_sans.contains(name))
+}
+
+/// Whether the authority has taken back the new CA for which the notice began, as it does when it revokes everything.
+fn is_revoked_meanwhile(w: &World) -> bool {
+    let Some(own) = &w.host.tls.certificates else { return false };
+    let in_use_s = own.issuers.certificates().iter().map(|ca| ca.not_before_s).min();
+    let gone = own.trusted.without(&w.authority.signed.cas());
+    gone.certificates().iter().any(|ca| Some(ca.not_before_s) > in_use_s)
 }
 
 pub(crate) fn note(w: &World) -> Option<Warning> {

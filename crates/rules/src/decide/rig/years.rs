@@ -131,6 +131,19 @@ fn certificates_of_different_ages_follow_a_quiet_renewal_of_their_ca() {
     }
 }
 
+#[test]
+fn a_revocation_ends_the_notice_for_packed_credentials() {
+    for mode in MODES {
+        let mut cluster = Cluster::deploy(Start { units: 1, ..self_signed(mode) }, None);
+        for (op, cas) in [(Op::AwaitRenewal, 1), (Op::Pack(0), 1), (Op::Rename, 2), (Op::Revoke, 1)] {
+            let until_s = cluster.happen(op);
+            cluster.run_until(until_s + DAY_S).unwrap();
+            let trusted = &cluster.units[&0].world.host.tls.certificates.as_ref().unwrap().trusted;
+            assert_eq!(trusted.certificates().len(), cas, "{mode} {op:?}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
