@@ -443,7 +443,7 @@ replace-data:
     force:
       type: boolean
       default: false
-      description: Set to true to give up this member's data although no majority agrees on other data.
+      description: Set to true to give up this member's data without a majority, as with two members. All others must agree.
   additionalProperties: false
 resume:
   description: |

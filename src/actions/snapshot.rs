@@ -78,7 +78,10 @@ async fn database(unit: &UnitName, look: &Local, target: &str, tools: &Tools) ->
 /// A voter that has proved to be up to date; without a quorum, this unit's own member and a warning.
 async fn source(look: &Local) -> Result<(Client, Option<String>)> {
     let without_quorum = match Cluster::reach(look).await {
-        Ok(cluster) => return Ok((cluster.client, None)),
+        Ok(cluster) => {
+            let doubt = "the members' data differs, and this snapshot has only one member's; see juju status";
+            return Ok((cluster.client, look.etcd.divergence.is_some().then(|| doubt.to_owned())));
+        }
         Err(error) => error,
     };
     // A learner may be far behind, and one of etcd 3.4 never answers.

@@ -1,7 +1,8 @@
 //! A member whose data differs from the others'. No hook replaces it: the action `replace-data` removes it from the
 //! cluster, and the usual rules then set its data aside and join again.
 //!
-//! Invariant: data is given up only if a majority without it has just agreed on its own, or the operator has chosen.
+//! Invariant: data is given up only if a majority without it has just agreed on its own, or if all the others agree
+//! and the operator has chosen.
 
 use crate::decide::Next;
 use crate::decide::data::storage;
@@ -34,8 +35,32 @@ pub fn reason(w: &World, divergence: &Divergence) -> Reason {
             who: joined(&units, " and "),
             remedy: Remedy::ReplaceData(first.clone()).into(),
         },
-        None => HealthReason::NoMajority { remedy: Remedy::ChooseData.into() },
+        None => HealthReason::NoMajority { remedy: choice(w) },
     })
+}
+
+/// Of two members the operator can keep either. With more, a replaced one would copy whichever leads.
+fn choice(w: &World) -> Advice {
+    if w.last_known().len() <= 2 {
+        return Remedy::ChooseData.into();
+    }
+    let restore = advise!("save a snapshot of each unit, attach the right one, and {}", Remedy::Restore);
+    if w.last_known().iter().all(|member| w.is_healthy(member.id)) {
+        return restore;
+    }
+    advise!(
+        "bring the missing member back (if it reports a data inconsistency, pause force=true each of the others in turn, and resume that one unless it then starts), then {}; or {}",
+        Remedy::Checkup(w.unit.clone()),
+        restore
+    )
+}
+
+/// The raft leader sends its data to every member that joins or falls far behind, so one that differs hands over.
+pub(crate) fn step_down(w: &World) -> Option<Next> {
+    let found = w.etcd.divergence.as_ref()?;
+    w.own_status().filter(|own| own.can_hand_over() && found.names(own.member))?;
+    let heir = w.members()?.iter().find(|it| !it.learner && !found.names(it.id) && w.is_healthy(it.id))?;
+    Next::unless_failed(w, Step::MoveLeadership { to: heir.id })
 }
 
 /// A new member copies the raft leader's data, which may be the wrong one, and would then count as a second opinion.
@@ -82,10 +107,16 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
     }
     let is_outvoted =
         !majority.is_empty() && (matches!(verdict, Verdict::Diverged(_)) || w.own_status().is_none());
-    match &verdict {
-        _ if is_outvoted || is_forced => {}
-        Verdict::Unknown(why) => return Err(advise!("{why}; {} when that has passed", Remedy::RunAgain)),
-        _ => return Err(advise!("no majority agrees on the data: {}", Remedy::ChooseData)),
+    let others = comparison.0.iter().filter(|(member, _)| member.id != own);
+    let others_agree = Comparison(others.cloned().collect()).verdict() == Verdict::Same;
+    match (&verdict, &w.etcd.divergence) {
+        _ if is_outvoted => {}
+        (_, Some(found @ Divergence::Odd(_))) if !found.names(own) => return Err(reason(w, found).into()),
+        _ if is_forced && others_agree => {}
+        (Verdict::Unknown(why), _) => {
+            return Err(advise!("{why}; {} when that has passed", Remedy::RunAgain));
+        }
+        _ => return Err(advise!("no majority agrees on the data: {}", choice(w))),
     }
     if let Some(Next::Done(reason)) = storage::why_no_room_to_join(w) {
         return Err(reason.into());

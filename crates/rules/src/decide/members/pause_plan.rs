@@ -80,6 +80,9 @@ fn why_needed(w: &World) -> Option<String> {
 
 /// A server keeps running on a disk on which it could not start.
 fn why_no_return(w: &World) -> Option<String> {
+    if w.etcd.divergence.is_some() {
+        return Some("etcd may not start again, since the members' data differs; see juju status".to_owned());
+    }
     let short = |disk: &MemberDisk| shortage(format!("its {} directory", disk.role), SPARE_BYTES, disk.free);
     let why = w.host.disk.room.disks().iter().find_map(short)?;
     Some(format!("etcd may not start again: {why}; free some space first"))

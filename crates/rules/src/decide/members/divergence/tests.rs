@@ -50,7 +50,8 @@ fn only_a_majority_gives_up_data_and_the_printed_commands_end_the_difference() {
                     plan(&w, &comparison, false).is_err() || (right.is_some() && !is_right),
                     "{truth:?} {own}"
                 );
-                assert!(plan(&w, &comparison, true).is_err() || !is_right, "{truth:?} {own}");
+                let may_choose = !is_right && (right.is_some() || count == 2);
+                assert!(plan(&w, &comparison, true).is_err() || may_choose, "{truth:?} {own}");
             }
             if right.is_none() || truth[0].is_none() {
                 continue;
@@ -93,6 +94,9 @@ fn a_finding_blocks_every_unit_until_its_member_or_its_cluster_is_replaced() {
         "blocked The data of etcd/2 differs from the majority's: juju run etcd/2 replace-data --wait=30m";
     assert_eq!(done(next(&w)).to_string(), told);
     assert!(why_not_restart(&w).is_some());
+    assert!(crate::decide::members::pause_plan::pause(&w, false).is_err());
     assert_eq!(Divergence::standing(&record, CLUSTER, &three()[..2]), None);
     assert_eq!(Divergence::standing(&record, ClusterId(7), &three()), None);
+    w.etcd.divergence = Some(Divergence::Odd([three()[0].id].into()));
+    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { to: three()[1].id }));
 }
