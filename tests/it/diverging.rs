@@ -38,7 +38,7 @@ pub fn a_member_with_other_data_is_named_and_replaced(model: &Model) {
 
 mod long {
     use super::*;
-    use crate::sim::{Kind, RESTART_MS, Status, Writer};
+    use crate::sim::{Blocked, Kind, RESTART_MS, Writer};
     use crate::{OLD, PRESENT};
 
     fn cluster(kind: Kind, units: u32) -> Model {
@@ -77,7 +77,7 @@ mod long {
         model.configure("etcd_settings=corrupt-check-time=5s").settle(3);
         falsify(&model, "etcd/1");
         wait_until("the alarm", || model.etcdctl("etcd/0", "alarm list").contains("CORRUPT"));
-        model.check("etcd/0").wait_for("etcd/0", Status::Blocked, "juju run etcd/0 checkup");
+        model.check("etcd/0").wait_for("etcd/0", Blocked, "juju run etcd/0 checkup");
         assert!(finding(&model).contains("juju run etcd/1 replace-data"));
         model.run_action("etcd/1", &["replace-data"]);
         model.reset("etcd_settings").settle(3);

@@ -328,7 +328,7 @@ mod tests {
         let mut w = settled(0, &three());
         let raised = [AlarmKind::NoSpace, AlarmKind::Corrupt].map(|kind| Alarm { member: None, kind });
         w.etcd.alarms = Reading::Known(raised.into());
-        let told = "blocked CORRUPT alarm: members disagree about the data; run the action alarm-list";
+        let told = "blocked CORRUPT alarm: members disagree about the data; to find out which: juju run etcd/0 checkup --wait=30m";
         assert_eq!(done(crate::decide::next(&w)).to_string(), told);
     }
 
