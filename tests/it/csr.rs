@@ -193,7 +193,7 @@ mod long {
             model.units("etcd").iter().all(|unit| model.shown(unit).contains("ca has a new CA"))
         });
         let with_packed = "cd $(mktemp -d) && tar xzf ~ubuntu/etcd_credentials.tar.gz && \
-            curl -fsS --noproxy '*' --cacert ca.crt --cert client.crt --key client.key https://127.0.0.1:2379/version";
+            curl -fsS --noproxy '*' --capath . --cacert ca.crt --cert client.crt --key client.key https://127.0.0.1:2379/version";
         model.shell("etcd/1", with_packed);
         wait_until("credentials that outlast the change", || {
             model.check_all().wait_all_idle();
