@@ -127,8 +127,9 @@ async fn remove_now(
         Ok(()) | Err(etcd::Error::MemberNotFound) => {}
         Err(error) => return Err(error.into()),
     }
-    // In its last hooks a departing unit may have nobody left to ask.
-    if reason == Removal::Leaving {
+    // In its last hooks a departing unit may have nobody left to ask, and an action cannot wait for the other units to
+    // confirm the removal.
+    if matches!(reason, Removal::Leaving | Removal::Diverged) {
         StateFile::Dispensable.write_record(&member)?;
     }
     Ok(())

@@ -75,7 +75,7 @@ readings! {
 /// Every command that is shown but not run, with its page.
 const NOT_RUN: &[(&str, &str)] = &[
     ("README.md", "make test"),
-    ("docs/how-to/back-up.md", "juju deploy azure-storage-integrator"),
+    ("docs/how-to/back-up.md", "juju deploy azure-storage-integrator --channel 1/stable"),
     ("docs/how-to/back-up.md", "juju add-secret azure-key secret-key=YOUR-ACCOUNT-KEY"),
     ("docs/how-to/back-up.md", "juju grant-secret azure-key azure-storage-integrator"),
     (
