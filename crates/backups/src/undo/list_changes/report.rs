@@ -14,7 +14,7 @@ use super::key_history::KeyHistory;
 use super::{Listing, Query};
 use crate::format::names::Point;
 use crate::undo::command::{Target, Through, Wording};
-use crate::undo::detect::bursts::Burst;
+use crate::undo::detect::bursts::{self, Burst};
 use crate::undo::detect::cascade::ChangeKind;
 use crate::undo::detect::finder::Finder;
 use crate::undo::detect::log_range::{self, Found};
@@ -311,9 +311,10 @@ impl Changes {
     fn suspicions(&self, wording: &dyn Wording) -> Vec<String> {
         let unconfirmed = self.finder.unconfirmed();
         let newest_first = self.finder.deletions.all.values().rev();
-        let suspected = newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
+        let mut suspected =
+            newest_first.filter(|it| it.back == 0 && unconfirmed.contains(&it.first.revision));
         let mut lines = Vec::new();
-        for deletion in suspected.take(DIRECTORIES_SHOWN) {
+        for deletion in suspected.by_ref().take(SHOWN_MAX) {
             let burst = Burst { deletions: vec![deletion], ..Burst::starting(deletion.first) };
             let target = Target { through: Some(Through::Latest), ..self.finder.target(&burst) };
             let at = deletion.first.at;
@@ -324,6 +325,8 @@ impl Changes {
             lines.push(format!("    {key}"));
             lines.extend(wording.way_back(&target, false).map(|it| format!("  {it}")));
         }
+        let heading = format!("These had such a put earlier ({} lists each):", wording.parameter("key"));
+        lines.extend(bursts::names(suspected).under(&heading));
         lines
     }
 

@@ -216,6 +216,19 @@ fn a_role_that_is_aggregated_twice_in_a_second_is_not_edited() {
 }
 
 #[test]
+fn no_encrypted_put_that_may_be_a_mark_is_hidden_by_later_ones() {
+    let mut example = Example::new(Encrypted::Everything);
+    let volumes = Vec::from_iter((10..31).map(|it| format!("/registry/persistentvolumes/pvc-{it}")));
+    for key in &volumes {
+        example.etcd.commit(vec![etcd::put(key, "k8s:enc:".into(), 0)]);
+    }
+    let found = example.run("list-changes");
+    for key in &volumes {
+        assert_says(&found, key);
+    }
+}
+
+#[test]
 fn a_counter_is_neither_listed_nor_set_back() {
     let mut example = Example::new(Encrypted::Secrets);
     for round in 0..=40 {
