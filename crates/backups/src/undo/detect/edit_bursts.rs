@@ -207,7 +207,8 @@ impl Finder {
             Verb::Install => false,
             // A rollback would not bring back what was in a namespace or on a volume, so those deletions stand alone.
             Verb::Upgrade(_) => {
-                objects.len() == requested(burst).count()
+                self.follows_step_of(operation, burst)
+                    && objects.len() == requested(burst).count()
                     && !burst.is_under_way()
                     && !objects.iter().any(|it| it.is_protected())
             }
@@ -215,6 +216,13 @@ impl Finder {
             // Hooks clean up too, but have no workloads or Services.
             Verb::MaybeUninstall => objects.iter().any(|it| it.owns_through().is_some()),
         }
+    }
+
+    /// Helm deletes right after it has applied. A deletion while it only waits for the rollout is somebody else's.
+    fn follows_step_of(&self, operation: Operation<'_>, burst: &Burst<'_>) -> bool {
+        let earlier = self.edits.within(operation.first.revision..=burst.first.revision);
+        let step = earlier.filter(|it| self.is_edited_by(operation, it)).last();
+        burst.first.at <= step.map_or(operation.first, |it| it.last).at + PAUSE
     }
 
     fn is_edited_by(&self, operation: Operation<'_>, edit: &Edit) -> bool {

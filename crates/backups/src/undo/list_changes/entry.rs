@@ -52,10 +52,11 @@ impl<'a> Entry<'a> {
         lines.extend(self.command(wording).map(|it| format!("  {it}")));
         if burst.rollback().is_some() {
             lines.push(
-                "  Helm's rollback also mends its records, and may fail if keys are put back first."
+                "  Helm's rollback has no preview, undoes later upgrades too, and may fail if keys are put back first."
                     .to_owned(),
             );
         } else {
+            lines.extend(self.bystanders());
             lines.extend(self.creations());
         }
         if self.finder.has_replacements(burst) {
@@ -104,6 +105,19 @@ impl<'a> Entry<'a> {
         }
         lines.extend(command.map(|it| format!("  {it}")));
         lines
+    }
+
+    /// The other edits that the command selects, since `except` cannot name them without one of the burst's own keys.
+    fn bystanders(&self) -> Vec<String> {
+        let Target { revision, through: Some(through), edits: true, .. } = self.target else {
+            return Vec::new();
+        };
+        let mut own: HashSet<&[u8]> = self.burst.edits.iter().map(|it| &it.key[..]).collect();
+        own.extend(self.burst.deletions.iter().map(|it| &it.key[..]));
+        let roots = &self.finder.cascades.roots;
+        let mut others = Vec::from_iter(self.finder.edits.within(revision + 1..=through.last()));
+        others.retain(|it| !own.contains(&it.key[..]) && self.target.has(&it.key, roots.object(&it.key)));
+        names(&others).under("  WARNING: this command also selects these unrelated edits:")
     }
 
     fn creations(&self) -> Vec<String> {

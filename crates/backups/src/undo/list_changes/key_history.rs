@@ -20,7 +20,7 @@ enum Kind {
     Put(usize),
     #[display("put, {_0} bytes, an edit")]
     Edit(usize),
-    #[display("put, {_0} bytes, only the status")]
+    #[display("put, {_0} bytes, only the status, finalizers or owners")]
     Status(usize),
     #[display("put, {_0} bytes, the same value")]
     Same(usize),

@@ -301,7 +301,7 @@ impl Changes {
         let only = open.next()?;
         let burst = only.burst;
         let edits = &self.finder.edits;
-        let is_alone = open.next().is_none() && edits.overflow_at.is_none() && self.no_baseline.is_none();
+        let is_alone = open.next().is_none() && edits.overflow_at.is_none() && self.finder.values.is_complete;
         let is_one_command = burst.helm.is_some() || burst.last().at <= burst.first.at + COMMAND_MAX;
         (is_alone && is_one_command && !only.is_settled && burst.first.revision > self.last_put_back)
             .then_some(only)

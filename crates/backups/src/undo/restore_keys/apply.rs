@@ -229,7 +229,10 @@ impl<B: Backend> Run<'_, B> {
             "changed".to_owned(),
             changed(put, wanted + preview.count(|it| it == KeyOutcome::Busy), "put back"),
         );
-        if preview.has_objects {
+        if target.edits && put < wanted {
+            // Running controllers may have written a status between the comparison and the put.
+            self.offer(results, "next", if self.request.overwrite { " overwrite=true" } else { "" });
+        } else if preview.has_objects {
             results.insert("next".to_owned(), "start the controller managers".to_owned());
         }
         Ok(())

@@ -239,7 +239,7 @@ impl Preview {
             lines.extend(names.under(&format!("WARNING: {hazard}:")));
         }
         if let Some(rollback) = &affected.rollback {
-            lines.push(format!("WARNING: this undoes only a part of an upgrade by Helm, whose rollback may then fail. Use instead: {rollback}"));
+            lines.push(format!("WARNING: Helm was upgrading then. If these changes were its own, its rollback may fail after this; in that case use instead: {rollback}"));
         }
         lines.extend(self.notes(is_confirmed).map(str::to_owned));
         lines.join("\n")

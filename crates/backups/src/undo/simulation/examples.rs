@@ -229,6 +229,29 @@ fn no_encrypted_put_that_may_be_a_mark_is_hidden_by_later_ones() {
 }
 
 #[test]
+fn a_deletion_while_helm_waits_is_not_taken_for_its_own() {
+    let mut example = Example::new(Encrypted::Secrets);
+    example.record(2, "pending-upgrade");
+    example.put(WEB, 1, Some("helm"));
+    example.etcd.now_ms += 12_000;
+    example.delete(PASSWORD);
+    example.record(1, "superseded");
+    example.record(2, "deployed");
+    assert!(example.run("list-changes")["next"].contains(PASSWORD));
+}
+
+#[test]
+fn an_edit_that_cannot_be_excepted_is_named() {
+    let mut example = Example::new(Encrypted::Secrets);
+    let longer = format!("{WEB}-api");
+    example.put(&longer, 0, None);
+    example.put(&longer, 1, Some("kubectl"));
+    example.put(WEB, 1, Some("kubectl-edit"));
+    example.put(PRICES, 1, Some("kubectl"));
+    assert_says(&example.run("list-changes"), &format!("unrelated edits:\n    {WEB}"));
+}
+
+#[test]
 fn a_counter_is_neither_listed_nor_set_back() {
     let mut example = Example::new(Encrypted::Secrets);
     for round in 0..=40 {
