@@ -31,6 +31,8 @@ fn credentials(world: &World) -> Result<Credentials, StepError> {
 }
 
 pub(super) async fn add_learner(world: &World, peer_url: &str) -> Result<(), StepError> {
+    // The note about this unit's earlier member must not be taken for one about the next.
+    StateFile::Dispensable.remove()?;
     let client = cluster(world).await?;
     match client.add_learner(peer_url).await {
         Ok(_) => {

@@ -9,6 +9,8 @@ fn falsify(model: &Model, unit: &str) {
                      printf sum-9999 | dd of=$db bs=1 seek=$at conv=notrunc status=none; done";
     wait_until("the wrong value to be served", || {
         model.shell(unit, overwrite);
+        // etcd serves its last writes from memory.
+        model.etcdctl(unit, "put /later write");
         model.get(unit, "/account") == "sum-9999"
     });
 }
@@ -56,8 +58,8 @@ mod long {
             model.run_action("etcd/1", &["compact"]);
             assert_eq!(finding(&model), "ok");
         }
-        a_member_with_other_data_is_named_and_replaced(&model);
         writer.stop(RESTART_MS);
+        a_member_with_other_data_is_named_and_replaced(&model);
 
         falsify(&model, "etcd/2");
         model.run(&["exec", "--application", "etcd", "--", "mkdir", "/srv/backups"]);
