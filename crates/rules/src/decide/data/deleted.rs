@@ -50,7 +50,7 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
             advise!("it cannot be written again: {why}; {AGAIN}, or {}", replace)
         }
         (Deleted::Log, _) if w.members().is_none() => {
-            advise!("run the action snapshot here; once there is a quorum, {}", replace)
+            advise!("run the action snapshot here, to restore if no quorum returns; otherwise {}", replace)
         }
         _ => replace.into(),
     };

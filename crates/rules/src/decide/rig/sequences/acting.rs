@@ -49,6 +49,7 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             model.servers.stop(number);
             model.set_config(number, |_| Some(settings.render(version)));
             start(model, number).inspect_err(|_| {
+                model.trials.reopen();
                 let postponed = w.host.server.change.as_ref().map(ConfigChange::postponed);
                 model.units.entry(number).and_modify(|unit| unit.host.server.change = postponed);
             })
@@ -205,6 +206,7 @@ fn write(host: &mut Host, step: &Step) {
 /// down.
 fn move_snap(model: &mut Model, number: Machine, target: &Installation) -> Outcome {
     model.servers.stop(number);
+    model.trials.reopen();
     let store = model.store.clone();
     let unit = model.units.get_mut(&number).ok_or_else(gone)?;
     let old = std::mem::replace(&mut unit.host.software.snap, Reading::Known(Some(store)));

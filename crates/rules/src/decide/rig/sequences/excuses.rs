@@ -20,6 +20,8 @@ pub(super) enum Excuse {
     HiddenMachine,
     /// Of two live clusters one is given up.
     Rivals,
+    /// An action fails on a full disk. Its error says to free some space, but is not a typed remedy.
+    ActionLacksRoom,
     /// A machine is down, and no unit that runs is held up by it. Only Juju tells the operator.
     OnlyJujuShowsIt,
 }

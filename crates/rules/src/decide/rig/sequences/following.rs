@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::barriers::Barrier;
 use super::deed::{Deed, Pausing, Recover, Restore};
+use super::excuses::Excuse;
 use super::model::{Life, Model};
 use super::raft::{Disk, Entry, Machine};
 use super::troubles::NEW_PEER_PORT;
@@ -218,6 +219,11 @@ impl Model {
 
     /// Runs an action that starts a new history, which must have the most data that can be had.
     fn replace_data(&mut self, number: Machine, deed: Deed) -> bool {
+        if self.units.get(&number).is_some_and(|unit| unit.is_full) {
+            Excuse::ActionLacksRoom.grant();
+            self.free_disk(number);
+            return true;
+        }
         let before = self.servers.disk(number).map(|disk| disk.line);
         let usable = Vec::from_iter(self.numbers().into_iter().filter_map(|unit| self.usable_disk(unit)));
         let latest = usable.iter().map(|disk| disk.line).max();

@@ -34,6 +34,13 @@ pub(super) struct Trials {
     excused: BTreeSet<Machine>,
 }
 
+impl Trials {
+    /// The value may be tried again: with another etcd, at the operator's request, or after a trial that proved nothing.
+    pub fn reopen(&mut self) {
+        self.first = None;
+    }
+}
+
 fn is_bad(heartbeat_ms: u64) -> bool {
     !heartbeat_ms.is_multiple_of(10)
 }
@@ -57,7 +64,7 @@ impl Unit {
 impl Model {
     pub fn spoil_option(&mut self, flaw: Option<Flaw>) {
         self.heartbeat_ms = self.heartbeat_ms / 10 * 10 + flaw.map_or(0, |flaw| flaw as u64);
-        self.trials.first = None;
+        self.trials.reopen();
     }
 
     /// Returns whether it was wrong.
@@ -71,6 +78,7 @@ impl Model {
     pub fn retry_change(&mut self, number: Machine) -> bool {
         let Some(rejected) = self.look(number).and_then(|w| retry::plan(&w).ok()) else { return false };
         let Some(host) = self.units.get_mut(&number).map(|unit| &mut unit.host) else { return false };
+        self.trials.reopen();
         match rejected.tried {
             Tried::Configuration => {
                 host.server.change = host.server.change.as_ref().map(|it| it.with(Outcome::Open))
