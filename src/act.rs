@@ -118,6 +118,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::DropWaitingLog => Ok(backups::drop_waiting_log()?),
         Step::StartMonitor(unit) => Ok(host::MONITOR.start(unit, unit, || Ok(())).await?),
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
+        Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
         Step::Defragment => defragment::own_member(world).await,
         Step::WriteConfig { settings, version, restart } => {

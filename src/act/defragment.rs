@@ -53,9 +53,7 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
         return Err(StepError::Failed(why));
     }
     // Many versions of etcd crash if they cannot create the new file.
-    for directory in ["member", "member/snap"].map(|name| format!("{}/{name}", place.data)) {
-        files::make_missing_dir(&directory, 0o700).with_context(|| format!("cannot create {directory}"))?;
-    }
+    super::files::make_data_directories(place)?;
     let rewrite = async || {
         // Somebody may have put another database there, which etcd would overwrite.
         if record::exists(place.database())? {

@@ -119,6 +119,16 @@ fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     std::os::unix::fs::lchown(path, Some(meta.uid()), Some(meta.gid()))
 }
 
+/// Creates those that are missing, and leaves the others as they are.
+pub(super) fn make_data_directories(place: &Place) -> Result<()> {
+    let member = format!("{}/member", place.data);
+    let log = place.log.clone().unwrap_or_else(|| format!("{member}/wal"));
+    for directory in [&member, &format!("{member}/snap"), &log] {
+        files::make_missing_dir(directory, 0o700).with_context(|| format!("cannot create {directory}"))?;
+    }
+    Ok(())
+}
+
 /// A separate log is moved first: without its log the rest is never started.
 pub(super) fn move_data_aside(why: SetAside, place: &Place) -> Result<()> {
     let label = why.label();

@@ -164,12 +164,18 @@ mod long {
         let model = Model::with_cluster(PRESENT, 1);
         model.etcdctl("etcd/0", "put kept yes");
         let pid = model.server_pid("etcd/0");
-        model.harm("etcd/0", "rm -r /var/snap/etcd/current/member");
+        // Without its directories etcd might exit before the hook.
+        model.harm("etcd/0", "find /var/snap/etcd/current/member -type f -delete");
         model.configure("etcd_settings=max-txn-ops=300");
-        model.wait_for("etcd/0", Blocked, "juju add-unit etcd, then juju remove-unit etcd/0");
+        model.wait_for(
+            "etcd/0",
+            Blocked,
+            "juju add-unit etcd, and once that is active, juju remove-unit etcd/0",
+        );
         assert!(model.failing_action("etcd/0", &["restart"]).contains("was deleted"));
         assert_eq!(model.server_pid("etcd/0"), pid);
-        model.add_units(1).remove_units(&["etcd/0"], 1);
+        model.add_units(1).wait_active("etcd/1");
+        model.remove_units(&["etcd/0"], 1);
         model.add_units(2).settle(3);
 
         model.harm("etcd/2", WITHOUT_LOG);

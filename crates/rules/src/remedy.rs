@@ -38,7 +38,7 @@ pub enum Remedy {
     #[display("remove this unit and add another")]
     ReplaceUnit(UnitName),
     /// The new unit gets its data from the running server.
-    #[display("replace this unit: juju add-unit {}, then juju remove-unit {_0}", _0.application())]
+    #[display("replace this unit: juju add-unit {}, and once that is active, juju remove-unit {_0}", _0.application())]
     HandOver(UnitName),
     /// Without force, a unit that is alive after all hands its data over first.
     #[display("remove that unit")]

@@ -231,6 +231,9 @@ pub enum Step {
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
     Defragment,
+    /// Create the directories of log and database if they were deleted: etcd exits when it cannot list them.
+    #[display("Making sure that the running etcd has its directories")]
+    MakeDataDirectories,
     /// Have the running server write its database again, whose file was deleted.
     #[display("Writing the deleted database again from the running etcd")]
     RewriteDatabase,

@@ -11,13 +11,17 @@ use crate::remedy::{Remedy, advise};
 use crate::step::{Step, StepKind};
 use crate::world::{Deleted, World, history};
 
-/// Puts the database back on the disk, before anything else can end the server.
+/// Puts the directories and the database back on the disk, before anything else can end the server.
 pub(crate) fn next(w: &World) -> Option<Next> {
     w.own_voter()?;
-    if w.host.disk.deleted != Some(Deleted::Database) || w.host.half_done().is_some() {
+    if w.host.half_done().is_some() {
         return None;
     }
-    Next::unless_failed(w, Step::RewriteDatabase)
+    match w.host.disk.deleted? {
+        Deleted::Database => Next::unless_failed(w, Step::RewriteDatabase),
+        Deleted::Log if w.attempts.done(StepKind::MakeDataDirectories) => None,
+        Deleted::Log => Next::unless_failed(w, Step::MakeDataDirectories),
+    }
 }
 
 /// The status instead of a step that would end the server.
@@ -49,10 +53,8 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
         (Deleted::Database, Some(why)) => {
             advise!("it cannot be written again: {why}; {AGAIN}, or {}", replace)
         }
-        (Deleted::Log, _) if w.members().is_none() => {
-            advise!("run the action snapshot here, to restore if no quorum returns; otherwise {}", replace)
-        }
-        _ => replace.into(),
+        (Deleted::Log, _) => advise!("save the data with the action snapshot, and {}", replace),
+        (Deleted::Database, None) => replace.into(),
     };
     Some(DataReason::Deleted { what, remedy }.into())
 }
@@ -80,7 +82,13 @@ mod tests {
     fn a_member_without_its_log_keeps_running_until_it_is_replaced() {
         let mut w = settled(0, &three());
         w.host.disk.deleted = Some(Deleted::Log);
-        assert!(done(next(&w)).message.ends_with("juju add-unit etcd, then juju remove-unit etcd/0"));
+        assert_eq!(next(&w), Next::Do(Step::MakeDataDirectories));
+        w.attempts.done.insert(StepKind::MakeDataDirectories);
+        assert!(
+            done(next(&w))
+                .message
+                .ends_with("juju add-unit etcd, and once that is active, juju remove-unit etcd/0")
+        );
         assert!(pause_plan::pause(&w, true).unwrap_err().contains("was deleted"));
         assert!(pause_plan::restart(&w).unwrap_err().contains("was deleted"));
     }

@@ -164,7 +164,9 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             demand(members.len() > 1 && are_well, "the other members cannot stand in for this one")?;
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
-        Step::RewriteDatabase => demand(w.host.disk.deleted.is_some(), "this pauses a member for nothing"),
+        Step::MakeDataDirectories | Step::RewriteDatabase => {
+            demand(w.host.disk.deleted.is_some(), "nothing was deleted")
+        }
         Step::PutAway(paths) => data::check_put_away(w, paths),
         Step::DistrustAuthority => {
             demand(w.event.is_leaving() || w.authority.is_internal(), "this unit still needs its authority")
