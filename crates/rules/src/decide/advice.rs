@@ -212,6 +212,14 @@ fn about_recovery(survivor: &UnitName, voters: &Voters) -> Advice {
     if voters.silent.is_empty() && !voters.unusable.is_empty() {
         return advise!("the data of {} is damaged or lost: {}", joined(&voters.unusable, " and "), recover);
     }
+    if let (None, Some(unit)) = (voters.silent.first(), voters.leaving.first()) {
+        let see = Remedy::SeeStatus(unit.to_string());
+        return advise!(
+            "{unit} is being removed, and its etcd has stopped: {}; if it cannot start, {}",
+            see,
+            recover
+        );
+    }
     let units = voters.silent.iter().map(UnitName::to_string).collect();
     Remedy::IfLost { units, they_are: "machines are".to_owned(), then: recover.into() }.into()
 }

@@ -171,3 +171,14 @@ fn the_checker_rejects_advice_that_gives_up_what_is_alive() {
     }
     assert!(check(&without_quorum(Rejects), "run the action recover-quorum").is_err());
 }
+
+#[test]
+fn a_departing_member_that_has_stopped_is_not_called_a_lost_machine() {
+    let mut w = without_quorum(Refused);
+    w.peers.leaving = w.peers.units.keys().cloned().collect();
+    assert!(
+        told(&w).contains("see the status of etcd/1; if it cannot start, run the action recover-quorum"),
+        "{}",
+        told(&w)
+    );
+}
