@@ -75,6 +75,10 @@ fn tend_a_machine(model: &mut Model) -> Result<(), String> {
 pub(super) fn run_hooks(model: &mut Model) {
     for round in 0..HOOKS_MAX {
         model.elect();
+        // The warning and the restart lock expire with their leases.
+        for holder in [&mut model.warner, &mut model.left_lock] {
+            holder.take_if(|unit| !model.units.get(unit).is_some_and(Unit::is_up));
+        }
         // A refused action, or a hook that is already under way, leaves a status from before the latest events.
         let is_stale = model.units.values().any(|unit| unit.deed.is_some() || unit.run.is_some());
         let before = progress(model);
