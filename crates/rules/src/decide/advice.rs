@@ -150,10 +150,10 @@ impl Voters {
             voters.unusable.push(w.unit.clone());
         }
         for unit in units_with_voters(w) {
-            if record_of(w, &unit).is_some_and(UnitRecord::lacks_usable_data) {
-                voters.unusable.push(unit);
-            } else if has_stopped_to_leave(w, &unit) {
+            if has_stopped_to_leave(w, &unit) {
                 voters.leaving.push(unit);
+            } else if record_of(w, &unit).is_some_and(UnitRecord::lacks_usable_data) {
+                voters.unusable.push(unit);
             } else if is_silent(w, &unit.member_name()) {
                 voters.silent.push(unit);
             } else {

@@ -16,6 +16,10 @@ use crate::step::{Step, StepKind};
 use crate::tls::seconds;
 use crate::world::{Data, Service, World, quorum};
 
+/// It may be newer than any snapshot.
+const OWN_DATABASE: &str =
+    "if only the log is damaged, member/snap/db can be that snapshot (gzipped, with skip-hash-check=true)";
+
 /// Why this unit's data cannot be used to start a member, if so.
 pub(crate) fn damage(w: &World) -> Option<String> {
     if w.own_status().is_some() {
@@ -62,7 +66,7 @@ pub(crate) fn without_quorum(w: &World) -> Advice {
     if w.peers.all().any(|peer| peer.unread.is_some() || peer.record.address.is_some()) {
         return advise!("the other members have no quorum: {}", advice::about_quorum(w));
     }
-    advise!("no other unit reports a member: {}", advice::restore())
+    advise!("no other unit reports a member: {}; {OWN_DATABASE}", advice::restore())
 }
 
 /// This unit's member, as listed by a quorum.

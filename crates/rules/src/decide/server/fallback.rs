@@ -28,6 +28,7 @@ use crate::relations::port_trust::{Anchor, generation};
 use crate::relations::refusal::Refusal;
 use crate::remedy::{Remedy, advise};
 use crate::state::config_change::{ConfigChange, Outcome};
+use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
 use crate::world::changes::{Refused, config_refused_elsewhere, usable_file};
 use crate::world::trial::{Start, Trial, Tried, Verdict};
@@ -116,7 +117,11 @@ pub(crate) fn when_stalled(w: &World) -> Option<Next> {
     let is_shut_out = w.etcd.permission != Permission::Granted
         || certificates::expired(w).or_else(|| addresses::awaited_certificate(w)).is_some();
     let is_overdue = Trial::of(w, Tried::Configuration).start == Start::Overdue;
-    if !is_overdue || !is_unproven || is_shut_out || w.host.half_done().is_some() || w.is_outdated() {
+    // The record of a finished recovery stays until the server answers.
+    let is_busy = w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done)
+        || w.host.member.restore.is_some()
+        || w.host.software.pending_upgrade.is_some();
+    if !is_overdue || !is_unproven || is_shut_out || is_busy || w.is_outdated() {
         return None;
     }
     let (settings, version) = service::own_settings(w)?;

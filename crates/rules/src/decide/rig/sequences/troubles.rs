@@ -112,6 +112,16 @@ fn a_lost_paused_machine_holds_nothing_up_for_good() {
 }
 
 #[test]
+fn a_damaged_leader_that_is_being_removed_makes_way_for_the_restore() {
+    assert_eq!(play(3, &[Op::Damage(1, Share::All, Damage::Log), Op::Hook(0), Op::RemoveUnit(0)]), Ok(()));
+}
+
+#[test]
+fn a_recovered_member_gets_the_corrected_option() {
+    assert_eq!(play(2, &[Op::SpoilOption(Some(Flaw::Isolates)), Op::LoseTheOthers(1)]), Ok(()));
+}
+
+#[test]
 fn a_filtered_peer_port_costs_no_quorum() {
     assert_eq!(play(3, &[Op::MovePeerPort { is_filtered: true }]), Ok(()));
 }
