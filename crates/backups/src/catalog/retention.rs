@@ -6,7 +6,7 @@
 //!
 //! Invariants: every revision within the change log's window stays restorable; the newest `keep` full backups stay, and
 //! so does the last one that has passed a drill, unless it is plain and new ones are encrypted. The [`tiers`] only add
-//! to that.
+//! to that. No full backup goes while the newest history has none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +98,8 @@ pub fn expired(source: &Source, manifests: &Manifests, policy: Policy) -> impl I
     let mut usable = source.fulls().filter(|full| full.is_encrypted || !policy.encrypts);
     let drilled = usable.rfind(|full| passed_drill(source, full).is_some());
     let mut kept: BTreeSet<Full> = source.fulls().rev().take(policy.keep).copied().collect();
-    kept.extend(history::newest(source).and_then(|history| history.whole_fulls().next_back().copied()));
+    let latest = history::newest(source).and_then(|history| history.whole_fulls().next_back().copied());
+    kept.extend(latest);
     kept.extend(drilled);
     kept.extend(tiers::kept(source, manifests, policy.tiers, policy.now));
 
@@ -106,6 +107,15 @@ pub fn expired(source: &Source, manifests: &Manifests, policy: Policy) -> impl I
     let mut expired = Vec::new();
     for timeline in &source.timelines {
         expired.extend(of_timeline(source, timeline, bases.get(&timeline.id).copied(), &kept));
+    }
+    // A cluster that was set back descends from one of the earlier backups, and the store does not say from which.
+    if latest.is_none() {
+        let is_finished = |full: &Full| source.fulls().any(|finished| finished == full);
+        expired.retain(|expired| match expired {
+            Expired::Full(full) => !is_finished(full),
+            Expired::Origin(_) => false,
+            _ => true,
+        });
     }
     expired.extend(old_drills(source, drilled).into_iter().map(Expired::Drill));
     expired.extend(old_expiries(source, policy).map(Expired::Expiry));

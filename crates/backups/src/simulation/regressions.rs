@@ -110,3 +110,12 @@ fn a_longer_window_reports_no_loss_before_a_later_backup_of_the_same_revision() 
     let faults = [idle(20), Pass { ticks: 20, busy: 1 }, Days(4), LengthenWindow, LengthenWindow, Calm];
     assert_true(Deployment { keep: 3, window: 10 * MINUTE, ..THREE_UNITS }, &faults);
 }
+
+/// The newest full backup belongs to a history that the cluster has left, and the store takes no other.
+#[test]
+fn a_cluster_that_was_set_back_keeps_its_last_full_backup_while_new_ones_fail() {
+    let writes = Pass { ticks: 45, busy: 1 };
+    let first = [writes, SetBack(9, 13), Pass { ticks: 20, busy: 5 }, Replace(0), Compact];
+    let second = [writes, SetBack(10, 8), FillStores, Days(3)];
+    assert_true(Deployment { keep: 1, window: 10 * MINUTE, ..THREE_UNITS }, &[&first[..], &second].concat());
+}
