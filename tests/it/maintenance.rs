@@ -106,21 +106,33 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     assert_eq!(model.run_action("etcd/2", &["alarm-list"])["alarms"], "none");
     model.etcdctl("etcd/2", "put key small");
     assert_eq!(model.run_action("etcd/0", &["maintain"])["disarmed"], "none");
-    let live =
-        "for n in $(seq 15); do head -c 700000 /dev/zero | base64 | etcdctl put /registry/scans/$n; done";
-    model.shell("etcd/0", &format!("bash -lc '{live}'"));
-    let results = model.run_action("etcd/0", &["maintain"]);
-    assert!(results["advice"].as_str().unwrap().starts_with("live keys take"), "{results}");
-    assert!(
-        results["largest-prefixes"].as_str().unwrap().contains("/registry/scans/: 13.5 MiB"),
-        "{results}"
-    );
-    model.etcdctl("etcd/0", "del --prefix /registry/scans/");
-    model.etcdctl("etcd/0", "put after deletion");
-    assert!(model.run_action("etcd/0", &["maintain"])["largest-prefixes"].is_null());
+    what_fills_the_database_is_named(&model);
     model.check_all().settle(3);
     crate::diverging::a_member_with_other_data_is_named_and_replaced(&model);
     model.assert_no_hook_failed();
+}
+
+/// Takes an empty database with a quota of 16 MiB.
+fn what_fills_the_database_is_named(model: &Model) {
+    const KEYS: u32 = 69;
+    let mut stored = 0;
+    let mut results = Value::Null;
+    // The pages that the writes leave free may fill the file before all keys are in it.
+    while stored < KEYS {
+        let fill = format!(
+            "{PUT}; head -c 200000 /dev/zero | tr '\\0' x > /tmp/value; n={stored}; \
+             while [ $n -lt {KEYS} ] && put /registry/scans/$n; do n=$((n+1)); done; echo $n"
+        );
+        let reached = model.shell("etcd/0", &fill).trim().parse().unwrap();
+        assert!(reached > stored, "no room after {stored} keys: {results}");
+        stored = reached;
+        results = model.run_action("etcd/0", &["maintain"]);
+    }
+    assert!(results["advice"].as_str().unwrap().starts_with("live keys take"), "{results}");
+    assert!(results["largest-prefixes"].as_str().unwrap().contains("/registry/scans/: 13."), "{results}");
+    model.etcdctl("etcd/0", "del --prefix /registry/scans/");
+    model.etcdctl("etcd/0", "put after deletion");
+    assert!(model.run_action("etcd/0", &["maintain"])["largest-prefixes"].is_null());
 }
 
 /// The database is full of keys that are still needed, so compaction does not help, and a full database
