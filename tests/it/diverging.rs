@@ -70,7 +70,7 @@ mod long {
         assert!(model.failing_action("etcd/2", &["create-backup"]).contains("supplies no backups"));
         model.run_action("etcd/2", &["replace-data"]);
         model.run_action("etcd/2", &["create-backup"]);
-        assert_eq!(model.run_action("etcd/2", &["verify-backup"])["outcome"], "passed");
+        assert_eq!(model.run_action("etcd/2", &["verify-backup"])["drill"]["outcome"], "passed");
     }
 
     #[test]
