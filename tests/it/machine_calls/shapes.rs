@@ -97,7 +97,8 @@ fn fits(shape: &Shape, call: &[&str]) -> bool {
 fn shapes() -> Vec<Shape> {
     let root = Path::new(crate::PROJECT);
     let mut shapes = Vec::new();
-    for path in ["src", "crates"].iter().flat_map(|folder| files(&root.join(folder))) {
+    let all = ["src", "crates"].iter().flat_map(|folder| files(&root.join(folder)));
+    for path in all.filter(|path| path.extension().is_some_and(|ending| ending == "rs")) {
         let text = std::fs::read_to_string(&path).unwrap();
         let place = path.strip_prefix(root).unwrap().display().to_string();
         if place != "crates/ports/src/process.rs" && !place.ends_with("/tests.rs") {

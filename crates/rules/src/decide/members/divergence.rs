@@ -80,10 +80,10 @@ pub fn replaceable(w: &World) -> Result<&Member, Advice> {
         || restoring::under_way(w).is_some()
         || w.options.is_err()
     {
-        return Err(advise!("this unit could not join again now: {}", see));
+        return Err(advise!("this unit could not join again now; {}", see));
     }
     let own = healing::started_member(w).filter(|own| !own.learner);
-    own.ok_or_else(|| advise!("no quorum lists a voter of this unit: {}", see))
+    own.ok_or_else(|| advise!("no quorum lists a voter of this unit; {}", see))
 }
 
 /// The steps of `replace-data`, after a comparison that was made just now.
@@ -96,7 +96,9 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
             Verdict::Diverged(divergence) => {
                 advise!("this member has the majority's data. {}", reason(w, divergence))
             }
-            Verdict::Same | Verdict::Unknown(_) => "this member has the majority's data".into(),
+            Verdict::Same | Verdict::Unknown(_) => {
+                "this member has the majority's data; run the action only on a unit that checkup names".into()
+            }
         });
     }
     if let Some(why) = quorum::why_not_remove(own, w.last_known(), &w.etcd.health) {
