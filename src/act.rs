@@ -26,9 +26,22 @@ mod storage;
 mod upgrade;
 mod warning;
 
+use anyhow::Result;
 pub use config_change::reopen;
 pub(crate) use defragment::{LOOK_FIRST, defragment, why_no_room_to_defragment};
 pub use error::StepError;
+use etcd_charm_backups::snapshot::restoring::swap;
+use etcd_charm_ports::host;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::paths::LOGS;
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::relations::refusal::Subject;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::recovery::Recovery;
+use etcd_charm_rules::state::restore::Journal;
+use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade};
+use etcd_charm_rules::step::{Removal, Step};
+use etcd_charm_rules::world::World;
 pub use fence::set as set_fence;
 pub(crate) use files::write_settings;
 pub use first_answer::first_answer;
@@ -38,20 +51,6 @@ pub(crate) use recovery::Rebuild;
 pub use remove_snap::discard as discard_snap;
 pub use restart_lock::{give_back_left_lock, give_back_lock, restart_lock};
 pub use upgrade::{reinstall, save_snapshot};
-
-use anyhow::Result;
-use etcd_charm_backups::snapshot::restoring::swap;
-
-use crate::juju::Tools;
-use crate::paths::LOGS;
-use crate::relations::refusal::Subject;
-use crate::state::StateFile;
-use crate::state::recovery::Recovery;
-use crate::state::restore::Journal;
-use crate::state::upgrade::{Change, PendingUpgrade};
-use crate::step::{Removal, Step};
-use crate::world::World;
-use crate::{host, issuing};
 
 /// Finishes a replacement of etcd that a killed run left half done.
 async fn resume(pending: &PendingUpgrade, world: &World) -> Result<(), StepError> {

@@ -33,16 +33,15 @@ mod snap_upgrade;
 mod snapshot;
 mod upgrade;
 
-pub use pause::{after_series_upgrade, before_series_upgrade};
-
 use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::data::ownership;
+pub use pause::{after_series_upgrade, before_series_upgrade};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use self::call::{Call, Seen};
 use self::report::{Report, Results};
-use crate::decide::data::ownership;
-use crate::juju::{Context, Tools};
 use crate::observe;
 use crate::reconcile::remembered;
 
@@ -191,7 +190,8 @@ impl Action {
         let mut all = serde_json::to_value(self)?;
         for (name, value) in given {
             let text = value.as_str().filter(|_| !["prefix", "key", "except"].contains(&name.as_str()));
-            let value = text.map(|text| Value::from(crate::options::typed::bare(text))).unwrap_or(value);
+            let value =
+                text.map(|text| Value::from(etcd_charm_rules::options::typed::bare(text))).unwrap_or(value);
             if !value.is_null() && value != "" && name != "action" {
                 all[&name] = value;
                 Action::deserialize(&all).context(name)?;

@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
-
-use crate::juju::Tools;
-use crate::relations::authority::KEY;
-use crate::relations::certificates::Pair;
-use crate::tls;
-use crate::world::World;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::tls;
+use etcd_charm_rules::relations::authority::KEY;
+use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::world::World;
 
 /// The label of the secret, which has the CA's certificate and its key.
 const LABEL: &str = "certificate-authority";
@@ -71,15 +70,16 @@ pub(crate) async fn forget(world: &World, tools: &Tools) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::juju::FakeTools;
 
     #[tokio::test]
     async fn a_lost_key_comes_with_its_remedy() {
         let mut w = settled(0, &three());
         w.peers.authority.certificate =
-            Some(crate::issuing::server_ca("etcd", 2_000_000_000).unwrap().certificate);
+            Some(etcd_charm_rules::issuing::server_ca("etcd", 2_000_000_000).unwrap().certificate);
         let juju = FakeTools::new().tool("secret-get", "echo 'ERROR secret not found' >&2; exit 1");
         let why = format!("{:#}", at_hand(&w, &juju.tools()).await.unwrap_err());
         assert!(why.contains("relate another one and set certificate_authority=relation"), "{why}");

@@ -4,13 +4,13 @@ mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::yaml;
+use etcd_charm_rules::options::Options;
+use etcd_charm_rules::relations::{Endpoint, Role};
 use serde_json::{Map, Value, json};
 use strum::{EnumMessage as _, IntoEnumIterator as _};
 
 use crate::actions::Action;
-use crate::options::Options;
-use crate::relations::{Endpoint, Role};
-use crate::yaml;
 
 /// The defaults in a list of options or parameters.
 fn defaults(list: &Value) -> Map<String, Value> {

@@ -9,9 +9,8 @@ use etcd_charm_backups::format::names::{Drill, Full, Origin, Point, Segment, Tim
 use etcd_charm_backups::format::segment;
 use etcd_charm_backups::snapshot::restoring::archive;
 use etcd_charm_backups::time::Timestamp;
-
-use crate::etcd::{self, Change, Revision, Survey};
-use crate::options::{Calendar, Options, moment, typed};
+use etcd_charm_ports::etcd::{self, Change, Revision, Survey};
+use etcd_charm_rules::options::{Calendar, Options, moment, typed};
 
 /// One of them.
 pub type Parser = fn(&[u8]);

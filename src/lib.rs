@@ -3,24 +3,24 @@
 //!
 //! # A tour
 //!
-//! A run starts with Juju's environment ([`juju::Context`]), which becomes an [`event::Event`]. An action
+//! A run starts with Juju's environment ([`juju::Context`](etcd_charm_ports::juju::Context)), which becomes an [`event::Event`](etcd_charm_rules::event::Event). An action
 //! goes to [`actions`], one file each. Any other event goes to [`reconcile::run`], the one path through the
 //! charm:
 //!
 //! 1. [`reconcile::fast_path`]: if this is the regular check and everything is still healthy, nothing else
 //!    happens.
-//! 2. [`observe`] asks Juju (once per run), this machine and etcd, and fills a [`world::World`]: plain data,
-//!    in which anything unreadable is unknown, with its cause, never absent. [`options`] has the operator's
+//! 2. [`observe`] asks Juju (once per run), this machine and etcd, and fills a [`world::World`](etcd_charm_rules::world::World): plain data,
+//!    in which anything unreadable is unknown, with its cause, never absent. [`options`](etcd_charm_rules::options) has the operator's
 //!    options, checked.
-//! 3. [`decide::next`] gets only that world and decides what comes next: a [`step::Step`], a wait, or the
-//!    [`reason::Reason`] for the final status. It does no I/O, so tests can ask it about any world. Read its
+//! 3. [`decide::next`](etcd_charm_rules::decide::next) gets only that world and decides what comes next: a [`step::Step`](etcd_charm_rules::step::Step), a wait, or the
+//!    [`reason::Reason`](etcd_charm_rules::reason::Reason) for the final status. It does no I/O, so tests can ask it about any world. Read its
 //!    runbook first, then the rule that you are interested in.
 //! 4. [`act`] performs that one step. Then everything is observed again, until nothing is left to do or the
 //!    run's limits are reached.
 //! 5. [`publish`] writes any differences to databags, ports and status.
 //!
 //! A run may be killed anywhere. The next one continues from what it observes, and from a few marks for what
-//! cannot be observed: [`state`].
+//! cannot be observed: [`state`](etcd_charm_rules::state).
 //!
 //! Three crates are below this one: [`etcd_charm_ports`] reaches the outside world, [`etcd_charm_rules`] decides, and
 //! [`etcd_charm_backups`] takes and restores backups. With a backup store, the same program also runs as
@@ -47,10 +47,3 @@ pub mod publish;
 pub mod reconcile;
 mod sealing;
 mod servers;
-
-pub use etcd_charm_ports::juju;
-#[cfg(test)]
-use etcd_charm_ports::yaml;
-use etcd_charm_ports::{clock, digest, etcd, host, json, network, paths, process, retry, times, tls};
-pub use etcd_charm_rules::event;
-use etcd_charm_rules::{decide, issuing, options, reason, relations, state, step, world};

@@ -5,11 +5,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-
-use etcd_charm::event::Event;
-use etcd_charm::juju::{self, Context, LogBuffer, StandardOutput, Tools};
 use etcd_charm::{actions, monitor, reconcile};
 use etcd_charm_backups::{cli, service};
+use etcd_charm_ports::juju::{self, Context, LogBuffer, StandardOutput, Tools};
+use etcd_charm_rules::event::Event;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;

@@ -17,9 +17,8 @@ mod metrics;
 mod server;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::tls::Validity;
 use futures_util::future::try_join_all;
-
-use crate::tls::Validity;
 
 /// The argument that makes `dispatch` run as this service.
 pub const ARGUMENT: &str = "monitor";

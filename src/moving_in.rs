@@ -8,16 +8,15 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use etcd_charm_ports::host::distrusted::{self, Found};
+use etcd_charm_ports::host::{files, record};
+use etcd_charm_ports::json;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_rules::state::restore::Journal;
+use etcd_charm_rules::state::snapd_options::is_option;
+use etcd_charm_rules::state::upgrade::PendingUpgrade;
+use etcd_charm_rules::state::{BEFORE_UPGRADE, HOME, StateFile};
 use serde::de::DeserializeOwned;
-
-use crate::host::distrusted::{self, Found};
-use crate::host::{files, record};
-use crate::json;
-use crate::paths::COMMON;
-use crate::state::restore::Journal;
-use crate::state::snapd_options::is_option;
-use crate::state::upgrade::PendingUpgrade;
-use crate::state::{BEFORE_UPGRADE, HOME, StateFile};
 
 /// The earlier place.
 const EARLIER: &str = COMMON;

@@ -19,28 +19,27 @@ mod storage;
 mod v2_store;
 
 pub(crate) use access::ask_users;
+use anyhow::{Context as _, Result};
 pub use attached_snap::{AttachedSnap, attached_snap};
 pub use channel::{offer, with_other_sources};
 pub use contacts::with_contacts;
 pub use etcd::{health_now, serves_reads, status_at, status_of};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::Member;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::state::recovery::Recovery;
+use etcd_charm_rules::world::history::{why_doubted, why_set_back};
+use etcd_charm_rules::world::recoveries::may_predate_recovery;
+use etcd_charm_rules::world::{
+    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, Membership, Reading, World, trial, versions,
+};
 pub use heard::heard;
 pub use juju::{Facts, asked_again, facts};
 pub use place::{adopted_version, configured_room, has_users, old_records};
 pub(crate) use service::time_to_read;
 pub use service::{log_excerpt, log_excerpt_since_start};
 
-use anyhow::{Context as _, Result};
-
-use crate::clock;
-use crate::etcd::Member;
-use crate::juju::Tools;
 use crate::servers::{Servers, own_endpoints};
-use crate::state::recovery::Recovery;
-use crate::world::history::{why_doubted, why_set_back};
-use crate::world::recoveries::may_predate_recovery;
-use crate::world::{
-    Attempts, Authority, AuthorityFacts, Data, Etcd, Host, Membership, Reading, World, trial, versions,
-};
 
 /// This machine and its server, without asking Juju.
 #[derive(Debug)]

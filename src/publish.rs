@@ -8,16 +8,16 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::{RelationId, Status, StatusKind, Tools};
+use etcd_charm_rules::decide::members::leaving;
+use etcd_charm_rules::decide::reports::publication::{self, Publication};
+use etcd_charm_rules::options::CertificateAuthority;
+use etcd_charm_rules::reason::{CertificateReason, Reason, Warning};
+use etcd_charm_rules::relations::cluster::{INQUIRY, LOG, RECOVERY};
+use etcd_charm_rules::relations::recovery_mark::RecoveryMark;
+use etcd_charm_rules::world::{Reading, World};
 
-use crate::decide::members::leaving;
-use crate::decide::reports::publication::{self, Publication};
-use crate::juju::{RelationId, Status, StatusKind, Tools};
-use crate::options::CertificateAuthority;
-use crate::reason::{CertificateReason, Reason, Warning};
-use crate::relations::cluster::{INQUIRY, LOG, RECOVERY};
-use crate::relations::recovery_mark::RecoveryMark;
 use crate::sealing;
-use crate::world::{Reading, World};
 
 /// The outcome.
 #[derive(Debug)]
@@ -174,11 +174,12 @@ async fn statuses(world: &World, status: &Status, tools: &Tools) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::event::Event;
+    use etcd_charm_rules::world::Leadership;
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::event::Event;
-    use crate::juju::FakeTools;
-    use crate::world::Leadership;
 
     #[tokio::test]
     async fn a_port_that_another_unit_on_the_machine_has_opened_fails_no_hook() {
@@ -225,9 +226,9 @@ mod tests {
     #[test]
     fn an_alarm_is_reported_before_an_authority_that_cannot_sign() {
         let trouble = Reason::from(CertificateReason::NotSigned { error: "it has no key".into() });
-        let alarm = Reason::from(crate::reason::HealthReason::NoSpace);
+        let alarm = Reason::from(etcd_charm_rules::reason::HealthReason::NoSpace);
         let told = with_trouble(alarm.clone(), trouble.clone()).status().to_string();
         assert_eq!(told, format!("blocked {alarm}; The internal CA: it has no key"));
-        assert_eq!(with_trouble(crate::decide::rig::worlds::healthy(3), trouble.clone()), trouble);
+        assert_eq!(with_trouble(etcd_charm_rules::decide::rig::worlds::healthy(3), trouble.clone()), trouble);
     }
 }

@@ -9,17 +9,17 @@ use std::mem::{Discriminant, discriminant};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use etcd_charm_ports::juju::{Context, Status, Tools};
+use etcd_charm_rules::decide::reports::status;
+use etcd_charm_rules::decide::{self, Next, Waiting};
+use etcd_charm_rules::event::Event;
+use etcd_charm_rules::reason::{Reason, StepReason};
+use etcd_charm_rules::step::{Step, StepKind};
+use etcd_charm_rules::world::{Attempts, Service, World};
 
 use crate::act::{self, StepError};
-use crate::decide::reports::status;
-use crate::decide::{self, Next, Waiting};
-use crate::event::Event;
-use crate::juju::{Context, Status, Tools};
 use crate::observe::{self, Facts};
 use crate::publish::{self, Published};
-use crate::reason::{Reason, StepReason};
-use crate::step::{Step, StepKind};
-use crate::world::{Attempts, Service, World};
 
 /// The longest path through the rules is far shorter; more steps than this mean that two rules undo each
 /// other.

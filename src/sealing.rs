@@ -10,13 +10,12 @@ use std::sync::OnceLock;
 use anyhow::{Context as _, Result, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use etcd_charm_ports::juju::{Changes, Databag, Tools};
+use etcd_charm_rules::relations::access;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::World;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SystemRandom, generate};
-
-use crate::juju::{Changes, Databag, Tools};
-use crate::relations::access;
-use crate::state::StateFile;
-use crate::world::World;
 
 const LABEL: &str = "sealing-key";
 const FIELD: &str = "key";

@@ -2,11 +2,10 @@
 
 mod lock;
 
+use etcd_charm_ports::etcd::{self, Client, ClusterId, Credentials, Member};
+use etcd_charm_rules::world::recoveries::followed;
+use etcd_charm_rules::world::{Host, JujuFacts, Peer, World};
 pub use lock::ClusterLock;
-
-use crate::etcd::{self, Client, ClusterId, Credentials, Member};
-use crate::world::recoveries::followed;
-use crate::world::{Host, JujuFacts, Peer, World};
 
 /// The servers that can be asked.
 #[derive(Debug)]
@@ -117,15 +116,16 @@ fn voter_urls<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+    use etcd_charm_rules::world::Membership;
+    use etcd_charm_rules::world::RestartDue;
+
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, three};
-    use crate::world::Membership;
-    use crate::world::RestartDue;
 
     /// Another member may have the address by now, and would be taken for this unit's own server.
     #[test]
     fn a_server_that_waits_for_its_restart_is_asked_only_on_this_machine() {
-        use crate::decide::rig::worlds::{settled, three};
+        use etcd_charm_rules::decide::rig::worlds::{settled, three};
         let mut host = settled(0, &three()).host;
         (host.server.config, host.server.restart_due) =
             (None, Some(RestartDue::parse("https://192.0.2.1:2379")));
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn no_change_goes_through_a_member_that_follows_another_raft_leader() {
         let mut w = settled(1, &three());
-        let apart = crate::world::Health::Unhealthy("follows another raft leader".into());
+        let apart = etcd_charm_rules::world::Health::Unhealthy("follows another raft leader".into());
         w.etcd.health.insert(member(0, false).id, apart);
         assert_eq!(Servers::voters(&w).others, member(2, false).client_urls);
     }

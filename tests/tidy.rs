@@ -28,7 +28,7 @@ const BOUNDARIES: &[Boundary] = &[
     Boundary {
         why: "observing and acting ask no rule: what they need is in the step, or follows from the world",
         inside: &["src/act", "src/observe", "src/servers", "crates/rules/src/world"],
-        forbidden: &["crate::decide", "decide::"],
+        forbidden: &["rules::decide", "crate::decide", "decide::"],
     },
     Boundary {
         why: "the YAML library is behind one small module",

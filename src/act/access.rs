@@ -7,18 +7,19 @@ mod against_etcd;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use etcd_charm_ports::etcd::UserChange;
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
+use etcd_charm_ports::tls;
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::relations::port_trust::Trust;
+use etcd_charm_rules::state::{self, StateFile};
+use etcd_charm_rules::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
 
 use super::StepError;
 use super::files::mark_restart;
 use super::membership::cluster;
-use crate::etcd::UserChange;
-use crate::host::record;
-use crate::paths::COMMON;
-use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
-use crate::relations::port_trust::Trust;
-use crate::state::{self, StateFile};
-use crate::world::{CaDraft, PortTrustChange, PortTrustRecord, World};
-use crate::{issuing, tls};
 
 /// Creates a generation of the member CA and the client CA, and keeps it as a draft in this unit's record.
 pub(super) fn make_authorities(server_ca: &Trust, world: &World) -> Result<()> {

@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::tls::{KeyKind, Request};
+use etcd_charm_ports::{clock, host};
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::relations::authority::{Client, ClientRequest, OwnRequest};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::World;
 
-use crate::juju::Tools;
-use crate::relations::authority::{Client, ClientRequest, OwnRequest};
-use crate::state::StateFile;
-use crate::tls::{KeyKind, Request};
-use crate::world::World;
-use crate::{authority_key, clock, host, issuing};
+use crate::authority_key;
 
 async fn request(common_name: &str, sans: &[String], key: KeyKind) -> Result<Request> {
     let made = match key {

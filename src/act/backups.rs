@@ -4,10 +4,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-
-use crate::host::{self, directory, files, record};
-use crate::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK};
-use crate::world::backups::{Location, Settings};
+use etcd_charm_ports::host::{self, directory, files, record};
+use etcd_charm_ports::paths::backups::{MEMORY, REPORT, REPORTS, SETTINGS, SPOOL, TOOL, WAITING, WORK};
+use etcd_charm_rules::world::backups::{Location, Settings};
 
 /// Starts the backup service with these settings, and hands it any log that has waited for a store.
 pub(super) async fn start(settings: &Settings) -> Result<()> {

@@ -2,17 +2,17 @@
 //! worked is in the record before it is replaced.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Settings, Version};
+use etcd_charm_ports::host;
+use etcd_charm_rules::relations::refusal::Subject;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::config_change::{ConfigChange, Outcome};
+use etcd_charm_rules::world::changes::begun_by;
+use etcd_charm_rules::world::trial::Tried;
+use etcd_charm_rules::world::{Service, World, by_hand};
 
 use super::first_answer::KeepsExiting;
 use super::{StepError, files, restart, warning};
-use crate::etcd::{Settings, Version};
-use crate::host;
-use crate::relations::refusal::Subject;
-use crate::state::StateFile;
-use crate::state::config_change::{ConfigChange, Outcome};
-use crate::world::changes::begun_by;
-use crate::world::trial::Tried;
-use crate::world::{Service, World, by_hand};
 
 /// The mark for the due restart is written before the file, so that no crash can lose it.
 pub(super) fn write(settings: &Settings, version: &Version, restart: bool, world: &World) -> Result<()> {

@@ -4,16 +4,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
+use etcd_charm_ports::host::{disk, files, record};
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::world::restart_safety::may_hold_lock;
+use etcd_charm_rules::world::{World, room};
 
 use super::StepError;
 use super::membership::{another, own};
 use super::restart::under_restart_lock;
-use crate::etcd::{Client, Error, MemberStatus, Taken, patience};
-use crate::host::{disk, files, record};
-use crate::retry::insist;
 use crate::servers::ClusterLock;
-use crate::world::restart_safety::may_hold_lock;
-use crate::world::{World, room};
 
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);

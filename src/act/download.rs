@@ -9,15 +9,14 @@ use std::path::{Component, Path};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-
-use crate::digest::{self, SHA1, SHA256};
-use crate::etcd::{UNSUPPORTED_ARCH, Version, architecture};
-use crate::host::directory::ScratchDir;
-use crate::host::{Release, Releases, disk, files};
-use crate::juju::Proxies;
-use crate::options::{Checksum, ReleaseSource, WantedRelease};
-use crate::process::{ProcessError, Run};
-use crate::world::room::SPARE_BYTES;
+use etcd_charm_ports::digest::{self, SHA1, SHA256};
+use etcd_charm_ports::etcd::{UNSUPPORTED_ARCH, Version, architecture};
+use etcd_charm_ports::host::directory::ScratchDir;
+use etcd_charm_ports::host::{Release, Releases, disk, files};
+use etcd_charm_ports::juju::Proxies;
+use etcd_charm_ports::process::{ProcessError, Run};
+use etcd_charm_rules::options::{Checksum, ReleaseSource, WantedRelease};
+use etcd_charm_rules::world::room::SPARE_BYTES;
 
 /// What is taken from a tarball, and whether it is required: `etcdutl` was added in etcd 3.5.
 const PROGRAMS: [(&str, bool); 3] = [("etcd", true), ("etcdctl", true), ("etcdutl", false)];

@@ -17,8 +17,8 @@ impl From<anyhow::Error> for StepError {
     }
 }
 
-impl From<crate::etcd::Error> for StepError {
-    fn from(error: crate::etcd::Error) -> StepError {
+impl From<etcd_charm_ports::etcd::Error> for StepError {
+    fn from(error: etcd_charm_ports::etcd::Error) -> StepError {
         let kind = if error.is_retryable() { StepError::Retry } else { StepError::Failed };
         kind(error.to_string())
     }

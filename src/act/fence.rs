@@ -1,9 +1,10 @@
 //! Sets and lifts the fence that keeps a cluster from accepting writes while a restore replaces it.
 
+use etcd_charm_ports::etcd::{Alarm, Error, Permission};
+use etcd_charm_rules::world::World;
+
 use super::error::StepError;
 use super::membership::cluster;
-use crate::etcd::{Alarm, Error, Permission};
-use crate::world::World;
 
 /// Sets this unit's fence in the cluster that this world has confirmed. Newer patches of etcd deny that to a user
 /// that may read but lacks the role `root`.

@@ -8,15 +8,17 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::{MemberId, read_config};
+use etcd_charm_ports::host::{self, TrustStore, files, record};
+use etcd_charm_ports::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
+use etcd_charm_rules::state::healed::Healed;
+use etcd_charm_rules::state::{self, StateFile};
+use etcd_charm_rules::world::{
+    Credentials, Leftover, LeftoverKind, Place, PortTrustRecord, Service, SetAside, World,
+};
 
-use crate::clock;
-use crate::etcd::{MemberId, read_config};
-use crate::host::{self, TrustStore, files, record};
-use crate::paths::{COMMON, NRPE_PLUGINS, TRUSTED_AS};
 use crate::servers::own_endpoints;
-use crate::state::healed::Healed;
-use crate::state::{self, StateFile};
-use crate::world::{Credentials, Leftover, LeftoverKind, Place, PortTrustRecord, Service, SetAside, World};
 
 /// The service is recognized by its program and does nothing without it, so the program is removed last.
 const KICKER_PROGRAM: &str = "/usr/bin/cdk-service-kicker";

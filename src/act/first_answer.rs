@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::host::{self, Active};
 
-use crate::host::{self, Active};
 use crate::observe;
 
 const PAUSE: Duration = Duration::from_millis(200);

@@ -1,19 +1,19 @@
 //! Changes to the cluster through etcd's API.
 
 use anyhow::Context as _;
+use etcd_charm_ports::etcd::{self, Client, Credentials, MemberId, Taken};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::healed::Healed;
+use etcd_charm_rules::step::Removal;
+use etcd_charm_rules::world::orphans::may_retire;
+use etcd_charm_rules::world::restart_safety::removal_needs_lock;
+use etcd_charm_rules::world::{World, quorum};
 use futures_util::future::join_all;
 
 use super::{StepError, restart_lock};
-use crate::etcd::{self, Client, Credentials, MemberId, Taken};
-use crate::juju::Tools;
 use crate::observe;
 use crate::servers::Servers;
-use crate::state::StateFile;
-use crate::state::healed::Healed;
-use crate::step::Removal;
-use crate::world::orphans::may_retire;
-use crate::world::restart_safety::removal_needs_lock;
-use crate::world::{World, quorum};
 
 /// Changes go through a server with a quorum behind it: this unit's own if it votes, otherwise another's.
 pub(super) async fn cluster(world: &World) -> Result<Client, StepError> {
@@ -173,11 +173,12 @@ pub(super) async fn another(world: &World) -> Result<Client, StepError> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+    use etcd_charm_rules::world::Leadership;
+    use etcd_charm_rules::world::Membership;
+
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, three};
-    use crate::juju::FakeTools;
-    use crate::world::Leadership;
-    use crate::world::Membership;
 
     /// The leader was busy for minutes, and did not know of etcd/2 when it began.
     #[tokio::test]

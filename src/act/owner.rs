@@ -1,12 +1,12 @@
 //! A machine changes hands. Invariant: a unit's keys and programs go, but never its data.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::{Releases, Snap, files, record};
+use etcd_charm_ports::paths::{COMMON, REVISIONS, port_trust};
+use etcd_charm_rules::state::{self, StateFile};
+use etcd_charm_rules::world::{Owner, World};
 
 use super::{StepError, remove_snap, replace_etcd, snap};
-use crate::host::{Releases, Snap, files, record};
-use crate::paths::{COMMON, REVISIONS, port_trust};
-use crate::state::{self, StateFile};
-use crate::world::{Owner, World};
 
 /// Sets aside what an earlier unit on this machine left half done or recorded about its etcd: none of it
 /// concerns this unit.

@@ -2,12 +2,12 @@
 //! keep systemd from starting it, whoever asks.
 
 use anyhow::Result;
+use etcd_charm_ports::etcd::{Lock, MemberId, Taken};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::World;
 
 use super::membership::{another, move_leadership};
 use super::{StepError, restart_lock, snap};
-use crate::etcd::{Lock, MemberId, Taken};
-use crate::state::StateFile;
-use crate::world::World;
 
 /// Takes the restart lock through another member, which stays up.
 pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {

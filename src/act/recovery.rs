@@ -11,20 +11,21 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_backups::snapshot::restoring::swap::{self, start, stop};
 use etcd_charm_backups::snapshot::{self, recovering};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
+use etcd_charm_ports::host::record::exists;
+use etcd_charm_ports::host::{self, directory, disk};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::relations::recovery_mark::RecoveryMark;
+use etcd_charm_rules::state::recovery::{Phase, Premises, Recovery};
+use etcd_charm_rules::world::room::SPARE_BYTES;
+use etcd_charm_rules::world::{Host, World};
 
 use super::backups;
 use super::files::write_settings;
 use super::first_answer::first_answer;
-use crate::etcd::{self, Client, Credentials, replaced_by_start_alone, start_alone};
-use crate::host::record::exists;
-use crate::host::{self, directory, disk};
-use crate::juju::Tools;
-use crate::relations::recovery_mark::RecoveryMark;
+use crate::observe;
 use crate::servers::own_endpoints;
-use crate::state::recovery::{Phase, Premises, Recovery};
-use crate::world::room::SPARE_BYTES;
-use crate::world::{Host, World};
-use crate::{clock, observe};
 
 /// For the files of the private server: out of etcd's reach, and gone after a boot.
 const SCRATCH_DIR: &str = "/run/etcd-charm.private";
@@ -224,10 +225,11 @@ fn put_back(kept: &Path, member: &Path) -> Result<Option<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::files;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::world::ConfigFile;
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::host::files;
-    use crate::world::ConfigFile;
 
     #[test]
     fn undoing_a_recovery_keeps_everything_and_can_be_interrupted_anywhere() {

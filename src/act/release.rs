@@ -3,20 +3,20 @@
 use std::iter;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::{self, Installed, Release, Releases};
+use etcd_charm_ports::juju::{Proxies, Status, Tools};
+use etcd_charm_ports::paths::{RESTART_RULES, STORAGE_RULES};
+use etcd_charm_rules::options::WantedRelease;
+use etcd_charm_rules::relations::refusal::Subject;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::installation::Installation;
+use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade};
+use etcd_charm_rules::step::StepKind;
+use etcd_charm_rules::world::versions::is_first_on;
+use etcd_charm_rules::world::{OwnServer, Reading, Service, World};
 
 use super::{StepError, download, files, replace_etcd, restart, upgrade, warning};
-use crate::etcd::Version;
-use crate::host::{self, Installed, Release, Releases};
-use crate::juju::{Proxies, Status, Tools};
-use crate::options::WantedRelease;
-use crate::paths::{RESTART_RULES, STORAGE_RULES};
-use crate::relations::refusal::Subject;
-use crate::state::StateFile;
-use crate::state::installation::Installation;
-use crate::state::upgrade::{Change, PendingUpgrade};
-use crate::step::StepKind;
-use crate::world::versions::is_first_on;
-use crate::world::{OwnServer, Reading, Service, World};
 
 pub(super) async fn prepare(
     wanted: &WantedRelease,

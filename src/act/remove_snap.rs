@@ -6,13 +6,13 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::{self, Snap, files};
+use etcd_charm_ports::paths::{RESTART_RULES, REVISIONS, STORAGE_RULES};
+use etcd_charm_rules::state::installation::{Installation, InstallationName};
+use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
+use etcd_charm_rules::world::{OwnServer, World};
 
 use super::{StepError, replace_etcd, restart, rollback, snap};
-use crate::host::{self, Snap, files};
-use crate::paths::{RESTART_RULES, REVISIONS, STORAGE_RULES};
-use crate::state::installation::{Installation, InstallationName};
-use crate::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
-use crate::world::{OwnServer, World};
 
 /// On the same file system as [`REVISIONS`], so that one rename is enough.
 const SHELTER: &str = "/var/snap/.etcd-without-snap";
@@ -189,9 +189,10 @@ fn unlink_revisions(home: &Path) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::FakeSnapd;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::host::FakeSnapd;
 
     /// As snapd leaves it: revision 2 in use, revision 1 before it, and what both share.
     fn home() -> tempfile::TempDir {

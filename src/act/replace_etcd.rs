@@ -27,13 +27,13 @@
 //! change has failed and left no revision in use, the charm enables the snap again.
 
 use anyhow::{Context as _, Result, anyhow};
+use etcd_charm_ports::host::{self, Snap, SnapError};
+use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
+use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::trial::{Start, Trial, Tried, Verdict, are_too_few};
 
 use super::rollback::{self, RollbackUnsafe, installed};
 use super::{StepError, membership, restart, restart_lock, snap};
-use crate::host::{self, Snap, SnapError};
-use crate::state::upgrade::{Change, PendingUpgrade, RefusedUpgrade};
-use crate::world::World;
-use crate::world::trial::{Start, Trial, Tried, Verdict, are_too_few};
 
 /// `put` installs the new etcd or leaves everything unchanged; afterwards the server must become healthy.
 pub(super) async fn replace(
@@ -223,10 +223,11 @@ async fn go_back(pending: &PendingUpgrade, why: &str, world: &World) -> Result<(
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::{FakeSnapd, Installed, Release};
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::state::installation::Installation;
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::host::{FakeSnapd, Installed, Release};
-    use crate::state::installation::Installation;
 
     /// snapd 2.57: the link is gone, and the snap still counts as enabled.
     #[tokio::test]

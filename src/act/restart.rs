@@ -3,20 +3,22 @@
 //! The other members must be healthy, and raft leadership is handed over first. The lock expires with its
 //! lease, and is held through another member's server, which stays up.
 
+use etcd_charm_ports::etcd::{self, Taken};
+use etcd_charm_ports::host;
+use etcd_charm_rules::relations::refusal::Subject;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::upgrade::PendingUpgrade;
+use etcd_charm_rules::world::changes::tries_config;
+use etcd_charm_rules::world::quota_restart::why_not_without_lock;
+use etcd_charm_rules::world::restart_safety::{
+    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
+};
+use etcd_charm_rules::world::{Etcd, Health, World};
+
 use super::first_answer::{KeepsExiting, first_answer};
 use super::membership::{another, move_leadership, own};
 use super::{StepError, restart_lock, warning};
-use crate::etcd::{self, Taken};
-use crate::relations::refusal::Subject;
-use crate::state::StateFile;
-use crate::state::upgrade::PendingUpgrade;
-use crate::world::changes::tries_config;
-use crate::world::quota_restart::why_not_without_lock;
-use crate::world::restart_safety::{
-    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
-};
-use crate::world::{Etcd, Health, World};
-use crate::{host, observe};
+use crate::observe;
 
 /// Restarts one member at a time: take the cluster's lock, check that the others are healthy, transfer raft
 /// leadership, restart, wait until this member serves again. A single member just restarts.

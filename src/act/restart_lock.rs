@@ -6,13 +6,13 @@
 //! last check.
 
 use anyhow::Context as _;
+use etcd_charm_ports::etcd::{self, Client, Lock, Taken};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::restart_safety::may_hold_lock;
+use etcd_charm_rules::world::{Service, World};
 
 use super::error::StepError;
-use crate::etcd::{self, Client, Lock, Taken};
 use crate::servers::{ClusterLock, Servers};
-use crate::state::StateFile;
-use crate::world::restart_safety::may_hold_lock;
-use crate::world::{Service, World};
 
 /// The lease while snapd changes the snap, in seconds: longer than a hook waits for snapd, and than the time
 /// until the next hook.

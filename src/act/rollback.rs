@@ -12,12 +12,11 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
-
-use crate::etcd::{self, Version};
-use crate::host::{self, Installed, Release, Releases, Snap, files as host_files};
-use crate::paths::{DATA, REVISIONS};
-use crate::state::upgrade::{Change, PendingUpgrade};
-use crate::world::World;
+use etcd_charm_ports::etcd::{self, Version};
+use etcd_charm_ports::host::{self, Installed, Release, Releases, Snap, files as host_files};
+use etcd_charm_ports::paths::{DATA, REVISIONS};
+use etcd_charm_rules::state::upgrade::{Change, PendingUpgrade};
+use etcd_charm_rules::world::World;
 
 /// snapd recreates this link after the server of one revision has stopped and before that of the next one
 /// starts.

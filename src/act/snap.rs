@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_ports::etcd::{Channel, Track, Version};
+use etcd_charm_ports::host::{self, Snap, SnapError, Written, files};
+use etcd_charm_ports::juju::{Status, Tools};
+use etcd_charm_ports::paths::RESTART_RULES;
+use etcd_charm_rules::state;
+use etcd_charm_rules::state::snapd_options::{Hold, STORE, SnapdRecord};
+use etcd_charm_rules::world::{Reading, Source, World};
 
 use super::{StepError, download};
-use crate::etcd::{Channel, Track, Version};
-use crate::host::{self, Snap, SnapError, Written, files};
-use crate::juju::{Status, Tools};
 use crate::observe::with_other_sources;
-use crate::paths::RESTART_RULES;
-use crate::state;
-use crate::state::snapd_options::{Hold, STORE, SnapdRecord};
-use crate::world::{Reading, Source, World};
 
 /// If snapd has not answered for this many seconds, it is not just starting up.
 const SNAPD_COMES_UP_S: u64 = 20;

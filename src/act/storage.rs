@@ -5,15 +5,15 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::{Settings, Version};
+use etcd_charm_ports::host::volume::{self, Content, MountUnit};
+use etcd_charm_ports::host::{self, Snap, directory, disk, files as host_files};
+use etcd_charm_ports::juju::{Status, Tools};
+use etcd_charm_ports::paths::{self, STORAGE, STORAGE_DATA, STORAGE_LABEL, STORAGE_OWNER, STORAGE_RULES};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::{Owner, Place, Reading, World, room};
 
 use super::{StepError, files, replace_etcd, restart};
-use crate::etcd::{Settings, Version};
-use crate::host::volume::{self, Content, MountUnit};
-use crate::host::{self, Snap, directory, disk, files as host_files};
-use crate::juju::{Status, Tools};
-use crate::paths::{self, STORAGE, STORAGE_DATA, STORAGE_LABEL, STORAGE_OWNER, STORAGE_RULES};
-use crate::state::StateFile;
-use crate::world::{Owner, Place, Reading, World, room};
 
 /// The copy of a separate log until it is complete, within the data directory.
 const PARTIAL_LOG: &str = "member/.wal.partial";

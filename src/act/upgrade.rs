@@ -9,21 +9,22 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow};
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::snapshot;
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::{Channel, Minor, OldRecords, Version};
+use etcd_charm_ports::host::{Installed, Snap, directory, disk, files};
+use etcd_charm_ports::juju::{Status, Tools};
+use etcd_charm_ports::paths::DATA;
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::relations::rollout::AttachedRollout;
+use etcd_charm_rules::state;
+use etcd_charm_rules::state::installation::Installation;
+use etcd_charm_rules::state::upgrade::PendingUpgrade;
+use etcd_charm_rules::world::room::{self, SPARE_BYTES};
+use etcd_charm_rules::world::versions::{is_first_on, why_not_adopted};
+use etcd_charm_rules::world::{OwnServer, Reading, World};
 
 use super::{StepError, membership, replace_etcd, restart, rollback, snap};
-use crate::etcd::{Channel, Minor, OldRecords, Version};
-use crate::host::{Installed, Snap, directory, disk, files};
-use crate::juju::{Status, Tools};
 use crate::observe::{self, AttachedSnap};
-use crate::paths::DATA;
-use crate::relations::rollout::AttachedRollout;
-use crate::retry::insist;
-use crate::state::installation::Installation;
-use crate::state::upgrade::PendingUpgrade;
-use crate::world::room::{self, SPARE_BYTES};
-use crate::world::versions::{is_first_on, why_not_adopted};
-use crate::world::{OwnServer, Reading, World};
-use crate::{clock, state};
 
 /// How many snapshots are kept.
 const KEPT: usize = 3;
@@ -248,8 +249,9 @@ pub(super) async fn follow(channel: &Channel) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
 
     /// The unit of one that is down may have lost its data, and then no log names the cluster's version.
     #[test]
@@ -258,7 +260,7 @@ mod tests {
         let minor = |text: &str| text.parse::<Minor>().unwrap();
         assert_eq!(left_for(minor("3.5"), &w), Some(minor("3.4")));
         assert_eq!(left_for(minor("3.4"), &w), None);
-        w.etcd.own_server = crate::world::OwnServer::Down;
+        w.etcd.own_server = etcd_charm_rules::world::OwnServer::Down;
         assert_eq!(left_for(minor("3.5"), &w), None);
     }
 

@@ -1,11 +1,12 @@
 //! A unit's warning in etcd that it has rolled a change back. It is there before that unit releases the restart lock,
 //! and the next holder reads it, so no second member is stopped while Juju has yet to deliver the first one's databag.
 
+use etcd_charm_rules::relations::refusal::Subject;
+use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::restart_safety::{Dependents, RestartKind, dependents, may_hold_lock};
+
 use super::StepError;
 use super::restart_lock::voter;
-use crate::relations::refusal::Subject;
-use crate::world::World;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents, may_hold_lock};
 
 /// The warning's lease in seconds: longer than the others' hooks need to catch up.
 const TTL_S: i64 = 600;

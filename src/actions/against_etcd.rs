@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::snapshot;
+use etcd_charm_ports::etcd::test_server::{
+    Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
+};
+use etcd_charm_ports::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
+use etcd_charm_ports::juju::{Tools, UnitName};
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::compact::{Compacted, compact, once_recorded};
 use super::{defrag, maintain};
-use crate::etcd::test_server::{
-    Binaries, Pki, Server, binaries, eventually, join, on_every_version, settings,
-};
-use crate::etcd::{Client, Error, MemberId, Settings, commit_all, log_end, patience};
-use crate::juju::{Tools, UnitName};
 use crate::servers::ClusterLock;
 
 fn unit(name: &str) -> UnitName {

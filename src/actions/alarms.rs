@@ -1,12 +1,12 @@
 //! `alarm-list` and `alarm-disarm`: the cluster's alarms, typed and in etcdctl's format.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Alarm, AlarmKind};
+use etcd_charm_rules::world::Reading;
 
 use super::cluster::Cluster;
 use super::report::{Report, Results};
-use crate::etcd::{Alarm, AlarmKind};
 use crate::observe::Local;
-use crate::world::Reading;
 
 pub(super) async fn list(look: &Local) -> Result<Report> {
     let cluster = Cluster::reach(look).await?;
@@ -72,8 +72,9 @@ pub(super) fn of_kind(alarms: &[Alarm], kind: AlarmKind) -> Vec<Alarm> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberId;
+
     use super::*;
-    use crate::etcd::MemberId;
 
     #[test]
     fn alarms_are_listed_as_text_and_in_etcdctls_format() {

@@ -21,18 +21,18 @@ use etcd_charm_backups::restore::target::backup_id;
 use etcd_charm_backups::service::state_file;
 use etcd_charm_backups::store::Store;
 use etcd_charm_backups::time::Timestamp;
+use etcd_charm_ports::etcd::Client;
+use etcd_charm_ports::host::directory::ScratchDir;
+use etcd_charm_ports::host::{self, record};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::paths::{COMMON, backups};
+use etcd_charm_rules::options::KeyPlace;
+use etcd_charm_rules::world::Host;
+use etcd_charm_rules::world::backups::{PrivateKeys, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
-use crate::etcd::Client;
-use crate::host::directory::ScratchDir;
-use crate::host::{self, record};
-use crate::juju::Tools;
-use crate::options::KeyPlace;
-use crate::paths::{COMMON, backups};
-use crate::world::Host;
-use crate::world::backups::{PrivateKeys, Settings};
 
 /// The remedy for a unit that has no store.
 pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";

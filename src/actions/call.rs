@@ -1,13 +1,13 @@
 //! One run of an action: how it observes the world, and how it does a hook's work.
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::event::Event;
+use etcd_charm_rules::world::World;
 
 use super::cluster::current_world;
-use crate::event::Event;
-use crate::juju::{Context, Tools};
 use crate::observe::{self, Facts};
 use crate::reconcile;
-use crate::world::World;
 
 #[derive(Clone, Copy)]
 pub(super) struct Call<'a> {

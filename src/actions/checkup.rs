@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::listing::{self, Depth};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::reports::checkup::{self, Check, Measured, Stored};
+use etcd_charm_rules::world::backups::Location;
+use etcd_charm_rules::world::comparison::Verdict;
+use etcd_charm_rules::world::{Reading, World};
 
 use super::backups::Opened;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{Report, Results};
 use super::{compact, replace_data};
-use crate::decide::reports::checkup::{self, Check, Measured, Stored};
-use crate::juju::Tools;
 use crate::reconcile::remembered;
-use crate::world::backups::Location;
-use crate::world::comparison::Verdict;
-use crate::world::{Reading, World};
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
 const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400];

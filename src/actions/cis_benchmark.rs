@@ -4,14 +4,14 @@
 use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_ports::etcd::Transport;
+use etcd_charm_ports::host::files;
+use etcd_charm_rules::decide::reports::cis::{self, DataDirectory, DataOwner};
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::why_silent;
 use super::report::{HOME, Report, Results, hand_out};
-use crate::decide::reports::cis::{self, DataDirectory, DataOwner};
-use crate::etcd::Transport;
-use crate::host::files;
-use crate::world::World;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {

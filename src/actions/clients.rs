@@ -1,17 +1,18 @@
 //! `list-clients` and `revoke-client`: show who has credentials, and end a client's access.
 
 use anyhow::{Context as _, Error, Result};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::{times, tls};
+use etcd_charm_rules::decide::access::listing::{self, Listed};
+use etcd_charm_rules::decide::access::people;
+use etcd_charm_rules::decide::ca_schedule;
+use etcd_charm_rules::relations::access::AccessList;
+use etcd_charm_rules::world::{Reading, World};
 use serde::{Deserialize, Serialize};
 
 use super::report::{Report, Results};
-use crate::decide::access::listing::{self, Listed};
-use crate::decide::access::people;
-use crate::decide::ca_schedule;
-use crate::juju::Tools;
-use crate::relations::access::AccessList;
 use crate::servers::Servers;
-use crate::world::{Reading, World};
-use crate::{observe, sealing, times, tls};
+use crate::{observe, sealing};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Revoke {

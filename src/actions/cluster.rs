@@ -5,15 +5,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-
-use crate::etcd::{
+use etcd_charm_ports::etcd::{
     self, Client, ClusterId, Credentials, Holder, Lock, Member, MemberId, MemberStatus, Taken,
 };
-use crate::juju::{Tools, UnitName};
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::decide;
+use etcd_charm_rules::world::{Attempts, Host, OwnServer, World};
+
+use crate::act;
 use crate::observe::{self, Facts, Local};
 use crate::servers::{ClusterLock, Servers};
-use crate::world::{Attempts, Host, OwnServer, World};
-use crate::{act, decide};
 
 /// After losing its raft leader a cluster elects a new one within this time, if it can.
 pub(super) const ELECTION: Duration = Duration::from_secs(2);

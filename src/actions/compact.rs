@@ -1,16 +1,16 @@
 //! `compact`: drops the history of all keys before a revision. Repeating it changes nothing.
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_ports::etcd::{Client, Error, patience};
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::options::typed;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backups;
 use super::cluster::Cluster;
 use super::report::{Report, Results};
-use crate::etcd::{Client, Error, patience};
-use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
-use crate::options::typed;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {

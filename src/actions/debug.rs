@@ -7,19 +7,20 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_backups::snapshot::archive;
+use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::host::{self, disk, files};
+use etcd_charm_ports::juju::Context;
+use etcd_charm_ports::paths::{COMMON, DATA};
+use etcd_charm_ports::tls::{Certificate, key_matches};
+use etcd_charm_ports::{clock, etcd, times};
+use etcd_charm_rules::state;
+use etcd_charm_rules::world::{Credentials, Host, Membership, PortTrust};
 use time::OffsetDateTime;
 
 use super::redact::redact;
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
-use crate::digest::{hex, sha256};
-use crate::host::{self, disk, files};
-use crate::juju::Context;
 use crate::observe::{self, Local};
-use crate::paths::{COMMON, DATA};
-use crate::tls::{Certificate, key_matches};
-use crate::world::{Credentials, Host, Membership, PortTrust};
-use crate::{clock, etcd, state, times};
 
 /// Lines of the service's log.
 const LINES: usize = 2000;
@@ -229,9 +230,11 @@ fn walk(directory: &Path, text: &mut String, left: &mut usize) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::relations::certificates::Pair;
     use std::io::Read as _;
+
+    use etcd_charm_rules::relations::certificates::Pair;
+
+    use super::*;
 
     const KEY: &str = include_str!("../../crates/ports/src/tls/fixtures/rsa.pkcs1.key");
 
@@ -289,11 +292,14 @@ mod tests {
 
     #[tokio::test]
     async fn earlier_copies_of_the_data_are_listed() {
-        let w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three()[..1]);
+        let w = etcd_charm_rules::decide::rig::worlds::settled(
+            0,
+            &etcd_charm_rules::decide::rig::worlds::three()[..1],
+        );
         let mut look = Local { host: w.host, etcd: w.etcd };
         let path = "/var/lib/etcd-charm/kept/member.removed-1".to_owned();
         look.host.disk.kept.copies =
-            vec![crate::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];
+            vec![etcd_charm_rules::world::KeptCopy { path: path.clone(), bytes: 5, is_near: true }];
         let text = members(&look).await;
         assert!(text.contains("old data: ") && text.contains(&path), "{text}");
     }

@@ -5,15 +5,15 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus};
+use etcd_charm_ports::host::disk::human;
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_ports::retry::insist;
 
 use super::cluster::{Cluster, Exclusive, Surveyed, name, release, why_no_room, why_not_busy};
 use super::report::{Report, Results};
 use crate::act::{self, LOOK_FIRST};
-use crate::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus};
-use crate::host::disk::human;
-use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
-use crate::retry::insist;
 use crate::servers::ClusterLock;
 
 /// Time for an election.

@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use etcd_charm_ports::etcd::{Channel, Client, Downgrade, Minor, Version};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::retry::{insist, poll};
+use etcd_charm_rules::decide::versions::downgrade;
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::own_client;
 use super::report::{Report, Results};
 use super::upgrade;
 use crate::act;
-use crate::decide::versions::downgrade;
-use crate::etcd::{Channel, Client, Downgrade, Minor, Version};
-use crate::juju::Tools;
-use crate::retry::{insist, poll};
-use crate::world::World;
 
 /// etcd checks every few seconds whether all members have agreed.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -109,9 +109,10 @@ async fn reaches(client: &Client, state: impl Fn(Option<Minor>) -> bool) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::juju::FakeTools;
 
     #[tokio::test]
     async fn a_check_cancels_nothing() {
@@ -124,8 +125,9 @@ mod tests {
 #[cfg(feature = "against-etcd")]
 #[cfg(test)]
 mod across_versions {
+    use etcd_charm_ports::etcd::test_server::{Pki, Server, all_binaries, eventually};
+
     use super::*;
-    use crate::etcd::test_server::{Pki, Server, all_binaries, eventually};
 
     #[tokio::test]
     async fn a_downgrade_that_is_under_way_is_continued() {

@@ -5,20 +5,20 @@ mod syncs;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use etcd_charm_ports::etcd::{self, Member, MemberId};
+use etcd_charm_ports::juju::{Status, UnitName};
+use etcd_charm_ports::{clock, host};
+use etcd_charm_rules::decide::reports::status;
+use etcd_charm_rules::relations::port_trust::Anchor;
+use etcd_charm_rules::world::backups::BackupReport;
+use etcd_charm_rules::world::{Etcd, Health, Membership, OwnServer, World};
 use futures_util::future::join_all;
 
 use super::call::Call;
 use super::report::{Report, Results, grouped};
 use super::{alarms, cluster};
-use crate::decide::reports::status;
-use crate::etcd::{self, Member, MemberId};
-use crate::juju::{Status, UnitName};
 use crate::observe::{self, Local};
 use crate::reconcile::{fast_path, remembered};
-use crate::relations::port_trust::Anchor;
-use crate::world::backups::BackupReport;
-use crate::world::{Etcd, Health, Membership, OwnServer, World};
-use crate::{clock, host};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);
@@ -289,8 +289,9 @@ async fn describe(member: &Member, health: Option<&Health>, look: &Local) -> Res
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{member, settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{member, settled, three};
 
     #[test]
     fn the_quorum_is_judged_by_the_reads_of_all_members() {

@@ -1,18 +1,18 @@
 //! `install`: replaces etcd's snap on this unit with the attached one, for machines without a snap store.
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::members::etcd_users;
+use etcd_charm_rules::decide::versions::{downgrade, v2_cleanup};
+use etcd_charm_rules::reason::VersionReason;
+use etcd_charm_rules::world::{Data, Reading, Service, World};
 
 use super::call::Seen;
 use super::cluster::current_world;
 use super::report::{Report, Results};
-use crate::decide::members::etcd_users;
-use crate::decide::versions::{downgrade, v2_cleanup};
-use crate::etcd::Version;
-use crate::host::Installed;
-use crate::juju::Tools;
-use crate::reason::VersionReason;
 use crate::reconcile::fast_path;
-use crate::world::{Data, Reading, Service, World};
 use crate::{act, observe};
 
 pub(super) async fn run(Seen { facts, world }: &Seen, tools: &Tools) -> Result<Report> {
@@ -100,10 +100,11 @@ pub(super) fn check(before: &Installed, wanted: &Version, may_go_back: bool) -> 
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::Permission;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::state::recovery::Recovery;
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::etcd::Permission;
-    use crate::state::recovery::Recovery;
 
     /// The others have moved on by more than one version since it lost its data.
     #[test]
@@ -115,7 +116,7 @@ mod tests {
         assert!(is_refused(&w, "3.7.3") && is_refused(&w, "3.4.23"));
         w.host.disk.data = Data::Empty;
         assert!(!is_refused(&w, "3.7.3") && !is_refused(&w, "3.4.23"));
-        w.host.disk.place = crate::world::Place::whole(crate::paths::STORAGE_DATA);
+        w.host.disk.place = etcd_charm_rules::world::Place::whole(etcd_charm_ports::paths::STORAGE_DATA);
         assert!(is_refused(&w, "3.7.3"), "its storage is not mounted");
     }
 

@@ -8,15 +8,15 @@ use etcd_charm_backups::undo::command::Commands;
 use etcd_charm_backups::undo::detect::log_range::NoLog;
 use etcd_charm_backups::undo::keys::selection::Selection;
 use etcd_charm_backups::undo::list_changes::{self, Query};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::backups::{Opened, scratch_dir};
 use super::report::Report;
 use super::restore::stored::StoredState;
 use super::snapshot::target::telling;
-use crate::clock;
-use crate::juju::Tools;
-use crate::world::World;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Parameters {

@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::{AlarmKind, Client, Share, Taken, largest_prefixes, patience, quota_bytes};
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_ports::retry::poll;
+use etcd_charm_rules::world::limits::FILLING_PERCENT;
 
 use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
 use super::{compact, defrag};
-use crate::etcd::{AlarmKind, Client, Share, Taken, largest_prefixes, patience, quota_bytes};
-use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
-use crate::retry::poll;
-use crate::world::limits::FILLING_PERCENT;
 
 /// etcd removes old revisions in batches, with shorter pauses than this between them.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -3,21 +3,22 @@
 
 use anyhow::{Context as _, Error, Result, bail};
 use etcd_charm_backups::snapshot::archive;
+use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::times;
+use etcd_charm_rules::decide::access::people;
+use etcd_charm_rules::decide::ca_schedule;
+use etcd_charm_rules::decide::certificates::notice;
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::relations::access::Holder;
+use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::relations::changes;
+use etcd_charm_rules::world::{Membership, World};
 use serde::{Deserialize, Serialize};
 
 use super::clients;
 use super::cluster::{NO_CERTIFICATES, why_silent};
 use super::report::{Report, Results, hand_out};
-use crate::decide::access::people;
-use crate::decide::ca_schedule;
-use crate::decide::certificates::notice;
-use crate::digest::{hex, sha256};
-use crate::juju::Tools;
-use crate::relations::access::Holder;
-use crate::relations::certificates::Pair;
-use crate::relations::changes;
-use crate::world::{Membership, World};
-use crate::{issuing, times};
 
 /// The earlier charm's path: `juju scp etcd/0:etcd_credentials.tar.gz .` finds it.
 const ARCHIVE: &str = "/home/ubuntu/etcd_credentials.tar.gz";

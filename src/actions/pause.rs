@@ -3,19 +3,20 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail, ensure};
+use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_ports::retry;
+use etcd_charm_rules::decide::members::pause_plan::{self, Return};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::step::Step;
+use etcd_charm_rules::world::{Health, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
 use super::report::Report;
 use crate::act::{self, StepError};
-use crate::decide::members::pause_plan::{self, Return};
-use crate::juju::{Context, Tools};
+use crate::observe;
 use crate::reconcile::remembered;
-use crate::state::StateFile;
-use crate::step::Step;
-use crate::world::{Health, World};
-use crate::{observe, retry};
 
 /// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
 const TURN_MAX: Duration = Duration::from_secs(90);

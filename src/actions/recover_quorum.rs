@@ -7,20 +7,20 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_rules::decide::disasters::recovery_plan::{self, Consent, Plan};
+use etcd_charm_rules::decide::disasters::survey::{Log, Survey};
+use etcd_charm_rules::options::typed;
+use etcd_charm_rules::state::recovery::Recovery;
+use etcd_charm_rules::world::{Heard, OwnServer, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::current_world;
 use super::report::{Report, Results};
 use crate::act::Rebuild;
-use crate::decide::disasters::recovery_plan::{self, Consent, Plan};
-use crate::decide::disasters::survey::{Log, Survey};
-use crate::juju::{Tools, UnitName};
 use crate::observe::{self, Facts};
-use crate::options::typed;
 use crate::publish;
-use crate::state::recovery::Recovery;
-use crate::world::{Heard, OwnServer, World};
 
 /// How long servers that have just been started may be silent.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -183,10 +183,11 @@ fn done(world: &World) -> Results {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::state::recovery::Phase;
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::juju::FakeTools;
-    use crate::state::recovery::Phase;
 
     fn recovery(phase: Phase) -> Recovery {
         let mark = "1 etcd/0".parse().unwrap();

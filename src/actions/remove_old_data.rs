@@ -4,14 +4,14 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::directory;
+use etcd_charm_rules::world::Membership;
 use serde::{Deserialize, Serialize};
 
 use super::call::Seen;
 use super::report::{Report, Results};
-use crate::etcd::Version;
-use crate::host::directory;
 use crate::observe::Local;
-use crate::world::Membership;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -66,9 +66,10 @@ fn why_needed(look: &Local) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::world::{Kept, KeptCopy};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::world::{Kept, KeptCopy};
 
     fn with_copy(path: &Path) -> Local {
         let w = settled(0, &three());

@@ -2,6 +2,11 @@
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use etcd_charm_backups::comparison;
+use etcd_charm_ports::etcd::{AlarmKind, Client};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::members::divergence;
+use etcd_charm_rules::world::World;
+use etcd_charm_rules::world::comparison::{Comparison, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
@@ -9,12 +14,7 @@ use super::cluster::{NO_CERTIFICATES, current_world};
 use super::report::{Report, Results};
 use super::{alarms, backups, pause};
 use crate::act;
-use crate::decide::members::divergence;
-use crate::etcd::{AlarmKind, Client};
-use crate::juju::Tools;
 use crate::servers::Servers;
-use crate::world::World;
-use crate::world::comparison::{Comparison, Verdict};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {

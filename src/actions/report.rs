@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
-
-use crate::host::files;
+use etcd_charm_ports::host::files;
 
 /// Results with dotted keys, as `action-set` takes them.
 pub type Results = BTreeMap<String, String>;

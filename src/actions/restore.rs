@@ -15,6 +15,14 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::snapshot;
 use etcd_charm_backups::snapshot::restoring::{swap, v2, v3};
+use etcd_charm_ports::etcd::{self, Client, ClusterId, Permission};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::retry::{insist, time_to_copy};
+use etcd_charm_ports::{clock, host};
+use etcd_charm_rules::decide::access::users;
+use etcd_charm_rules::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
+use etcd_charm_rules::state::restore::{Journal, Phase};
+use etcd_charm_rules::world::{Data, World};
 use serde::{Deserialize, Serialize};
 
 use self::attached::{Attached, KUBERNETES, Origin};
@@ -22,15 +30,8 @@ use self::stored::StoredState;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{HOME, Report, Results, grouped, target};
-use crate::decide::access::users;
-use crate::decide::disasters::restore_plan::{self, Fence, Plan, Swap, unfenced};
-use crate::etcd::{self, Client, ClusterId, Permission};
-use crate::juju::Tools;
-use crate::retry::{insist, time_to_copy};
 use crate::servers::ClusterLock;
-use crate::state::restore::{Journal, Phase};
-use crate::world::{Data, World};
-use crate::{act, clock, host, observe};
+use crate::{act, observe};
 
 /// A cluster that has just confirmed its quorum accepts the fence within this time, even through an election.
 const FENCING: Duration = Duration::from_secs(15);

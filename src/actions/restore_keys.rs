@@ -15,6 +15,10 @@ use etcd_charm_backups::undo::detect::log_range;
 use etcd_charm_backups::undo::keys::selection::Selection;
 use etcd_charm_backups::undo::restore_keys::apply::{self, Request};
 use etcd_charm_backups::undo::restore_keys::backend::{Backend, Sizes};
+use etcd_charm_ports::etcd::{self, BatchLimits, Client, Receipt, Revision, Stored, Swap, quota_bytes};
+use etcd_charm_ports::host::directory::ScratchDir;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -23,10 +27,6 @@ use super::report::{Report, Results};
 use super::restore::stored::{Provenance, StoredState};
 use super::snapshot::target::telling;
 use super::{compact, list_changes};
-use crate::etcd::{self, BatchLimits, Client, Receipt, Revision, Stored, Swap, quota_bytes};
-use crate::host::directory::ScratchDir;
-use crate::juju::Tools;
-use crate::world::World;
 
 /// The time limit for one request to etcd, which has a batch of keys.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -2,12 +2,12 @@
 //! follow once it serves.
 
 use anyhow::{Error, Result, bail};
+use etcd_charm_rules::decide::server::retry::{self, Rejected};
+use etcd_charm_rules::world::World;
 
 use super::call::Call;
 use super::report::Report;
 use crate::act;
-use crate::decide::server::retry::{self, Rejected};
-use crate::world::World;
 
 pub(super) async fn run(call: Call<'_>, world: &World) -> Result<Report> {
     let Rejected { tried, refusal } = retry::plan(world).map_err(Error::msg)?;

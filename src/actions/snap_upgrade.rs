@@ -11,24 +11,25 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use etcd_charm_ports::etcd::{Channel, Member, MemberId, Version};
+use etcd_charm_ports::host::{self, Snap, directory, disk, files, package};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::paths::{COMMON, DATA, PARTIAL_COPY};
+use etcd_charm_ports::process::Run;
+use etcd_charm_ports::{clock, times};
+use etcd_charm_rules::decide::data::ownership;
+use etcd_charm_rules::decide::versions::install;
+use etcd_charm_rules::decide::{self, Next};
+use etcd_charm_rules::options::EnableV2;
+use etcd_charm_rules::step::Step;
+use etcd_charm_rules::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
 use super::cluster::{current_world, own_client};
 use super::report::{HOME, Report, Results, target};
-use crate::decide::data::ownership;
-use crate::decide::versions::install;
-use crate::decide::{self, Next};
-use crate::etcd::{Channel, Member, MemberId, Version};
-use crate::host::{self, Snap, directory, disk, files, package};
-use crate::juju::Tools;
+use crate::act;
 use crate::observe::{self, Facts};
-use crate::options::EnableV2;
-use crate::paths::{COMMON, DATA, PARTIAL_COPY};
-use crate::process::Run;
-use crate::step::Step;
-use crate::world::{AuthorityReply, ConfigFile, Data, Reading, Service, Source, World};
-use crate::{act, clock, times};
 
 /// Copying a lot of data takes time.
 const COPY: Duration = Duration::from_secs(60 * 60);
@@ -338,7 +339,8 @@ fn copy_member(from: &Path, home: &Path) -> Result<()> {
 }
 
 async fn package_version() -> Result<Version> {
-    let run = Run::new("/usr/bin/etcd").env(crate::etcd::UNSUPPORTED_ARCH, crate::etcd::architecture());
+    let run = Run::new("/usr/bin/etcd")
+        .env(etcd_charm_ports::etcd::UNSUPPORTED_ARCH, etcd_charm_ports::etcd::architecture());
     let version = run.arg("--version").output().await?.text();
     let version = version.lines().find_map(|line| line.strip_prefix("etcd Version: "));
     version.unwrap_or_default().parse().context("cannot tell the version of the package")

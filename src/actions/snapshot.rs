@@ -8,19 +8,19 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_backups::progress::Progress;
 use etcd_charm_backups::snapshot::{self, Saved, V2Source};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::{Client, OnDisk};
+use etcd_charm_ports::host::{self, Releases};
+use etcd_charm_ports::juju::{Tools, UnitName};
+use etcd_charm_ports::paths::{COMMON, DATA};
+use etcd_charm_rules::world::OwnServer;
 use serde::{Deserialize, Serialize};
 
 use self::target::{Target, archive_results, telling};
 use super::cluster::{Cluster, own_client, why_silent};
 use super::report::{HOME, Report, Results};
-use crate::clock;
-use crate::etcd::{Client, OnDisk};
-use crate::host::{self, Releases};
-use crate::juju::{Tools, UnitName};
 use crate::observe::Local;
-use crate::paths::{COMMON, DATA};
 use crate::servers::{Servers, own_endpoints};
-use crate::world::OwnServer;
 
 /// What is saved without a quorum, when a snapshot may be needed most.
 const OWN_DATA: &str = "this is the data of this unit's member; other members may have newer data";

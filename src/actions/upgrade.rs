@@ -3,21 +3,21 @@
 //! upgrades by the same rules as for another channel, in the order of the unit numbers.
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::etcd::{Channel, Version};
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::versions::{downgrade, upgrade, v2_cleanup};
+use etcd_charm_rules::options::WantedChannel;
+use etcd_charm_rules::reason::VersionReason;
+use etcd_charm_rules::relations::cluster::ROLLOUT;
+use etcd_charm_rules::relations::rollout::{AttachedRollout, Rollout};
+use etcd_charm_rules::world::{Reading, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::Call;
 use super::install;
 use super::report::{Report, Results};
-use crate::decide::versions::{downgrade, upgrade, v2_cleanup};
-use crate::etcd::{Channel, Version};
-use crate::host::Installed;
-use crate::juju::Tools;
 use crate::observe;
-use crate::options::WantedChannel;
-use crate::reason::VersionReason;
-use crate::relations::cluster::ROLLOUT;
-use crate::relations::rollout::{AttachedRollout, Rollout};
-use crate::world::{Reading, World};
 
 /// What the units are told to do.
 struct Request {
@@ -189,9 +189,10 @@ pub(super) async fn withdraw(world: &World, tools: &Tools) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+
     use super::*;
-    use crate::decide::rig::worlds::{settled, three};
-    use crate::juju::FakeTools;
 
     #[test]
     fn units_with_a_newer_version_are_not_called_up_to_date() {

@@ -6,9 +6,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use etcd_charm_ports::yaml;
 use serde_json::{Map, Value};
-
-use crate::yaml;
 
 const TARGET: &str = "../dispatch";
 

@@ -5,10 +5,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::network;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
-
-use crate::network;
 
 /// The pause between two questions to etcd, and the time limit of each.
 const EVERY: Duration = Duration::from_secs(5);

@@ -7,9 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-
-use crate::host;
-use crate::paths::LOGS;
+use etcd_charm_ports::host;
+use etcd_charm_ports::paths::LOGS;
 
 const EVERY: Duration = Duration::from_secs(5);
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -1,15 +1,17 @@
 //! The charm's own metrics, in Prometheus' text format. Ages are computed for each request, so they keep growing
 //! when the backup service has stopped reporting. What is unknown has no series.
 
+use etcd_charm_ports::clock;
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_ports::paths::backups::{REPORT, REPORTS};
+use etcd_charm_ports::tls::{self, Certificate, Validity};
+use etcd_charm_rules::world::InstalledCertificates;
+use etcd_charm_rules::world::backups::BackupReport;
+use etcd_charm_rules::world::reserve::MemberDisk;
+
 use super::health;
-use crate::host::record;
-use crate::paths::COMMON;
-use crate::paths::backups::{REPORT, REPORTS};
-use crate::tls::{self, Certificate, Validity};
-use crate::world::InstalledCertificates;
-use crate::world::backups::BackupReport;
-use crate::world::reserve::MemberDisk;
-use crate::{clock, observe};
+use crate::observe;
 
 /// What the metrics are made of.
 struct Facts {
@@ -139,9 +141,10 @@ fn certificates(facts: &Facts, now_s: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::first_hook;
+    use etcd_charm_rules::world::backups::Figures;
+
     use super::*;
-    use crate::decide::rig::worlds::first_hook;
-    use crate::world::backups::Figures;
 
     fn series(text: &str) -> Vec<&str> {
         text.lines().filter_map(|line| line.strip_prefix("etcd_charm_")).collect()

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use etcd_charm_ports::host::record;
+use etcd_charm_ports::paths::{COMMON, port_trust};
+use etcd_charm_ports::tls;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
 };
@@ -14,9 +17,6 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::metrics::{self, Settings};
-use crate::host::record;
-use crate::paths::{COMMON, port_trust};
-use crate::tls;
 
 const CONNECTIONS_MAX: usize = 32;
 const REQUEST_BYTES_MAX: u64 = 16 << 10;

@@ -1,15 +1,15 @@
 //! The files for etcd's two ports, and etcd's users and roles.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Permission, Users};
+use etcd_charm_ports::host::files;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
+use etcd_charm_ports::tls::{self, Certificate};
+use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::world::{Host, PortTrust, PortTrustRecord, Reading, World};
 
-use crate::etcd::{Permission, Users};
-use crate::host::files;
-use crate::paths::COMMON;
-use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
-use crate::relations::certificates::Pair;
 use crate::servers::Servers;
-use crate::tls::{self, Certificate};
-use crate::world::{Host, PortTrust, PortTrustRecord, Reading, World};
 
 /// Reads the port trust files, if the record says that they are in use. A file that cannot be read counts as missing,
 /// so it is written again.
@@ -50,6 +50,6 @@ pub(super) async fn users(w: &World) -> Reading<Users> {
 pub(crate) async fn ask_users(servers: &Servers, host: &Host, in_any_case: bool) -> Result<Users> {
     let client =
         servers.any_voter(&host.client_credentials().context("this unit has no certificates")?).await?;
-    let roles = client.role_names(crate::options::OWN_KEYS).await?;
+    let roles = client.role_names(etcd_charm_rules::options::OWN_KEYS).await?;
     Ok(if in_any_case || !roles.is_empty() { client.users(&roles).await? } else { Users::default() })
 }

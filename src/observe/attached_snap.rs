@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-
-use crate::etcd::Version;
-use crate::host;
-use crate::juju::Tools;
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host;
+use etcd_charm_ports::juju::Tools;
 
 /// The attached files.
 #[derive(Debug, Clone)]
@@ -57,8 +56,9 @@ async fn named(path: &Path, name: &str, application: &str) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+
     use super::*;
-    use crate::juju::FakeTools;
 
     #[tokio::test]
     async fn the_suggested_command_names_this_application() {

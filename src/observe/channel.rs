@@ -1,11 +1,12 @@
 //! The channel that the snap follows. Asked only if the answer could matter: `snap` talks to its daemon, and
 //! the store is asked once per run.
 
+use etcd_charm_ports::etcd::Channel;
+use etcd_charm_ports::host::{Installed, Offer, Snap, SnapError};
+use etcd_charm_rules::options::WantedChannel;
+use etcd_charm_rules::world::{Etcd, Host, OwnServer, Reading, TrackedChannel, is_followed};
+
 use super::Facts;
-use crate::etcd::Channel;
-use crate::host::{Installed, Offer, Snap, SnapError};
-use crate::options::WantedChannel;
-use crate::world::{Etcd, Host, OwnServer, Reading, TrackedChannel, is_followed};
 
 pub(super) async fn tracked(facts: &Facts, host: &Host, etcd: &Etcd) -> TrackedChannel {
     let votes = matches!(&etcd.own_server, OwnServer::Answering(status) if !status.learner);

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::{Credentials, PortAnswer, probe};
+use etcd_charm_ports::host::files;
+use etcd_charm_ports::paths::port_trust::{MEMBER, PEERS};
+use etcd_charm_rules::world::contact::{Contact, Target, targets};
+use etcd_charm_rules::world::{Host, Reading, World};
 use futures_util::future::join_all;
-
-use crate::etcd::{Credentials, PortAnswer, probe};
-use crate::host::files;
-use crate::paths::port_trust::{MEMBER, PEERS};
-use crate::world::contact::{Contact, Target, targets};
-use crate::world::{Host, Reading, World};
 
 /// A machine that is up accepts or refuses a connection at once. This leaves time to repeat a lost packet.
 const PATIENCE: Duration = Duration::from_secs(3);

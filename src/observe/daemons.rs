@@ -2,11 +2,10 @@
 //! again: they never fail a hook.
 
 use anyhow::Result;
-
-use crate::host::{self, record};
-use crate::paths::backups::{REPORT, REPORTS, SETTINGS, WAITING};
-use crate::world::MonitorService;
-use crate::world::backups::BackupService;
+use etcd_charm_ports::host::{self, record};
+use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS, WAITING};
+use etcd_charm_rules::world::MonitorService;
+use etcd_charm_rules::world::backups::BackupService;
 
 pub(super) async fn backups() -> Result<Option<BackupService>> {
     Ok(host::BACKUPS.state().await?.map(|state| BackupService {

@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use etcd_charm_backups::comparison;
-use futures_util::future::join_all;
-
-use crate::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
-use crate::juju::UnitName;
-use crate::retry::insist;
-use crate::servers::Servers;
-use crate::world::quorum::quorum;
-use crate::world::{
+use etcd_charm_ports::etcd::{self, Alarm, Client, ClusterId, Member, MemberId, MemberStatus, Permission};
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::world::quorum::quorum;
+use etcd_charm_rules::world::{
     Data, Etcd, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
 };
+use futures_util::future::join_all;
+
+use crate::servers::Servers;
 
 /// A healthy server answers in milliseconds, even on a busy machine.
 const PATIENCE: Duration = Duration::from_millis(2500);
@@ -304,7 +304,7 @@ mod tests {
     /// It was healthy when this run looked, and has not come back from its own restart.
     #[tokio::test]
     async fn members_are_asked_again_before_another_one_restarts() {
-        use crate::decide::rig::worlds::{settled, three};
+        use etcd_charm_rules::decide::rig::worlds::{settled, three};
         let mut members = three();
         members[1].client_urls = vec!["https://127.0.0.1:1".into()];
         let w = settled(0, &members[..2]);
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn a_reassigned_address_makes_no_member_healthy() {
-        use crate::decide::rig::worlds::{CLUSTER, member, status};
+        use etcd_charm_rules::decide::rig::worlds::{CLUSTER, member, status};
         let (own, other) = (member(0, false), member(1, false));
         assert_eq!(stranger(&status(&own), &own, Some(CLUSTER)), None);
         assert_eq!(stranger(&status(&own), &own, None), None);
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn a_member_that_names_another_raft_leader_than_the_quorum_stands_apart() {
-        use crate::decide::rig::worlds::{status, three};
+        use etcd_charm_rules::decide::rig::worlds::{status, three};
         let found = |leaders: [Option<u64>; 3]| {
             let named = |(member, leader): (&Member, Option<u64>)| MemberStatus {
                 raft_leader: leader.map(MemberId),

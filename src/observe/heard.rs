@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::{self, ClusterId, MemberStatus};
+use etcd_charm_rules::world::contact::Contact;
+use etcd_charm_rules::world::{Heard, World};
 use futures_util::future::join_all;
 
 use super::contacts::{Shown, contacts};
 use super::etcd::status_at;
-use crate::etcd::{self, ClusterId, MemberStatus};
-use crate::world::contact::Contact;
-use crate::world::{Heard, World};
 
 /// What they answer now.
 pub async fn heard(world: &World) -> Heard {
@@ -51,8 +51,9 @@ fn of_cluster(status: MemberStatus, cluster: Option<ClusterId>) -> Result<Member
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{member, status};
+
     use super::*;
-    use crate::decide::rig::worlds::{member, status};
 
     /// Otherwise it would count towards a quorum, and the recovery would be refused forever.
     #[test]

@@ -6,27 +6,29 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use serde::de::DeserializeOwned;
-
-use super::{access, daemons, inherited, kept, place, service, snapd, storage};
-use crate::host::record::text;
-use crate::host::{self, files};
-use crate::json;
-use crate::options::METRICS_PORT;
-use crate::paths::{self, COMMON, DATA, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES, RESTART_RULES};
-use crate::relations::certificates::Pair;
-use crate::relations::nrpe;
-use crate::state::StateFile;
-use crate::state::healed::Healed;
-use crate::state::recovery::Recovery;
-use crate::state::restore::Journal;
-use crate::state::snapd_options::SnapdRecord;
-use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
-use crate::world::{
+use etcd_charm_ports::host::record::text;
+use etcd_charm_ports::host::{self, files};
+use etcd_charm_ports::json;
+use etcd_charm_ports::paths::{
+    self, COMMON, DATA, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES, RESTART_RULES,
+};
+use etcd_charm_rules::options::METRICS_PORT;
+use etcd_charm_rules::relations::certificates::Pair;
+use etcd_charm_rules::relations::nrpe;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::healed::Healed;
+use etcd_charm_rules::state::recovery::Recovery;
+use etcd_charm_rules::state::restore::Journal;
+use etcd_charm_rules::state::snapd_options::SnapdRecord;
+use etcd_charm_rules::state::upgrade::{PendingUpgrade, RefusedUpgrade};
+use etcd_charm_rules::world::{
     Checks, ConfigFile, Credentials, Daemons, Data, DataPlace, Disk, Host, InstalledCertificates, Lifetime,
     OwnMember, Owner, Place, PortTrust, Reading, Releases, RestartDue, Server, SnapdSays, Software, Tls,
     TrackedChannel,
 };
+use serde::de::DeserializeOwned;
+
+use super::{access, daemons, inherited, kept, place, service, snapd, storage};
 
 /// Where to install from is not known to this machine, and is filled in later.
 pub(super) async fn look() -> Result<Host> {

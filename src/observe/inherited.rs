@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::host::{self, files};
-use crate::paths::TRUSTED_AS;
-use crate::tls::Bundle;
-use crate::world::{Inherited, Leftover, LeftoverKind};
+use etcd_charm_ports::host::{self, files};
+use etcd_charm_ports::paths::TRUSTED_AS;
+use etcd_charm_ports::tls::Bundle;
+use etcd_charm_rules::world::{Inherited, Leftover, LeftoverKind};
 
 const UNITS: &str = "etc/systemd/system";
 /// The earlier charm's service that restarts etcd, and its program.

@@ -8,20 +8,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Channel, LogEnd, Minor};
+use etcd_charm_ports::host::Offer;
+use etcd_charm_ports::juju::{Context, GoalState, RelationId, ToolError, Tools, UnitName};
+use etcd_charm_rules::event::Event;
+use etcd_charm_rules::options::{Options, WantedChannel};
+use etcd_charm_rules::relations::access::AccessList;
+use etcd_charm_rules::relations::authority::AuthorityRecord;
+use etcd_charm_rules::relations::certificates::Request;
+use etcd_charm_rules::relations::cluster::{ClusterRecord, UnitRecord};
+use etcd_charm_rules::world::{
+    AuthorityBags, JujuFacts, Leadership, Peer, Peers, Reading, SnapdSays, Source, World,
+};
 use futures_util::future::join_all;
 use tokio::sync::OnceCell;
 
-use crate::etcd::{Channel, LogEnd, Minor};
-use crate::event::Event;
-use crate::host::Offer;
-use crate::juju::{Context, GoalState, RelationId, ToolError, Tools, UnitName};
-use crate::options::{Options, WantedChannel};
-use crate::relations::access::AccessList;
-use crate::relations::authority::AuthorityRecord;
-use crate::relations::certificates::Request;
-use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::sealing;
-use crate::world::{AuthorityBags, JujuFacts, Leadership, Peer, Peers, Reading, SnapdSays, Source, World};
 
 /// Everything read from Juju in this run.
 #[derive(Debug, Clone)]

@@ -7,10 +7,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
-
-use crate::host::{directory, disk, files};
-use crate::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
-use crate::{paths, state};
+use etcd_charm_ports::host::{directory, disk, files};
+use etcd_charm_ports::paths;
+use etcd_charm_rules::state;
+use etcd_charm_rules::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
 /// even if an earlier charm has named it like one.

@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
-
-use crate::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
-use crate::host::{directory, disk, files, record};
-use crate::paths;
-use crate::world::{ConfigFile, Data, Deleted, Place, Reading, Room, Volume, World};
+use etcd_charm_ports::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
+use etcd_charm_ports::host::{directory, disk, files, record};
+use etcd_charm_ports::paths;
+use etcd_charm_rules::world::{ConfigFile, Data, Deleted, Place, Reading, Room, Volume, World};
 
 /// etcd's database within its data directory.
 const DATABASE: &str = "member/snap/db";
@@ -255,8 +254,9 @@ fn last_change(directory: &Path) -> Result<Option<SystemTime>> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::read_config;
+
     use super::*;
-    use crate::etcd::read_config;
 
     fn on_disk(text: &str) -> OnDisk {
         read_config(text).unwrap()

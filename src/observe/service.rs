@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::{self, Active, Installed, Load, ServiceState};
+use etcd_charm_ports::{clock, etcd};
+use etcd_charm_rules::world::{Deleted, Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
 
 use super::place;
-use crate::host::{self, Active, Installed, Load, ServiceState};
-use crate::world::{Deleted, Etcd, Host, Lifetime, OwnServer, Place, Reading, Releases, Service};
-use crate::{clock, etcd};
 
 /// A panicking program prints all of its threads.
 const LINES: usize = 400;

@@ -1,12 +1,13 @@
 //! What snapd itself reports. Each question starts a program, so it is asked only once per run, and only
 //! about settings that this charm has made and somebody may have changed, or that the model's proxies would replace.
 
+use etcd_charm_ports::host::{Installed, Snap, SnapError};
+use etcd_charm_ports::juju::Proxies;
+use etcd_charm_rules::state::snapd_options::Hold;
+use etcd_charm_rules::step::StepKind;
+use etcd_charm_rules::world::{Attempts, Host, Reading, SnapdSays, Unready};
+
 use super::Facts;
-use crate::host::{Installed, Snap, SnapError};
-use crate::juju::Proxies;
-use crate::state::snapd_options::Hold;
-use crate::step::StepKind;
-use crate::world::{Attempts, Host, Reading, SnapdSays, Unready};
 
 /// What is installed, or why that is unknown; and whether that may change in a moment.
 pub(super) fn installed() -> (Reading<Option<Installed>>, Option<Unready>) {

@@ -4,14 +4,14 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::etcd_service;
+use etcd_charm_ports::host::record::text;
+use etcd_charm_ports::host::volume::{self, MountUnit};
+use etcd_charm_ports::paths::{STORAGE, STORAGE_DATA, STORAGE_OWNER, STORAGE_RULES};
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::world::{Attached, Data, Inside, Mounted, Owner, Place, Reading, Volume};
 
 use super::place;
-use crate::host::etcd_service;
-use crate::host::record::text;
-use crate::host::volume::{self, MountUnit};
-use crate::paths::{STORAGE, STORAGE_DATA, STORAGE_OWNER, STORAGE_RULES};
-use crate::state::StateFile;
-use crate::world::{Attached, Data, Inside, Mounted, Owner, Place, Reading, Volume};
 
 pub(super) async fn attached(known: Option<&(String, Reading<PathBuf>)>) -> Option<Attached> {
     let (id, device) = known?;

@@ -1,11 +1,12 @@
 //! Whether the old store is in use. Asked only if the answer matters, since each question starts a process.
 
+use etcd_charm_ports::host;
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_rules::options::EnableV2;
+use etcd_charm_rules::world::{Host, OwnServer, V2Store};
+
 use super::Facts;
-use crate::host;
-use crate::options::EnableV2;
-use crate::paths::COMMON;
 use crate::servers::own_endpoints;
-use crate::world::{Host, OwnServer, V2Store};
 
 pub(super) async fn look(facts: &Facts, host: &Host, own_server: &OwnServer) -> V2Store {
     let is_served = host.server.config.as_ref().is_some_and(|config| config.legible().enable_v2);

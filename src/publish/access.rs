@@ -1,15 +1,16 @@
 //! The leader performs its last steps, and writes the access list.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::{Tools, one_line};
+use etcd_charm_rules::decide::access::{grants, last_steps};
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::reason::AccessTrouble;
+use etcd_charm_rules::relations::changes;
+use etcd_charm_rules::step::LastStep;
+use etcd_charm_rules::world::World;
 
 use super::secrets;
-use crate::decide::access::{grants, last_steps};
-use crate::juju::{Tools, one_line};
-use crate::reason::AccessTrouble;
-use crate::relations::changes;
-use crate::step::LastStep;
-use crate::world::World;
-use crate::{issuing, sealing};
+use crate::sealing;
 
 /// Signs and answers what the grants need, and writes the access list. Afterwards `world` has the list that the databag
 /// will have, since the leader gets no hook for its own writes. Private keys that an earlier revision has left in the

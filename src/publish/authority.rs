@@ -2,14 +2,15 @@
 //! for clients, and writes it to the application's peer databag.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::certificates::client_certificates::{forgets_authority, to_share};
+use etcd_charm_rules::decide::certificates::internal_authority::to_issue;
+use etcd_charm_rules::issuing;
+use etcd_charm_rules::relations::authority::{AuthorityRecord, KEY};
+use etcd_charm_rules::relations::changes;
+use etcd_charm_rules::world::World;
 
-use crate::decide::certificates::client_certificates::{forgets_authority, to_share};
-use crate::decide::certificates::internal_authority::to_issue;
-use crate::juju::Tools;
-use crate::relations::authority::{AuthorityRecord, KEY};
-use crate::relations::changes;
-use crate::world::World;
-use crate::{authority_key, issuing, sealing};
+use crate::{authority_key, sealing};
 
 /// Everything either takes effect when the hook succeeds or is repeated. Returns what the databag will
 /// contain, since the leader gets no hook for its own writes.

@@ -5,11 +5,10 @@
 //! first. A hook that finds it there leaves it out, and lets the next one try again.
 
 use anyhow::{Result, ensure};
-
-use crate::juju::{Databag, RelationId, Tools};
-use crate::relations::access::{Answer, Grant};
-use crate::state::StateFile;
-use crate::tls;
+use etcd_charm_ports::juju::{Databag, RelationId, Tools};
+use etcd_charm_ports::tls;
+use etcd_charm_rules::relations::access::{Answer, Grant};
+use etcd_charm_rules::state::StateFile;
 
 /// How many notes are kept. One hook answers at most 100 requests, and removes two secrets for each that has ended.
 const NOTES_MAX: usize = 400;

@@ -5,17 +5,17 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{self, Channel, Version};
+use etcd_charm_ports::host::{Installed, Snap};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::decide::versions::upgrade_window::daily_check_s;
+use etcd_charm_rules::event::Event;
+use etcd_charm_rules::state::StateFile;
+use etcd_charm_rules::state::store_check::StoreCheck;
+use etcd_charm_rules::world::{Reading, World};
 
 use super::fast_path;
-use crate::decide::versions::upgrade_window::daily_check_s;
-use crate::etcd::{self, Channel, Version};
-use crate::event::Event;
-use crate::host::{Installed, Snap};
-use crate::juju::Tools;
 use crate::observe;
-use crate::state::StateFile;
-use crate::state::store_check::StoreCheck;
-use crate::world::{Reading, World};
 
 /// How long a hook waits for the store, or for Juju to provide the attached snap.
 const PATIENCE: Duration = Duration::from_secs(10);

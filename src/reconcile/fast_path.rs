@@ -7,18 +7,19 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use etcd_charm_ports::clock;
+use etcd_charm_ports::etcd::Users;
+use etcd_charm_ports::host::files;
+use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_rules::decide::reports::monitoring;
+use etcd_charm_rules::decide::{self, steady};
+use etcd_charm_rules::reason::{Reason, Warning};
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 
 use super::remembered;
-use crate::decide::reports::monitoring;
-use crate::decide::{self, steady};
-use crate::etcd::Users;
-use crate::host::files;
-use crate::juju::{Context, Tools};
-use crate::reason::{Reason, Warning};
+use crate::observe;
 use crate::servers::Servers;
-use crate::world::World;
-use crate::{clock, observe};
 
 /// Lost at every boot, as it should be: the first check afterwards is a full one.
 const REMEMBERED: &str = "/run/etcd-charm.status";
@@ -121,10 +122,11 @@ pub async fn all_is_well(context: &Context, tools: &Tools) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::{Answers, FakeTools, Memory};
+    use etcd_charm_rules::decide::rig::worlds::{healthy, settled, three};
+    use etcd_charm_rules::step::StepKind;
+
     use super::*;
-    use crate::decide::rig::worlds::{healthy, settled, three};
-    use crate::juju::{Answers, FakeTools, Memory};
-    use crate::step::StepKind;
 
     fn context() -> Context {
         let vars = |name: &str| match name {
@@ -177,7 +179,8 @@ mod tests {
         assert!(after(Warning::PlainHttp).is_some());
         assert_eq!(after(Warning::Filling { percent: 85 }), None);
         assert_eq!(after(Warning::DiskFilling { left: "10 MiB".into(), role: "data" }), None);
-        let unread = crate::world::Unread { relation: "db:7".parse().unwrap(), why: "denied".into() };
+        let unread =
+            etcd_charm_rules::world::Unread { relation: "db:7".parse().unwrap(), why: "denied".into() };
         assert_eq!(after(Warning::RelationUnread { unread }), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What Juju has answered, kept from one hook to the next; [`crate::juju::Memory`] decides which answers are
+//! What Juju has answered, kept from one hook to the next; [`etcd_charm_ports::juju::Memory`] decides which answers are
 //! still valid.
 //!
 //! It only ever saves questions. A hook removes the note when it starts and writes a new one when it has
@@ -10,11 +10,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
+use etcd_charm_ports::clock;
+use etcd_charm_ports::host::files;
+use etcd_charm_ports::juju::{Answers, Context, Memory, Tools};
 use serde::{Deserialize, Serialize};
-
-use crate::clock;
-use crate::host::files;
-use crate::juju::{Answers, Context, Memory, Tools};
 
 /// Lost at every boot. The databags in it contain keys.
 const NOTE: &str = "/run/etcd-charm.answers";
@@ -117,8 +116,9 @@ impl Hook {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+
     use super::*;
-    use crate::juju::FakeTools;
 
     fn context(charm: &Path, version: &str, action: bool) -> Context {
         let vars = |name: &str| match name {

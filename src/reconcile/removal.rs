@@ -2,11 +2,11 @@
 //! delete them, since a member that has stopped may still be needed again.
 
 use anyhow::Result;
+use etcd_charm_ports::juju::Context;
+use etcd_charm_rules::decide::data::ownership;
+use etcd_charm_rules::state::StateFile;
 
 use super::remembered;
-use crate::decide::data::ownership;
-use crate::juju::Context;
-use crate::state::StateFile;
 use crate::{act, observe};
 
 /// Never fails: Juju would keep the unit for as long as it does.

@@ -1,7 +1,7 @@
 //! The locks in etcd by which units take turns.
 
-use crate::etcd::{self, Client, Taken};
-use crate::juju::UnitName;
+use etcd_charm_ports::etcd::{self, Client, Taken};
+use etcd_charm_ports::juju::UnitName;
 
 /// What only one unit in the whole cluster may do at a time.
 #[derive(Debug, Clone, Copy)]

@@ -26,6 +26,7 @@ mod tests;
 pub mod versions;
 mod wording;
 
+use etcd_charm_ports::paths::STORAGE;
 pub use outcome::{Next, Waiting};
 
 use self::access::{grants, port_trust, users};
@@ -37,7 +38,6 @@ use self::reports::{housekeeping, monitor, nagios_checks, publication, status};
 use self::server::{defragmentation, fallback, service, warnings};
 use self::versions::{attached_snap, install, release, snapd, upgrade, upgrade_window, v2_cleanup};
 use crate::event::{Event, LeavingHook};
-use crate::paths::STORAGE;
 use crate::reason::Reason;
 use crate::world::World;
 

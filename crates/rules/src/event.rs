@@ -3,7 +3,7 @@
 //! Most hooks mean the same: observe the world and bring it closer to what it should be. Only what the world
 //! itself does not show is distinguished here.
 
-use crate::juju::Context;
+use etcd_charm_ports::juju::Context;
 
 /// What this run is about.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]

@@ -4,14 +4,14 @@
 //! person's certificates last as long as their CA: no renewal can be missed, and none restarts a client.
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::ROOT;
+use etcd_charm_ports::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 
 use crate::decide::certificates::internal_authority::Issue;
-use crate::etcd::ROOT;
 use crate::relations::access::Authorities;
 use crate::relations::authority::{Draft, SHARED_NAME};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{OF_CLIENTS, OF_MEMBERS};
-use crate::tls::{self, Authority, Certificate, DAY_S, Request, Validity};
 use crate::world::{Identity, World};
 
 /// The lifetime of a CA, in days. It is replaced after two thirds of that.

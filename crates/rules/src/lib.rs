@@ -32,5 +32,3 @@ pub mod remedy;
 pub mod state;
 pub mod step;
 pub mod world;
-
-use etcd_charm_ports::{digest, etcd, host, json, juju, lists, paths, times, tls, yaml};

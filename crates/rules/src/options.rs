@@ -20,15 +20,13 @@ pub use access::{ALL, Access, OWN_KEYS, overlap};
 pub use backups::{Backups, KeyPlace, PRIVATE_KEY, recipient};
 pub use calendar::Calendar;
 pub use error::OptionError;
+use etcd_charm_ports::etcd::tuning::{METRICS_URLS, TLS_MAX_VERSION, Tuning};
+use etcd_charm_ports::etcd::{self, Channel, Compaction};
 pub use nagios::Nagios;
 pub use release::{Checksum, ReleaseSource, WantedRelease};
+use serde_json::{Map, Value};
 pub use snapd::{SnapdRefresh, is_plain_url};
 pub use tiers::Tiers;
-
-use serde_json::{Map, Value};
-
-use crate::etcd::tuning::{METRICS_URLS, TLS_MAX_VERSION, Tuning};
-use crate::etcd::{self, Channel, Compaction};
 
 /// Where plain HTTP is served, on 127.0.0.1.
 pub const INSECURE_PORT: u16 = 4001;

@@ -26,6 +26,7 @@ pub use access::AccessTrouble;
 pub use backups::BackupTrouble;
 pub use certificates::CertificateReason;
 pub use data::DataReason;
+use etcd_charm_ports::juju::{Status, StatusKind};
 pub use health::HealthReason;
 pub use membership::MembershipReason;
 pub use options::OptionReason;
@@ -35,8 +36,6 @@ pub use start::StartReason;
 pub use steps::StepReason;
 pub use versions::{Obstacle, VersionReason};
 pub use warnings::Warning;
-
-use crate::juju::{Status, StatusKind};
 
 /// Defines [`Reason`], which passes every question on to its topic.
 macro_rules! topics {

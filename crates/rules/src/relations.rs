@@ -30,9 +30,7 @@ pub mod spelling;
 
 pub use databag::{PLAIN, changes, is_plain};
 pub use description::{Description, PairIn, Part, Role};
-
-pub use crate::juju::Changes;
-
+pub use etcd_charm_ports::juju::Changes;
 use object_storage::StoreKind;
 use strum::VariantArray;
 

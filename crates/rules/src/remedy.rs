@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use crate::juju::UnitName;
+use etcd_charm_ports::juju::UnitName;
+
 use crate::reason::Reason;
 
 /// One thing to do. A unit is a `String` where it may be a member that has none.
@@ -123,7 +124,7 @@ impl Advice {
 
     /// These parts, each once, with semicolons between them.
     pub(crate) fn list(parts: impl IntoIterator<Item = Advice>) -> Advice {
-        let parts = crate::lists::distinct(Vec::from_iter(parts), PartialEq::eq);
+        let parts = etcd_charm_ports::lists::distinct(Vec::from_iter(parts), PartialEq::eq);
         Advice::compose(|whole| joined(parts.into_iter().map(|part| whole.quote(part)), "; "))
     }
 

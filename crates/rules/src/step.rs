@@ -4,14 +4,14 @@
 
 mod last;
 
-pub use last::LastStep;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::etcd::{Channel, ClusterId, MemberId, Minor, Settings, UserChange, Version};
-use crate::host::Release;
-use crate::juju::Proxies;
+use etcd_charm_ports::etcd::{Channel, ClusterId, MemberId, Minor, Settings, UserChange, Version};
+use etcd_charm_ports::host::Release;
+use etcd_charm_ports::juju::Proxies;
+pub use last::LastStep;
+
 use crate::options::WantedRelease;
 use crate::relations::authority::Client;
 use crate::relations::port_trust::Trust;
@@ -75,7 +75,7 @@ pub enum Step {
         /// Names and addresses.
         sans: Vec<String>,
         /// The key's algorithm.
-        key: crate::tls::KeyKind,
+        key: etcd_charm_ports::tls::KeyKind,
     },
     /// Create new keys and requests for client certificates, and drop those that are no longer needed.
     #[display("{}", client_requests(make))]
@@ -85,7 +85,7 @@ pub enum Step {
         /// Tags of relations that are gone.
         forget: BTreeSet<String>,
         /// The keys' algorithm.
-        key: crate::tls::KeyKind,
+        key: etcd_charm_ports::tls::KeyKind,
     },
     /// Create the internal CA.
     #[display("Creating the internal CA")]

@@ -50,6 +50,8 @@ pub mod trial;
 mod unread;
 pub mod versions;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 pub use attempts::Attempts;
 pub use authority::{Authority, AuthorityBags, AuthorityFacts, AuthorityReply};
 pub use certificates::InstalledCertificates;
@@ -57,6 +59,8 @@ pub use config_file::{ConfigFile, RestartDue};
 pub use credentials::Credentials;
 pub use data::{Data, DataPlace, Deleted, Place, SetAside, V2Store};
 pub use etcd::{Etcd, Health, Membership, OwnServer};
+use etcd_charm_ports::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
+use etcd_charm_ports::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 pub use heard::Heard;
 pub use host::{Checks, Daemons, Disk, Host, MonitorService, OwnMember, Releases, Server, Software, Tls};
 pub use inherited::{Inherited, Leftover, LeftoverKind};
@@ -72,11 +76,7 @@ pub use storage::{Attached, Inside, Mounted, Owner, Volume};
 pub use tracked_channel::{TrackedChannel, is_followed};
 pub use unread::Unread;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::etcd::{Channel, ClusterId, Member, MemberStatus, Minor, Version};
 use crate::event::Event;
-use crate::juju::{Databag, JujuVersion, Proxies, RelationId, UnitName};
 use crate::options::{OptionError, Options};
 use crate::relations::Endpoint;
 use crate::relations::access::AccessList;

@@ -1,7 +1,7 @@
 //! Whatever is accepted of a consumer's certificate, real servers start with it in their trust file.
 
-use crate::etcd::test_server::{Pki, Server, binaries, settings};
-use crate::tls::{Certificate, why_not_single};
+use etcd_charm_ports::etcd::test_server::{Pki, Server, binaries, settings};
+use etcd_charm_ports::tls::{Certificate, why_not_single};
 
 const P_256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
 /// What the usual authorities put into a client's certificate.

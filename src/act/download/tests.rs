@@ -6,11 +6,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use etcd_charm_ports::juju::{FakeTools, LogBuffer};
 use rustls::{ServerConfig, ServerConnection};
 use tracing_subscriber::layer::SubscriberExt as _;
 
 use super::*;
-use crate::juju::{FakeTools, LogBuffer};
 
 /// A program that prints what etcd would print, on an architecture that it does not support.
 const ETCD: &str =

@@ -4,13 +4,13 @@ use anyhow::Result;
 use etcd_charm_backups::catalog::inventory::Inventory;
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_backups::restore::request::{self, Whose};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::world::Host;
 use serde::{Deserialize, Serialize};
 
 use super::Opened;
 use crate::actions::report::{Report, Results};
 use crate::actions::snapshot::target::telling;
-use crate::juju::Tools;
-use crate::world::Host;
 
 /// The most lines of output. Juju keeps an action's results in one document of limited size.
 const LINES_MAX: usize = 2000;

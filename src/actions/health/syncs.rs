@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::{Client, Member, SyncTime};
+use etcd_charm_rules::world::limits::SLOW_SYNC_MS;
+use etcd_charm_rules::world::{Host, Membership};
 use futures_util::future::join_all;
 
 use crate::actions::cluster;
 use crate::actions::report::Results;
-use crate::etcd::{Client, Member, SyncTime};
 use crate::observe::Local;
-use crate::world::limits::SLOW_SYNC_MS;
-use crate::world::{Host, Membership};
 
 /// How long to wait for a member's first sync.
 const PATIENCE: Duration = Duration::from_secs(10);

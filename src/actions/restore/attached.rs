@@ -7,19 +7,19 @@ use anyhow::{Context as _, Error, Result, bail, ensure};
 use etcd_charm_backups::restore::users;
 use etcd_charm_backups::snapshot::restoring::archive::{self, Content, Database};
 use etcd_charm_backups::snapshot::restoring::{swap, versions};
+use etcd_charm_ports::etcd::{self, ByteOrder, Contents, UsersVersion};
+use etcd_charm_ports::host::directory::ScratchDir;
+use etcd_charm_ports::host::disk;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::decide::disasters::restore_plan::{self, Plan, Snapshot};
+use etcd_charm_rules::world::room::SPARE_BYTES;
+use etcd_charm_rules::world::{Data, World};
 
 use super::super::alarms::in_words;
 use super::super::report::{Results, grouped};
 use super::stored::{Rebuilt, StoredState};
-use crate::decide::disasters::restore_plan::{self, Plan, Snapshot};
-use crate::etcd::{self, ByteOrder, Contents, UsersVersion};
-use crate::host::directory::ScratchDir;
-use crate::host::disk;
-use crate::juju::Tools;
 use crate::observe;
-use crate::retry::insist;
-use crate::world::room::SPARE_BYTES;
-use crate::world::{Data, World};
 
 /// What Kubernetes needs after a restore; its API servers reload by themselves.
 pub(super) const KUBERNETES: &str = "start the controller managers and schedulers, and restart the kubelets";
@@ -227,8 +227,9 @@ async fn resource(application: &str, tools: &Tools) -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::FakeTools;
+
     use super::*;
-    use crate::juju::FakeTools;
 
     #[tokio::test]
     async fn the_suggested_command_names_this_application() {

@@ -3,17 +3,17 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_backups::snapshot::restoring::v3;
+use etcd_charm_ports::etcd::{self, quota_bytes};
+use etcd_charm_ports::host;
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_ports::retry::time_to_copy;
+use etcd_charm_rules::decide::disasters::restore_plan::{self, Fence, Plan, unfenced};
+use etcd_charm_rules::world::{Data, World};
 
 use super::super::alarms::in_words;
 use super::super::report::{Report, grouped};
 use super::attached::{Attached, KUBERNETES, Origin};
 use super::{Parameters, build, place_for_old_data};
-use crate::decide::disasters::restore_plan::{self, Fence, Plan, unfenced};
-use crate::etcd::{self, quota_bytes};
-use crate::host;
-use crate::juju::Tools;
-use crate::retry::time_to_copy;
-use crate::world::{Data, World};
 
 pub(super) async fn run(
     world: &World,

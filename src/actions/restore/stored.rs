@@ -19,16 +19,16 @@ use etcd_charm_backups::restore::target::{LATEST, Living, Target, Until, backup_
 use etcd_charm_backups::time::Timestamp;
 use etcd_charm_backups::undo::keys::counts::Tally;
 use etcd_charm_backups::undo::keys::selection::Selection;
+use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::plural::counted;
+use etcd_charm_ports::{clock, etcd, host};
+use etcd_charm_rules::world::World;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::actions::backups::Opened;
 use crate::actions::compact;
 use crate::actions::snapshot::target::telling;
-use crate::juju::Tools;
-use crate::world::World;
-use crate::{clock, etcd, host};
 
 /// The parameters that name something in the store.
 #[derive(Debug, Serialize, Deserialize)]

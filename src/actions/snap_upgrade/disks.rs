@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-
-use crate::host::{directory, disk, package};
-use crate::paths::DATA;
-use crate::world::room::{self, SPARE_BYTES};
+use etcd_charm_ports::host::{directory, disk, package};
+use etcd_charm_ports::paths::DATA;
+use etcd_charm_rules::world::room::{self, SPARE_BYTES};
 
 /// The snap, with its base and snapd's own.
 const SNAPS_BYTES: u64 = 192 << 20;

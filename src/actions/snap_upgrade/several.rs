@@ -5,17 +5,17 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use etcd_charm_ports::etcd::{Client, Credentials, Lock};
+use etcd_charm_ports::host::{files, package};
+use etcd_charm_ports::paths::DATA;
+use etcd_charm_ports::process::Run;
+use etcd_charm_ports::tls::Bundle;
+use etcd_charm_rules::decide::server::ports;
+use etcd_charm_rules::world::{AuthorityReply, Data, World};
 
 use super::disks;
 use crate::act;
 use crate::actions::cluster::{Cluster, Surveyed};
-use crate::decide::server::ports;
-use crate::etcd::{Client, Credentials, Lock};
-use crate::host::{files, package};
-use crate::paths::DATA;
-use crate::process::Run;
-use crate::tls::Bundle;
-use crate::world::{AuthorityReply, Data, World};
 
 /// What to do if a member cannot be migrated.
 const OTHERWISE: &str = "or save a snapshot with the package's etcdctl (ETCDCTL_API=3 etcdctl snapshot save FILE), deploy a new application with --resource snapshot=FILE, and run its action restore";

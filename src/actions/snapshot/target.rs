@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_ports::host::disk::human;
+use etcd_charm_ports::host::{Written, files};
+use etcd_charm_ports::juju::{Tools, UnitName};
 
 use crate::actions::report::{HOME, Results, expanded};
-use crate::host::disk::human;
-use crate::host::{Written, files};
-use crate::juju::{Tools, UnitName};
 
 /// Where the archive goes. Directories created for it are removed again if there is none.
 pub(super) struct Target {
@@ -89,11 +89,12 @@ pub(in crate::actions) async fn telling<T>(
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use anyhow::anyhow;
+    use etcd_charm_ports::juju::FakeTools;
 
     use super::*;
-    use crate::juju::FakeTools;
-    use std::os::unix::fs::PermissionsExt as _;
 
     #[test]
     fn an_unusable_target_is_rejected_with_a_remedy() {
@@ -158,7 +159,8 @@ mod tests {
     #[tokio::test]
     async fn long_work_reports_its_progress() {
         let fake = FakeTools::new().tool("action-log", "exit 0");
-        let work = crate::retry::insist(20 * TELL_EVERY, async || fake.calls().pop().ok_or("no call"));
+        let work =
+            etcd_charm_ports::retry::insist(20 * TELL_EVERY, async || fake.calls().pop().ok_or("no call"));
         let told = telling(work, "saved 7 of 9 MiB", &fake.tools()).await;
         assert_eq!(told.as_deref(), Ok("action-log|--|saved 7 of 9 MiB"));
     }

@@ -15,14 +15,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result};
-
-use crate::etcd::host_of;
-use crate::host::files;
-use crate::juju::{Host as JujuHost, Network, RelationId, ToolError, Tools, UnitName};
-use crate::options::Options;
-use crate::relations::certificates::Request;
-use crate::relations::cluster::UnitRecord;
-use crate::world::{Addresses, Reading, Related};
+use etcd_charm_ports::etcd::host_of;
+use etcd_charm_ports::host::files;
+use etcd_charm_ports::juju::{Host as JujuHost, Network, RelationId, ToolError, Tools, UnitName};
+use etcd_charm_rules::options::Options;
+use etcd_charm_rules::relations::certificates::Request;
+use etcd_charm_rules::relations::cluster::UnitRecord;
+use etcd_charm_rules::world::{Addresses, Reading, Related};
 
 /// What Juju reports for the bindings of `cluster` and `db`.
 pub(super) struct Bindings {
@@ -137,8 +136,9 @@ pub(super) fn request(
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::{Bound, FakeTools};
+
     use super::*;
-    use crate::juju::{Bound, FakeTools};
 
     fn network(bind: &str, ingress: &str, egress: &str) -> Network {
         Network {
@@ -204,7 +204,7 @@ mod tests {
         let seen_at = |ingress: Reading<Option<String>>| {
             let bindings =
                 Bindings { cluster: cluster(), db: db(), is_db_of_consumer: false, hostname: String::new() };
-            let elsewhere = Related { ingress, ..crate::decide::rig::worlds::consumer("db:7") };
+            let elsewhere = Related { ingress, ..etcd_charm_rules::decide::rig::worlds::consumer("db:7") };
             bindings.choose(&UnitRecord::default(), &[elsewhere])
         };
         let (addresses, unknown) = seen_at(Reading::Known(Some("192.0.2.7".to_owned())));

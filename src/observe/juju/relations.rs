@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::juju::{Context, Databag, RelationId, ToolError, Tools, UnitName};
+use etcd_charm_rules::relations::{Endpoint, Part, Role};
+use etcd_charm_rules::world::{Reading, Related, Unread};
 use futures_util::future::join_all;
 
 use super::addresses;
-use crate::juju::{Context, Databag, RelationId, ToolError, Tools, UnitName};
-use crate::relations::{Endpoint, Part, Role};
-use crate::world::{Reading, Related, Unread};
 
 /// Those that can be read, and those that cannot.
 pub(super) async fn read(context: &Context, tools: &Tools) -> Result<(Vec<Related>, Vec<Unread>)> {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::juju::Tools;
-use crate::options::{KeyPlace, Options};
-use crate::relations::{Endpoint, etcd_client, object_storage};
-use crate::world::{Leadership, Reading, Related, SecretContent};
+use etcd_charm_ports::juju::Tools;
+use etcd_charm_rules::options::{KeyPlace, Options};
+use etcd_charm_rules::relations::{Endpoint, etcd_client, object_storage};
+use etcd_charm_rules::world::{Leadership, Reading, Related, SecretContent};
 
 pub(super) async fn read(
     options: Option<&Options>,

@@ -1,8 +1,9 @@
 //! What is read from Juju, and what follows when it refuses.
 
+use etcd_charm_ports::juju::FakeTools;
+use etcd_charm_rules::relations::csr::CsrReplies;
+
 use super::*;
-use crate::juju::FakeTools;
-use crate::relations::csr::CsrReplies;
 
 fn context() -> Context {
     let vars = |name: &str| match name {
@@ -85,7 +86,8 @@ async fn removed_units_are_dropped_and_departing_ones_still_read() {
 
 #[tokio::test]
 async fn leadership_and_goal_state_are_read_again_after_a_long_run() {
-    let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
+    let mut w =
+        etcd_charm_rules::decide::rig::worlds::settled(0, &etcd_charm_rules::decide::rig::worlds::three());
     w.peers.expected = Some([unit("etcd/0")].into());
     let fake = goal(r#"{"units":{"etcd/0":{"status":"active"},"etcd/1":{"status":"dying"}}}"#);
     let now = asked_again(&w, &fake.tools()).await.unwrap();

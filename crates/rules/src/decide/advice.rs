@@ -2,15 +2,15 @@
 //! named only once its ports were tried, and it shows no sign of life. `rig/check/advice.rs` has the conditions of
 //! every destructive command.
 
+use etcd_charm_ports::etcd::{Member, PortAnswer, port_of};
+use etcd_charm_ports::juju::UnitName;
+
 use super::disasters::survey::may_have_data;
 use super::members::healing;
 use super::wording::voters;
-use crate::etcd::{Member, PortAnswer, port_of};
-use crate::juju::UnitName;
+use crate::reason::{HealthReason, Reason};
 use crate::relations::cluster::UnitRecord;
 use crate::remedy::{Advice, Remedy, advise, joined};
-
-use crate::reason::{HealthReason, Reason};
 use crate::world::contact::Contact;
 use crate::world::naming::{name_and_address, unit_of};
 use crate::world::quorum::quorum;

@@ -4,11 +4,13 @@
 //! While anything that the settings need is unreadable or invalid, the service keeps those that it has. Only its
 //! era still follows a recovery: no service may see a recovered member with the era of the old majority.
 
+use etcd_charm_ports::etcd::quota_bytes;
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::times;
+
 use crate::decide::Next;
 use crate::decide::daemon::Wanted;
-use crate::etcd::quota_bytes;
 use crate::event::{Event, LeavingHook};
-use crate::juju::Databag;
 use crate::options::{KeyPlace, Options};
 use crate::reason::{BackupTrouble, Warning};
 use crate::relations::azure::{self, Container};
@@ -17,7 +19,6 @@ use crate::relations::s3::{self, Bucket};
 use crate::relations::{Changes, Endpoint};
 use crate::state::recovery::Recovery;
 use crate::step::{Step, StepKind};
-use crate::times;
 use crate::world::backups::{BackupService, Location, PrivateKeys, Settings, WAITING_S};
 use crate::world::{Reading, Related, World, recoveries};
 
@@ -248,7 +249,7 @@ mod tests {
         let settings = Some(*settings);
         w.host.daemons.backups = Some(BackupService {
             settings,
-            state: crate::host::DaemonState { is_set_up: true, up_s: Some(1) },
+            state: etcd_charm_ports::host::DaemonState { is_set_up: true, up_s: Some(1) },
             report: None,
         });
         w

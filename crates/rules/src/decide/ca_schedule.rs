@@ -1,11 +1,12 @@
 //! When the charm will replace its own CAs, and what that means for credentials that it has handed out. The clock
 //! begins these changes, years after the deployment, so they are announced. All times are Unix time, in seconds.
 
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
+
 use crate::reason::Warning;
 use crate::relations::access::Holder;
 use crate::relations::port_trust::generation;
-use crate::times;
-use crate::tls::{self, Bundle, Certificate};
 use crate::world::limits::CA_NOTICE_DAYS;
 use crate::world::{AuthorityReply, World};
 

@@ -12,12 +12,13 @@ pub mod notice;
 pub(crate) mod own_request;
 pub(crate) mod related_authority;
 
+use etcd_charm_ports::tls::{self, Certificate};
+
 use crate::decide::{Next, wording};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::changes;
 use crate::relations::csr::CsrReplies;
 use crate::step::{Step, StepKind};
-use crate::tls::{self, Certificate};
 use crate::world::limits::CERTIFICATE_LAST_DAYS;
 use crate::world::{AuthorityReply, Credentials, InstalledCertificates, Unread, World};
 

@@ -1,7 +1,8 @@
 //! The one rule for the charm's own services, `etcd-backup` and `etcd-monitor`.
 
+use etcd_charm_ports::host::DaemonState;
+
 use crate::decide::Next;
-use crate::host::DaemonState;
 use crate::step::Step;
 use crate::world::World;
 

@@ -8,10 +8,11 @@
 //!
 //! What the units publish shows how far a change has got; nothing else remembers it.
 
-use crate::etcd::Member;
+use etcd_charm_ports::etcd::Member;
+use etcd_charm_ports::tls::Bundle;
+
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::port_trust::Trust;
-use crate::tls::Bundle;
 use crate::world::naming::called;
 use crate::world::{Peer, World};
 

@@ -1,11 +1,12 @@
 //! Whether a unit that was healthy still is, judging by its machine and its server alone. If so, and no timed
 //! work is due, the regular check need not ask Juju for the rest of the world.
 
+use etcd_charm_ports::etcd::{Member, Permission};
+
 use super::backups;
 use super::data::storage::growth;
 use super::reports::status;
 use super::server::ports;
-use crate::etcd::{Member, Permission};
 use crate::world::{Etcd, Host, Membership};
 
 /// The voters, if nothing here gives a rule anything to do or to report.
@@ -31,10 +32,11 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::disk::{Free, Inodes};
+
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::{consumer, disk_with, done, free, settled, three};
     use crate::decide::{look_again_s, next};
-    use crate::host::disk::{Free, Inodes};
     use crate::state::store_check::StoreCheck;
     use crate::world::{Reading, World};
 

@@ -1,13 +1,14 @@
 //! The runbook in given worlds: each test names a situation that an operator would recognize.
 
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::{Databag, StatusKind};
+use etcd_charm_ports::paths::DATA;
+
 use crate::decide::reports::{publication::publication, status::certificates_need_a_look};
 use crate::decide::rig::worlds::*;
 use crate::decide::*;
-use crate::etcd::MemberId;
-use crate::host::Installed;
-use crate::juju::{Databag, StatusKind};
 use crate::options::{Options, WantedChannel};
-use crate::paths::DATA;
 use crate::relations::authority::OwnRequest;
 use crate::relations::cluster::ClusterRecord;
 use crate::state::installation::Installation;
@@ -139,7 +140,7 @@ fn a_settled_cluster_needs_nothing() {
 #[test]
 fn the_leader_removes_the_member_of_a_missing_unit() {
     let mut w = settled(0, &three());
-    let gone: crate::juju::UnitName = "etcd/2".parse().unwrap();
+    let gone: etcd_charm_ports::juju::UnitName = "etcd/2".parse().unwrap();
     w.peers.units.remove(&gone);
     w.peers.expected.as_mut().unwrap().remove(&gone);
     w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
@@ -435,8 +436,10 @@ fn a_filling_database_is_reported_before_it_is_full() {
         let mut w = settled(0, &three());
         if let Ok(options) = &mut w.options {
             options.quota_backend_bytes = quota.parse().unwrap();
-            options.auto_compaction =
-                Some(crate::etcd::Compaction { mode: "periodic".into(), retention: retention.into() });
+            options.auto_compaction = Some(etcd_charm_ports::etcd::Compaction {
+                mode: "periodic".into(),
+                retention: retention.into(),
+            });
         }
         converge_files(&mut w);
         let OwnServer::Answering(status) = &mut w.etcd.own_server else { panic!() };

@@ -1,8 +1,9 @@
 //! What several rules tell an operator in the same words.
 
+use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
+use etcd_charm_ports::juju::UnitName;
+
 use super::advice;
-use crate::etcd::{Member, PortAnswer, host_of};
-use crate::juju::UnitName;
 use crate::options::OptionError;
 use crate::reason::{HealthReason, KnownPeers, OptionReason, PauseReason, Reason, VersionReason};
 use crate::step::StepKind;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::times::DAY_S;
+
 use super::calendar::{self, Calendar};
 use super::{Tiers, typed};
-use crate::times::DAY_S;
 
 /// The most public keys in `backup_recipients`. Each adds up to 2 KiB to every object in the store.
 const RECIPIENTS_MAX: usize = 20;

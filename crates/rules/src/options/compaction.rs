@@ -1,8 +1,9 @@
 //! `auto_compaction_mode` and `auto_compaction_retention`. Invariant: etcd starts with every value that is
 //! accepted here, and reads it as the operator meant it.
 
+use etcd_charm_ports::etcd::Compaction;
+
 use super::{OptionError, typed};
-use crate::etcd::Compaction;
 
 const MODE: &str = "auto_compaction_mode";
 const RETENTION: &str = "auto_compaction_retention";

@@ -7,10 +7,13 @@ mod tests;
 
 use std::net::SocketAddr;
 
+use etcd_charm_ports::etcd::tuning::{
+    self, FEATURE_GATES, Kind, METRICS_URLS, Reserved, TUNABLES, Tunable, Tuning,
+};
+use etcd_charm_ports::yaml::Value;
+
 use self::listing::Entry;
 use super::typed;
-use crate::etcd::tuning::{self, FEATURE_GATES, Kind, METRICS_URLS, Reserved, TUNABLES, Tunable, Tuning};
-use crate::yaml::Value;
 
 /// Many times what all settings together take.
 const TEXT_BYTES_MAX: usize = 8192;

@@ -4,8 +4,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use etcd_charm_ports::etcd::{Minor, Version};
+
 use super::{OptionError, typed};
-use crate::etcd::{Minor, Version};
 
 /// The operator's release.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]

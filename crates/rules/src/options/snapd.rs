@@ -2,8 +2,9 @@
 
 use std::net::Ipv6Addr;
 
+use etcd_charm_ports::host::RefreshTimer;
+
 use super::{calendar, typed};
-use crate::host::RefreshTimer;
 
 /// The `snapd_refresh` option.
 #[derive(Debug, Clone, PartialEq, Eq)]

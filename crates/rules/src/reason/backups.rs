@@ -1,7 +1,8 @@
 //! What is wrong with the backups of a unit that is serving.
 
+use etcd_charm_ports::paths::backups::WAITING;
+
 use super::table::reasons;
-use crate::paths::backups::WAITING;
 
 reasons! {
     /// What follows `backups:` in a warning.

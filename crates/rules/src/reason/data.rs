@@ -1,10 +1,11 @@
 //! Reasons about data and storage.
 
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::paths::{COMMON, DATA, STORAGE};
+
 use super::phrases::AGAIN;
 use super::table::reasons;
-use crate::etcd::MemberId;
-use crate::juju::UnitName;
-use crate::paths::{COMMON, DATA, STORAGE};
 use crate::remedy::Advice;
 use crate::world::Deleted;
 

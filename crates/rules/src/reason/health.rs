@@ -1,9 +1,10 @@
 //! Reasons about health, quorum and alarms.
 
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_ports::juju::UnitName;
+
 use super::phrases::{AGAIN, KnownPeers};
 use super::table::reasons;
-use crate::etcd::MemberId;
-use crate::juju::UnitName;
 use crate::remedy::Advice;
 
 reasons! {

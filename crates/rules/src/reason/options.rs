@@ -1,8 +1,9 @@
 //! Reasons about options, ports and restarts.
 
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::juju::UnitName;
+
 use super::table::reasons;
-use crate::etcd::Version;
-use crate::juju::UnitName;
 use crate::remedy::Advice;
 
 reasons! {

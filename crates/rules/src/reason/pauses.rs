@@ -1,7 +1,8 @@
 //! Reasons about members that an operator has paused.
 
+use etcd_charm_ports::juju::UnitName;
+
 use super::table::reasons;
-use crate::juju::UnitName;
 use crate::remedy::Advice;
 
 reasons! {

@@ -1,7 +1,8 @@
 //! Reasons about installing and starting etcd.
 
+use etcd_charm_ports::juju::UnitName;
+
 use super::table::reasons;
-use crate::juju::UnitName;
 use crate::remedy::Advice;
 
 reasons! {

@@ -23,9 +23,9 @@ macro_rules! reasons {
 
         impl $name {
             /// The state of a unit that shows this.
-            pub fn kind(&self) -> crate::juju::StatusKind {
+            pub fn kind(&self) -> etcd_charm_ports::juju::StatusKind {
                 match self {
-                    $(Self::$variant { .. } => crate::juju::StatusKind::$kind,)+
+                    $(Self::$variant { .. } => etcd_charm_ports::juju::StatusKind::$kind,)+
                 }
             }
 
@@ -41,7 +41,7 @@ macro_rules! reasons {
             pub(super) fn rows() -> Vec<super::page::Row> {
                 vec![$({
                     $($(let $field = [$($example,)? "…"][0];)+)?
-                    let (kind, message) = (crate::juju::StatusKind::$kind, format!($message));
+                    let (kind, message) = (etcd_charm_ports::juju::StatusKind::$kind, format!($message));
                     super::page::Row { kind, message, meaning: $meaning, remedy: $remedy }
                 }),+]
             }

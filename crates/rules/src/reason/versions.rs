@@ -1,9 +1,10 @@
 //! Reasons about versions of etcd.
 
+use etcd_charm_ports::etcd::{Channel, Minor, Version};
+use etcd_charm_ports::juju::UnitName;
+
 use super::phrases::AGAIN;
 use super::table::reasons;
-use crate::etcd::{Channel, Minor, Version};
-use crate::juju::UnitName;
 use crate::remedy::Advice;
 
 reasons! {

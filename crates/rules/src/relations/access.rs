@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::{Certificate, shows_only};
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::certificates::Pair;
 use super::port_trust::{Anchor, OF_MEMBERS};
-use crate::digest::{hex, sha256};
-use crate::etcd::ClusterId;
-use crate::juju::Databag;
-use crate::tls::{Certificate, shows_only};
 
 /// The databag key of the access list.
 pub const KEY: &str = "access";

@@ -7,12 +7,12 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::{self, Bundle, Certificate, shows_only};
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::certificates::Pair;
-use crate::juju::Databag;
-use crate::tls::{self, Bundle, Certificate, shows_only};
 
 /// Key of the authority's private key in the application's databag (Juju 2.9).
 pub const KEY: &str = "authority-key";
@@ -109,8 +109,11 @@ shows_only!(Draft, certificate);
 #[cfg(any(test, feature = "testing"))]
 impl Draft {
     /// The authority, for signing with it.
-    pub fn authority(&self) -> crate::tls::Authority {
-        crate::tls::Authority { certificate_pem: self.certificate.clone(), key_pem: self.key.clone() }
+    pub fn authority(&self) -> etcd_charm_ports::tls::Authority {
+        etcd_charm_ports::tls::Authority {
+            certificate_pem: self.certificate.clone(),
+            key_pem: self.key.clone(),
+        }
     }
 }
 
@@ -206,9 +209,10 @@ impl AuthorityRecord {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::tls::Authority;
+    use etcd_charm_ports::tls::{Request, Validity};
+
     use super::*;
-    use crate::tls::Authority;
-    use crate::tls::{Request, Validity};
 
     const DAY: i64 = 86_400;
     const VALIDITY: Validity = Validity { not_before_s: 2_000_000_000, not_after_s: 2_000_000_000 + 9 * DAY };

@@ -2,12 +2,12 @@
 //! azure-storage-integrator.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use etcd_charm_ports::juju::Databag;
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::description::{Description, Part, Role};
 use super::object_storage::{Secret, Unusable, folder, has_only, is_endpoint, key, require, text};
-use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "azure-storage-credentials",

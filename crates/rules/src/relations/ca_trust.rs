@@ -1,9 +1,10 @@
 //! The CAs that each unit trusts and still needs, in its peer databag. From these alone every unit sees how
 //! far a change of the authority has got, whoever is leader and whatever died on the way.
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::Bundle;
+
 use super::Changes;
-use crate::juju::Databag;
-use crate::tls::Bundle;
 
 const TRUSTED: &str = "trusted-ca";
 const NEEDED: &str = "needed-ca";

@@ -8,11 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::juju::{Databag, UnitName};
+use etcd_charm_ports::tls::{self, Bundle, Certificate, shows_only};
+
 use super::Changes;
 use super::databag::ended;
 use super::description::{Description, Part, Role};
-use crate::juju::{Databag, UnitName};
-use crate::tls::{self, Bundle, Certificate, shows_only};
 
 pub(super) const ENDPOINT: Description = Description {
     name: "certificates",

@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
+use etcd_charm_ports::juju::{Databag, UnitName};
+
 use super::Changes;
-use crate::etcd::{ClusterId, LogEnd, MemberId, Minor, Version};
-use crate::juju::{Databag, UnitName};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::relations::refusal::{Refusal, Subject};
 use crate::relations::rollout::{AttachedRollout, Rollout};

@@ -8,13 +8,13 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use etcd_charm_ports::yaml;
 use serde_json::{Value, json};
 
 use super::Changes;
 use super::dashboard::{self, Source};
 use super::description::{Description, Role};
 use super::prometheus::Origin;
-use crate::yaml;
 
 pub(super) const ENDPOINT: Description =
     Description { name: "cos-agent", role: Role::Provides, reads: &[], credentials: None };

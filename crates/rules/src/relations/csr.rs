@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::json;
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::databag::ended;
-use crate::json;
-use crate::juju::Databag;
-use crate::tls::{self, Bundle, Certificate};
 
 const REQUESTS: &str = "certificate_signing_requests";
 const ANSWERS: &str = "certificates";

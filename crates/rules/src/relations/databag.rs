@@ -1,6 +1,6 @@
 //! What all databags have in common.
 
-use crate::juju::{Changes, Databag};
+use etcd_charm_ports::juju::{Changes, Databag};
 
 /// PEM with exactly one newline at the end, as consumers that append to it need.
 pub(super) fn ended(pem: &str) -> String {

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::Version;
+
 use super::Changes;
 use super::databag::ended;
 use super::description::{Description, PairIn, Part, Role};
-use crate::etcd::Version;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "db",

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::juju::Databag;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::db::sorted;
 use super::description::{Description, Part, Role};
 use super::{Changes, PLAIN, is_plain};
-use crate::etcd::Version;
-use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "etcd-client",
@@ -55,7 +55,7 @@ pub fn wishes(bag: &Databag) -> Result<Vec<Wish>, String> {
         return Ok(bag.get("prefix").map(wish).into_iter().collect());
     }
     let all: Vec<Wish> = serde_json::from_str(bag.get("requests").map_or("[]", String::as_str))
-        .map_err(|error| format!("its requests cannot be read: {}", crate::json::why(&error)))?;
+        .map_err(|error| format!("its requests cannot be read: {}", etcd_charm_ports::json::why(&error)))?;
     if all.len() > WISHES_MAX {
         return Err(format!("it makes more than {WISHES_MAX} requests"));
     }

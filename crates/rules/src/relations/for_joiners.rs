@@ -2,8 +2,9 @@
 //! its peers' databags on those relations, and consumers such as Kubernetes' charms read one arbitrary unit: with
 //! the copy a new unit has an answer from its first relation hook on.
 
+use etcd_charm_ports::juju::{Databag, RelationId};
+
 use super::Changes;
-use crate::juju::{Databag, RelationId};
 
 /// The relation's tag follows.
 const PREFIX: &str = "published-";

@@ -3,13 +3,13 @@
 //! The unit's databag names them; the commands themselves are files on the machine, which both charms share.
 //! Checks that the earlier charm had keep their short names.
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::paths::{NRPE_COMMANDS, NRPE_PLUGINS};
+use etcd_charm_ports::yaml;
 use serde_json::{Map, Value, json};
 
 use super::description::{Description, Part, Role};
 use super::{Changes, is_plain};
-use crate::juju::Databag;
-use crate::paths::{NRPE_COMMANDS, NRPE_PLUGINS};
-use crate::yaml;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "nrpe-external-master",

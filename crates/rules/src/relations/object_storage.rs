@@ -1,8 +1,7 @@
 //! What the endpoints of all object stores share. An error names the provider's option to correct.
 
+use etcd_charm_ports::juju::Databag;
 use serde::{Deserialize, Serialize};
-
-use crate::juju::Databag;
 
 /// A kind of object store for backups. Each has an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

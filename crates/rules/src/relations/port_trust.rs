@@ -3,10 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::Certificate;
 use serde::{Deserialize, Serialize};
-
-use crate::juju::Databag;
-use crate::tls::Certificate;
 
 const KEY: &str = "gates";
 

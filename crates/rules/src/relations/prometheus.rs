@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::host_of;
+use etcd_charm_ports::juju::UnitName;
 use serde_json::{Map, Value, json};
 
 use super::Changes;
@@ -15,8 +17,6 @@ use super::certificates::Pair;
 use super::databag::ended;
 use super::db::{ClientData, sorted};
 use super::description::{Description, PairIn, Part, Role};
-use crate::etcd::host_of;
-use crate::juju::UnitName;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "prometheus",

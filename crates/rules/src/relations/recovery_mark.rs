@@ -5,10 +5,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_ports::juju::UnitName;
 use serde::{Deserialize, Serialize};
-
-use crate::etcd::MemberId;
-use crate::juju::UnitName;
 
 /// Which recovery a member belongs to: etcd itself cannot tell, since cluster and members keep their ids. As
 /// text it is `2 etcd/0 8211f1d0f64f3269,91bc3c398fb3c146`: number, unit and the replaced members.

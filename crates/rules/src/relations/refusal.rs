@@ -1,8 +1,7 @@
 //! A change that a unit has tried and rolled back, as it tells the other units, so that they do not try it too.
 
+use etcd_charm_ports::juju::{Databag, one_line};
 use serde::{Deserialize, Serialize};
-
-use crate::juju::{Databag, one_line};
 
 /// Bytes kept of each part, so that both fit into a status.
 const PART_BYTES: usize = 350;

@@ -4,14 +4,14 @@
 //!
 //! The id depends only on the relation: every leader uses the same one, and nobody has to remember it.
 
+use etcd_charm_ports::digest::sha256;
+use etcd_charm_ports::json;
+use etcd_charm_ports::juju::{Databag, RelationId};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
 use super::Changes;
-use crate::digest::sha256;
-use crate::json;
-use crate::juju::{Databag, RelationId};
 
 const REQUEST: &str = "request_";
 const RESPONSE: &str = "response_";

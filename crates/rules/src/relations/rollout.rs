@@ -5,9 +5,8 @@
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result};
-
-use crate::etcd::{Channel, Version};
-use crate::host::Installed;
+use etcd_charm_ports::etcd::{Channel, Version};
+use etcd_charm_ports::host::Installed;
 
 /// One such request; a unit switches when it is its turn.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]

@@ -2,12 +2,12 @@
 
 use std::net::Ipv4Addr;
 
+use etcd_charm_ports::juju::Databag;
 use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::description::{Description, Part, Role};
 use super::object_storage::{Secret, Unusable, folder, has_only, is_endpoint, key, require, text};
-use crate::juju::Databag;
 
 pub(super) const ENDPOINT: Description = Description {
     name: "s3-credentials",

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::{Bundle, Certificate};
+
 use super::Changes;
-use crate::juju::Databag;
-use crate::tls::{Bundle, Certificate};
 
 /// `wanted`, with each value spelled as before if it means the same. The `leaders` text comes before what this unit
 /// has `published`, so that all units end up with the same, including those that join later.

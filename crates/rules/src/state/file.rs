@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use etcd_charm_ports::host::{files, record};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::host::{files, record};
 
 /// The directory.
 pub const HOME: &str = "/var/lib/etcd-charm";

@@ -2,10 +2,10 @@
 //! Invariant: a disk that damages every copy does not make a unit join again and again.
 
 use anyhow::Result;
+use etcd_charm_ports::etcd::MemberId;
 use serde::{Deserialize, Serialize};
 
 use super::StateFile;
-use crate::etcd::MemberId;
 
 /// A unit automatically replaces its member at most once in this time, in seconds.
 const PERIOD_S: u64 = 86_400;

@@ -1,9 +1,9 @@
 //! What a unit's etcd can be replaced with. Whatever the source, there is one journal and one rollback.
 
+use etcd_charm_ports::etcd::Channel;
+use etcd_charm_ports::host::Release;
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::Channel;
-use crate::host::Release;
 use crate::relations::rollout::{AttachedRollout, Rollout};
 
 /// The target of an upgrade.

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::juju::UnitName;
 use serde::{Deserialize, Serialize};
 
 use super::StateFile;
-use crate::juju::UnitName;
 use crate::relations::recovery_mark::RecoveryMark;
 
 /// The progress of a recovery.
@@ -114,8 +114,9 @@ impl Recovery {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberId;
+
     use super::*;
-    use crate::etcd::MemberId;
 
     #[test]
     fn records_and_marks_can_be_read_back() {

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::paths;
 use serde::{Deserialize, Serialize};
 
 use super::StateFile;
-use crate::etcd::ClusterId;
-use crate::paths;
 
 /// The progress of a swap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

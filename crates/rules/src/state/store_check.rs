@@ -1,11 +1,10 @@
 //! What the snap store had at the last daily check, or which snap was attached. Automatic refreshes are held,
 //! so somebody has to check.
 
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::times::DAY_S;
 use serde::{Deserialize, Serialize};
-
-use crate::etcd::Version;
-use crate::host::Installed;
-use crate::times::DAY_S;
 
 /// One check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

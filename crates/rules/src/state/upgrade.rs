@@ -3,12 +3,12 @@
 //! continue or roll back.
 
 use anyhow::{Result, ensure};
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::one_line;
 use serde::{Deserialize, Serialize};
 
 use super::StateFile;
 use super::installation::{Installation, InstallationName};
-use crate::host::Installed;
-use crate::juju::one_line;
 
 /// What is being replaced.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,8 @@
 //! What the leader does at the end of its run. The results go into the access list, and take effect with it when the
 //! hook succeeds, so no later decision of the same run could observe them.
 
-use crate::juju::{Databag, RelationId};
+use etcd_charm_ports::juju::{Databag, RelationId};
+
 use crate::relations::certificates::Pair;
 
 /// One change that the leader makes at the end of its run. `grant` is a key in the access list.

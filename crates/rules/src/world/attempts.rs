@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::etcd::{Member, MemberId};
+use etcd_charm_ports::etcd::{Member, MemberId};
+
 use crate::step::StepKind;
 
 /// Steps of this run, by their kind.

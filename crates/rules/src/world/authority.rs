@@ -5,17 +5,18 @@ mod demands;
 mod reply;
 mod uses;
 
+use std::collections::BTreeMap;
+
 pub use bags::AuthorityBags;
+use etcd_charm_ports::juju::{Databag, RelationId};
+use etcd_charm_ports::tls;
 pub use reply::AuthorityFacts;
 
 use super::{Credentials, World};
-use crate::juju::{Databag, RelationId};
 use crate::options::CertificateAuthority;
 use crate::relations::authority::OwnRequest;
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::{CsrReplies, Refusals};
-use crate::tls;
-use std::collections::BTreeMap;
 
 /// The certificate authority as this unit sees it.
 #[derive(Debug, Clone)]

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::host::DaemonState;
+use etcd_charm_ports::juju::Proxies;
 use serde::{Deserialize, Serialize};
 
-use crate::etcd::ClusterId;
-use crate::host::DaemonState;
-use crate::juju::Proxies;
 use crate::options::Tiers;
 use crate::reason::BackupTrouble;
 use crate::relations::azure::Container;
@@ -124,7 +124,7 @@ pub enum PrivateKeys {
 
 impl PrivateKeys {
     /// The private keys in a Juju secret: all its values, whatever their names are.
-    pub fn of_secret(content: &crate::juju::Databag) -> PrivateKeys {
+    pub fn of_secret(content: &etcd_charm_ports::juju::Databag) -> PrivateKeys {
         PrivateKeys::Given(Secret(content.values().cloned().collect::<Vec<_>>().join("\n")))
     }
 }

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::tuning::{METRICS_URLS, REQUEST_BYTES, Tunable, Tuning, request_limit_below};
+use etcd_charm_ports::etcd::{self, Compaction, Version, host_of};
+use etcd_charm_ports::yaml::{self, Value};
+
 use super::{World, quota};
-use crate::etcd::tuning::{METRICS_URLS, REQUEST_BYTES, Tunable, Tuning, request_limit_below};
-use crate::etcd::{self, Compaction, Version, host_of};
 use crate::options::{Options, etcd_settings};
-use crate::yaml::{self, Value};
 
 const QUOTA: &str = "quota-backend-bytes";
 const MODE: &str = "auto-compaction-mode";
@@ -174,10 +175,11 @@ fn keys(text: &str) -> Keys {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::Installed;
+
     use super::*;
     use crate::decide::rig::worlds::{converge_files, settled, three};
     use crate::decide::server::service::own_file;
-    use crate::host::Installed;
     use crate::world::{ConfigFile, Reading};
 
     const EARLIER: &str = include_str!("../../../../tests/charms/earlier-etcd/etcd.conf.yml");

@@ -1,9 +1,10 @@
 //! What a certificate's CA means for its life. Authorities that sign requests renew their CA without a word: only later
 //! answers have the new one. All times are Unix time, in seconds.
 
+use etcd_charm_ports::tls::{self, Bundle, Certificate, DAY_S};
+
 use super::Host;
 use crate::relations::csr::{CsrReplies, Signed};
-use crate::tls::{self, Bundle, Certificate, DAY_S};
 
 /// A certificate with the CA that has signed it.
 #[derive(Debug)]

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use etcd_charm_ports::tls::{self, Bundle, Certificate, DAY_S, seconds};
+
 use super::Credentials;
-use crate::tls::{self, Bundle, Certificate, DAY_S, seconds};
 
 /// Facts about the certificates on this machine, as far as they can be read.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! Changes that may have to be rolled back: when one begins, and which of them other units have refused.
 
+use etcd_charm_ports::etcd::same_at_run_time;
+use etcd_charm_ports::juju::UnitName;
+
 use super::{Data, Peer, Service, World};
-use crate::etcd::same_at_run_time;
-use crate::juju::UnitName;
 use crate::relations::refusal::Refusal;
 use crate::state::config_change::{ConfigChange, Outcome};
 

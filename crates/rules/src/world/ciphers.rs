@@ -1,10 +1,11 @@
 //! The cipher suites that this unit's server gets. Invariant: the option never locks out the clients of TLS
 //! 1.2, whichever kind of key the server has or is about to get.
 
+use etcd_charm_ports::etcd::check_cipher_suites;
+use etcd_charm_ports::etcd::cipher_suites::{DEFAULT, missing_for};
+use etcd_charm_ports::tls::Certificate;
+
 use super::{AuthorityReply, World};
-use crate::etcd::check_cipher_suites;
-use crate::etcd::cipher_suites::{DEFAULT, missing_for};
-use crate::tls::Certificate;
 
 /// `cipher-suites` for this unit's configuration: the option, or else the list in use, or else the default,
 /// which fits every key.

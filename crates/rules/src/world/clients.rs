@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::juju::RelationId;
+use etcd_charm_ports::tls::{COMMON_NAME_CHARACTERS, Certificate};
+
 use super::{Related, World};
-use crate::juju::RelationId;
-use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 
 impl Related {
     /// What its client certificate is for: `my-app-db-7`.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{ClusterId, Hash, Member, MemberId, Version};
 use serde::{Deserialize, Serialize};
 
 use super::quorum::quorum;
-use crate::etcd::{ClusterId, Hash, Member, MemberId, Version};
 
 /// What one voter has at the revision of a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::etcd::{ConfigError, OnDisk, read_config, tls_listener};
+use etcd_charm_ports::etcd::{ConfigError, OnDisk, read_config, tls_listener};
 
 /// etcd's configuration file, parsed once. One that cannot be parsed still shows that etcd was set up here.
 #[derive(Debug, Clone)]

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use etcd_charm_ports::etcd::{PortAnswer, host_of, port_of, url};
+
 use super::World;
-use crate::etcd::{PortAnswer, host_of, port_of, url};
 
 /// Where to try a unit or a member.
 #[derive(Debug, Clone, PartialEq, Eq)]

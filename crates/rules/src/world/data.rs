@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::paths;
+use etcd_charm_ports::paths;
 
 /// The member's data on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
+use etcd_charm_ports::juju::UnitName;
+
 use super::contact::Contact;
 use super::{Reading, V2Store};
-use crate::etcd::{Alarm, Member, MemberId, MemberStatus, Permission, Users, Version};
-use crate::juju::UnitName;
 
 /// etcd, as far as it answers.
 #[derive(Debug, Clone)]

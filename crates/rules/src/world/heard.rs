@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::etcd::MemberStatus;
-use crate::juju::UnitName;
+use etcd_charm_ports::etcd::MemberStatus;
+use etcd_charm_ports::juju::UnitName;
 
 /// The answers at one moment.
 #[derive(Debug, Clone, Default)]

@@ -9,10 +9,11 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{Member, MemberId, Roster};
+use etcd_charm_ports::juju::UnitName;
+
 use super::recoveries::followed;
 use super::{Data, Host, JujuFacts, World};
-use crate::etcd::{Member, MemberId, Roster};
-use crate::juju::UnitName;
 use crate::relations::cluster::UnitRecord;
 use crate::state::recovery::Recovery;
 

@@ -1,13 +1,17 @@
 //! What was observed on this machine.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_charm_ports::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
+use etcd_charm_ports::host::{DaemonState, Installed, Release};
+use etcd_charm_ports::tls::Certificate;
+
 use super::backups::BackupService;
 use super::{
     ConfigFile, Credentials, Data, DataPlace, Deleted, Inherited, InstalledCertificates, Kept, Lifetime,
     Owner, Place, PortTrust, Reading, RestartDue, Room, Service, SnapdSays, Source, TrackedChannel, Unready,
     Volume,
 };
-use crate::etcd::{Identity, LogEnd, MemberId, OldRecords, OnDisk, Roster, Version};
-use crate::host::{DaemonState, Installed, Release};
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
@@ -18,8 +22,6 @@ use crate::state::restore::Journal;
 use crate::state::snapd_options::SnapdRecord;
 use crate::state::store_check::StoreCheck;
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
-use crate::tls::Certificate;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// This machine, by topic.
 #[derive(Debug, Clone)]
@@ -271,10 +273,14 @@ impl Host {
     }
 
     /// What this charm's own client needs to reach etcd.
-    pub fn client_credentials(&self) -> Option<crate::etcd::Credentials> {
+    pub fn client_credentials(&self) -> Option<etcd_charm_ports::etcd::Credentials> {
         let Pair { certificate, key } = self.client_pair()?;
         let ca_pem = self.tls.credentials.as_ref()?.ca.clone().into();
-        Some(crate::etcd::Credentials { ca_pem, cert_pem: certificate.into(), key_pem: key.into() })
+        Some(etcd_charm_ports::etcd::Credentials {
+            ca_pem,
+            cert_pem: certificate.into(),
+            key_pem: key.into(),
+        })
     }
 
     fn client_pair(&self) -> Option<Pair> {

@@ -28,8 +28,9 @@ pub const BACKUP_SERVICE_SILENT_S: u64 = 120;
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::disk::NEEDED_INODES;
+
     use super::*;
-    use crate::host::disk::NEEDED_INODES;
     use crate::world::room::SPARE_BYTES;
 
     #[test]

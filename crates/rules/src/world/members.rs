@@ -1,8 +1,9 @@
 //! This unit among the cluster's members.
 
+use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
+use etcd_charm_ports::juju::UnitName;
+
 use super::{Health, Peer, World};
-use crate::etcd::{ClusterId, Member, MemberId};
-use crate::juju::UnitName;
 
 impl World {
     /// The units whose turn comes before this one's: those with a lower number that are not leaving.

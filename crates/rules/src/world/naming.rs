@@ -1,7 +1,8 @@
 //! What members are called in messages, and which unit one without a name belongs to.
 
+use etcd_charm_ports::etcd::{Member, host_of};
+
 use super::{Peer, World};
-use crate::etcd::{Member, host_of};
 
 /// `etcd2 (10.0.0.3)`
 pub fn name_and_address(member: &Member) -> String {

@@ -1,9 +1,10 @@
 //! Members whose unit is gone. Asked when their removal is decided, and again right before it.
 
+use etcd_charm_ports::etcd::{Member, MemberId, Permission};
+use etcd_charm_ports::juju::UnitName;
+
 use super::naming::is_at_unit;
 use super::{World, quorum};
-use crate::etcd::{Member, MemberId, Permission};
-use crate::juju::UnitName;
 
 /// If the member of a departing unit has been silent for this many seconds, it will not remove itself.
 pub const OUT_OF_REACH_S: u64 = 15;

@@ -1,9 +1,10 @@
 //! Which members an operator has paused. A unit knows that of itself from its machine, and of the others from their
 //! databags.
 
+use etcd_charm_ports::etcd::Member;
+use etcd_charm_ports::juju::UnitName;
+
 use super::{Peer, World};
-use crate::etcd::Member;
-use crate::juju::UnitName;
 use crate::remedy::{Advice, Remedy, advise};
 
 impl World {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::tls::{self, Certificate};
 use serde::{Deserialize, Serialize};
 
 use super::JujuFacts;
 use crate::relations::access::Authorities;
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust};
-use crate::tls::{self, Certificate};
 
 /// This unit's port trust files, as they were found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

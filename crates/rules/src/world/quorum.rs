@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::{Member, MemberId};
+
 use super::Health;
-use crate::etcd::{Member, MemberId};
 
 /// What each member answered when asked directly.
 type Answers = BTreeMap<MemberId, Health>;

@@ -3,9 +3,10 @@
 //!
 //! New members get the quota in use. While the option is 0, a quota that was set by hand takes its place.
 
+use etcd_charm_ports::etcd::quota_bytes;
+
 use super::World;
 use super::by_hand::ByHand;
-use crate::etcd::quota_bytes;
 
 /// No database works with less. Such a number was meant in another unit.
 const LEAST_BYTES: u64 = 1 << 20;

@@ -2,8 +2,9 @@
 //! restart lock. So the units take turns in the order of their numbers: each publishes its server's quota,
 //! and restarts once all units before it have published the new one.
 
+use etcd_charm_ports::etcd::quota_bytes;
+
 use super::{World, quota};
-use crate::etcd::quota_bytes;
 
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
 /// published value.

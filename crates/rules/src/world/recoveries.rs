@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::MemberId;
+
 use super::{Data, Host, Peers};
-use crate::etcd::MemberId;
 use crate::relations::cluster::UnitRecord;
 use crate::relations::recovery_mark::RecoveryMark;
 

@@ -1,8 +1,9 @@
 //! The life of a pair, and when it is renewed. It is the same for a server's pair, the shared client pair, each
 //! client's own and the application's authority, whoever signs them.
 
+use etcd_charm_ports::tls::{self, Certificate, DAY_S};
+
 use crate::relations::authority::{AuthorityRecord, Draft};
-use crate::tls::{self, Certificate, DAY_S};
 
 /// How far a pair is through its lifetime. This does not say whether anybody trusts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,9 +95,10 @@ impl AuthorityRecord {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::tls::{Authority, Request, Validity};
+
     use super::*;
     use crate::relations::certificates::Pair;
-    use crate::tls::{Authority, Request, Validity};
 
     const VALIDITY: Validity =
         Validity { not_before_s: 2_000_000_000, not_after_s: 2_000_000_000 + 9 * DAY_S };

@@ -1,9 +1,10 @@
 //! The room that should stay free on a member's disks. etcd exits when it cannot create its next log file, so the
 //! status, the action `health` and the alerts warn as soon as a disk has less than its reserve.
 
+use etcd_charm_ports::host::disk::{Free, NEEDED_INODES};
+
 use super::limits::{DISK_RESERVE_BYTES_MAX, DISK_RESERVE_INODES_MAX, DISK_RESERVE_PERCENT};
 use super::{Reading, Room, room};
-use crate::host::disk::{Free, NEEDED_INODES};
 
 /// A disk that the member writes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

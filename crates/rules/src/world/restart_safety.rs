@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, host_of, port_of, url};
+use etcd_charm_ports::juju::UnitName;
+
 use super::naming::{called, name_and_address, unit_of};
 use super::{Membership, OwnServer, World};
-use crate::etcd::{AlarmKind, Member, MemberId, host_of, port_of, url};
-use crate::juju::UnitName;
 use crate::relations::ca_trust::UnitTrust;
 
 /// After this many seconds without a raft leader, no election is going on any more.
@@ -157,7 +158,7 @@ mod tests {
         assert!(has_waited(&three(), 20) && !has_waited(&three(), 19) && !has_waited(&three()[..2], 60));
     }
 
-    fn unconfirmed(members: &[crate::etcd::Member]) -> World {
+    fn unconfirmed(members: &[etcd_charm_ports::etcd::Member]) -> World {
         let mut w = settled(0, members);
         w.etcd.membership =
             Membership::Unconfirmed { cause: "timed out".into(), last_known: members.to_vec() };
@@ -217,7 +218,8 @@ mod tests {
             change(&mut w);
             removal_needs_lock(&w, third)
         };
-        let alarm = |kind| crate::world::Reading::Known(vec![crate::etcd::Alarm { member: None, kind }]);
+        let alarm =
+            |kind| crate::world::Reading::Known(vec![etcd_charm_ports::etcd::Alarm { member: None, kind }]);
         assert!(needs(&|_| {}));
         assert!(needs(&|w| w.etcd.alarms = alarm(AlarmKind::NoSpace)), "it may have been taken before");
         assert!(!needs(&|w| w.etcd.alarms = alarm(AlarmKind::Corrupt)));
@@ -251,7 +253,7 @@ mod tests {
     #[test]
     fn a_server_without_a_raft_leader_restarts_only_if_that_helps() {
         let mut w = unconfirmed(&three());
-        w.etcd.own_server = OwnServer::Answering(Box::new(crate::etcd::MemberStatus {
+        w.etcd.own_server = OwnServer::Answering(Box::new(etcd_charm_ports::etcd::MemberStatus {
             raft_leader: None,
             ..status(&member(0, false))
         }));

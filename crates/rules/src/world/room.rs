@@ -1,8 +1,9 @@
 //! Room on the disks, and how much of it etcd needs. Invariant: whatever copies, keeps or moves data first
 //! checks the room that it and etcd will need afterwards.
 
+pub use etcd_charm_ports::host::disk::{Free, shortage};
+
 use super::Reading;
-pub use crate::host::disk::{Free, shortage};
 
 /// Bytes to leave free on a disk with etcd's data: etcd allocates its next log file, 64 MB, in advance.
 pub const SPARE_BYTES: u64 = 128 << 20;

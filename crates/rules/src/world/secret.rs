@@ -1,7 +1,8 @@
 //! What a Juju secret holds.
 
+use etcd_charm_ports::juju::Databag;
+
 use super::Reading;
-use crate::juju::Databag;
 
 /// Its content, which no log may show, or why it cannot be read.
 #[derive(Clone, derive_more::Debug)]

@@ -5,11 +5,12 @@
 //! Whoever requested a pair repeats the request as long as the pair is shared, leader or not: authorities
 //! drop and revoke certificates that nobody requests. A good pair stays, whoever is leader.
 
+use etcd_charm_ports::tls;
+
 use super::renewal::{PairState, wants_successor};
 use crate::relations::authority::{AuthorityRecord, Client, ClientRequest, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::relations::csr::{CsrReplies, Signed};
-use crate::tls;
 
 /// The shared pair, and this unit's part in it.
 #[derive(Debug, Clone, Copy)]
@@ -137,11 +138,11 @@ impl<'a> SharedClient<'a> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use etcd_charm_ports::juju::Databag;
+    use etcd_charm_ports::tls::{Authority, Request, Validity};
     use serde_json::json;
 
     use super::*;
-    use crate::juju::Databag;
-    use crate::tls::{Authority, Request, Validity};
 
     const BEGIN_S: u64 = 2_000_000_000;
     const LIFE_S: u64 = 90;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::etcd::Channel;
+use etcd_charm_ports::etcd::Channel;
 
 /// Where etcd's snap comes from.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]

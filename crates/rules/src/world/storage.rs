@@ -8,10 +8,11 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use etcd_charm_ports::etcd::ClusterId;
+use etcd_charm_ports::host::volume::Device;
+use etcd_charm_ports::juju::{RelationId, UnitName};
+
 use super::{Data, Reading};
-use crate::etcd::ClusterId;
-use crate::host::volume::Device;
-use crate::juju::{RelationId, UnitName};
 
 /// What Juju has attached to this unit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub struct Attached {
 /// How storage is used on this machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Volume {
-    /// What is mounted at [`STORAGE`](crate::paths::STORAGE).
+    /// What is mounted at [`STORAGE`](etcd_charm_ports::paths::STORAGE).
     pub mounted: Option<Mounted>,
     /// The text of the mount unit.
     pub unit: Option<String>,
@@ -41,7 +42,7 @@ pub struct Volume {
     pub unused_bytes: Option<u64>,
 }
 
-/// What is mounted at [`STORAGE`](crate::paths::STORAGE).
+/// What is mounted at [`STORAGE`](etcd_charm_ports::paths::STORAGE).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mounted {
     /// Major and minor number of its device.
@@ -55,7 +56,7 @@ pub struct Mounted {
 /// The content of a mounted file system.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inside {
-    /// The state of [`STORAGE_DATA`](crate::paths::STORAGE_DATA).
+    /// The state of [`STORAGE_DATA`](etcd_charm_ports::paths::STORAGE_DATA).
     pub data: Data,
     /// Its owner; `None` if the file is missing.
     pub owner: Option<Owner>,

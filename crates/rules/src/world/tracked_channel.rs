@@ -1,8 +1,9 @@
 //! The channel that the snap follows, compared with the operator's.
 
+use etcd_charm_ports::etcd::Channel;
+use etcd_charm_ports::host::Offer;
+
 use super::Reading;
-use crate::etcd::Channel;
-use crate::host::Offer;
 
 /// The channel that the snap follows, compared with the operator's.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,9 +11,10 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::PortAnswer;
+
 use super::quorum::quorum;
 use super::{Data, OwnServer, Service, World};
-use crate::etcd::PortAnswer;
 
 /// After a power cut the other machines may need this long to start.
 const ALL_START_BY: Duration = Duration::from_secs(900);

@@ -4,7 +4,8 @@
 //! The status names it. Only the peer relation is needed by every hook; if that is unreadable the hook fails,
 //! and Juju retries it.
 
-use crate::juju::RelationId;
+use etcd_charm_ports::juju::RelationId;
+
 use crate::relations::Endpoint;
 
 /// A relation that Juju lists but does not let this unit read, as after `juju remove-saas --force`.

@@ -1,7 +1,8 @@
 //! Which versions the other members run, and which one the cluster has adopted.
 
+use etcd_charm_ports::etcd::{MemberId, Minor, Version};
+
 use super::{Peer, Reading, World};
-use crate::etcd::{MemberId, Minor, Version};
 use crate::relations::cluster::UnitRecord;
 
 /// Another member, by the name of its unit or its own, and its version if known.

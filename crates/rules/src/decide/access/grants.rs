@@ -7,6 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::tls::Certificate;
+
 use super::{handed, requests, trust, users};
 use crate::decide::delay::Delay;
 use crate::decide::rotation::who_does_not;
@@ -14,7 +16,6 @@ use crate::relations::access::{AccessList, Grant, Holder, successor};
 use crate::relations::authority::SHARED_NAME;
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
-use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::renewal::PairState;
 

@@ -3,6 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::trust;
 use crate::decide::certificates::client_certificates;
 use crate::decide::delay::Delay;
@@ -11,8 +14,6 @@ use crate::relations::Endpoint;
 use crate::relations::access::{AccessList, Holder, earlier};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
-use crate::times;
-use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
 /// Where the pair for a relation comes from.

@@ -1,10 +1,11 @@
 //! What `list-clients` says about each client: the pair that it really has, and what etcd lets it do with that. Pure.
 
+use etcd_charm_ports::etcd::Users;
+use etcd_charm_ports::tls::Certificate;
+
 use super::{handed, trust, users};
-use crate::etcd::Users;
 use crate::relations::access::{Grant, Holder};
 use crate::relations::port_trust::Anchor;
-use crate::tls::Certificate;
 use crate::world::{Reading, World};
 
 /// One client.

@@ -1,10 +1,11 @@
 //! What the actions for people's credentials may do.
 
+use etcd_charm_ports::tls::{COMMON_NAME_CHARACTERS, Certificate};
+
 use super::{grants, requests, trust, users};
 use crate::relations::access::{AccessList, Grant, Holder};
 use crate::relations::certificates::Pair;
 use crate::relations::port_trust::{Anchor, generation};
-use crate::tls::{COMMON_NAME_CHARACTERS, Certificate};
 use crate::world::World;
 
 /// The longest lifetime of a person's certificate, in days: three years. A CA has more than that left when its

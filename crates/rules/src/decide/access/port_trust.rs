@@ -7,13 +7,14 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::Permission;
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::{grants, handed, requests, trust};
 use crate::decide::{Next, rotation};
-use crate::etcd::Permission;
 use crate::relations::access::{AccessList, Authorities, Holder};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust, generation};
 use crate::step::Step;
-use crate::tls::{self, Certificate};
 use crate::world::{Credentials, Data, Identity, PortTrustChange, PortTrustRecord, World};
 
 /// Writes the revocation list if it is missing, damaged or outdated. Without that list etcd admits nobody, not even

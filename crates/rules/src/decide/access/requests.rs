@@ -3,9 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::ROOT;
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::handed::knows_its_relations;
 use super::{trust, users};
-use crate::etcd::ROOT;
 use crate::options::{ALL, OWN_KEYS, overlap};
 use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, earlier, successor};
@@ -13,8 +16,6 @@ use crate::relations::authority::SHARED_NAME;
 use crate::relations::etcd_client::{self, Wish};
 use crate::relations::port_trust::Anchor;
 use crate::relations::{Endpoint, PLAIN, is_plain};
-use crate::times;
-use crate::tls::{self, Certificate};
 use crate::world::{Related, World};
 
 /// The prefix and the single key under which Kubernetes stores its data.
@@ -284,7 +285,7 @@ pub(super) fn first_trouble(w: &World, access_list: &AccessList) -> Option<Acces
         let why = wishes(one).map_or_else(Some, |all| all.into_iter().find_map(why))?;
         Some(AccessTrouble::NotServed {
             application: one.application.clone(),
-            why: crate::juju::one_line(&why, 160),
+            why: etcd_charm_ports::juju::one_line(&why, 160),
         })
     })
 }

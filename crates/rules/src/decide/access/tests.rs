@@ -5,17 +5,18 @@ mod clients;
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::Certificate;
+
 use super::{grants, listing, people, port_trust};
 use crate::decide::Next;
 use crate::decide::rig::access::{Cluster, server_ca, signed};
 use crate::decide::rig::check::enforce;
 use crate::decide::rig::worlds::consumer;
-use crate::juju::Databag;
 use crate::relations::access::AccessList;
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
 use crate::step::Step;
-use crate::tls::Certificate;
 use crate::world::*;
 
 fn bag(pairs: &[(&str, &str)]) -> Databag {
@@ -206,8 +207,10 @@ fn the_server_certificate_is_trusted_only_for_the_gateway_of_3_4() {
     let mut w = Cluster::own(1).world(0).clone();
     let server = w.host.tls.credentials.as_ref().unwrap().server_certificate.clone();
     assert!(w.host.tls.port_trust.files[1].contains(&server));
-    w.host.software.snap =
-        Reading::Known(Some(crate::host::Installed { revision: "x2".into(), version: "3.5.21".into() }));
+    w.host.software.snap = Reading::Known(Some(etcd_charm_ports::host::Installed {
+        revision: "x2".into(),
+        version: "3.5.21".into(),
+    }));
     let Some(Next::Do(Step::WritePortTrust(change))) = port_trust::next(&w) else { panic!() };
     assert!(change.restart && !change.files[1].contains(&server));
 }
@@ -228,7 +231,7 @@ fn revocations_and_grants_outlast_the_loss_of_the_keys() {
 fn a_change_of_the_server_ca_ends_all_connections_once_the_clients_have_had_their_time() {
     let mut cluster = Cluster::own(3);
     // etcd 3.4 restarts for every new server certificate anyway.
-    let snap = crate::host::Installed { revision: "x2".into(), version: "3.5.21".into() };
+    let snap = etcd_charm_ports::host::Installed { revision: "x2".into(), version: "3.5.21".into() };
     for unit in &mut cluster.units {
         unit.world.host.software.snap = Reading::Known(Some(snap.clone()));
     }

@@ -1,10 +1,11 @@
 //! What each member's ports trust right now, as far as this unit can be certain of it.
 
+use etcd_charm_ports::paths::port_trust::MEMBER;
+use etcd_charm_ports::tls::Certificate;
+
 use crate::decide::rotation::{who_does_not, who_does_not_trust};
-use crate::paths::port_trust::MEMBER;
 use crate::relations::access::{AccessList, Authorities};
 use crate::relations::port_trust::{Anchor, Trust, UnitPortTrust};
-use crate::tls::Certificate;
 use crate::world::renewal::PairState;
 use crate::world::{Peer, World};
 

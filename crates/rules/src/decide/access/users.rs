@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::{ROOT, UserChange, Users};
+
 use super::{handed, trust};
 use crate::decide::Next;
-use crate::etcd::{ROOT, UserChange, Users};
 use crate::options::{ALL, Access, Options};
 use crate::reason::AccessTrouble;
 use crate::relations::access::{AccessList, Grant, Holder, successor};

@@ -1,12 +1,13 @@
 //! What statuses advise for each answer of the ports, and what the checker rejects.
 
+use etcd_charm_ports::etcd::MemberId;
+use etcd_charm_ports::etcd::PortAnswer::{self, Open, Refused, Rejects, Silent, Untrusted};
+
 use crate::decide::disasters::{recovery_plan, restore_plan};
 use crate::decide::next;
 use crate::decide::reports::status::alarm_first;
 use crate::decide::rig::check::advice::check;
 use crate::decide::rig::worlds::{answer_ports, member, reason_of, settled, three};
-use crate::etcd::MemberId;
-use crate::etcd::PortAnswer::{self, Open, Refused, Rejects, Silent, Untrusted};
 use crate::relations::cluster::UnitRecord;
 use crate::step::StepKind;
 use crate::world::{Data, Health, Leadership, Membership, OwnServer, Reading, Service, World};

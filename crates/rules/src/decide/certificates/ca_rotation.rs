@@ -3,16 +3,17 @@
 //! Clients get the same bundle as the members, and time before rules 2 and 3: see `client_time`. People with packed
 //! credentials get more: see `notice`. No waiting outlasts a certificate: see `deadlines`.
 
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::tls::{self, Bundle, PemError};
+
 use super::client_time::{Load, Round};
 use super::{deadlines, notice};
 use crate::decide::Next;
 use crate::decide::rotation::{self, may_have_certificates, trusts, who_does_not, who_needs_more};
-use crate::juju::UnitName;
 use crate::reason::{CertificateReason, Reason, StepReason};
 use crate::relations::ca_trust::{ClientsTold, UnitTrust};
 use crate::relations::port_trust::Anchor;
 use crate::step::{Step, StepKind};
-use crate::tls::{self, Bundle, PemError};
 use crate::world::{AuthorityReply, Credentials, Data, InstalledCertificates, Peer, World};
 
 /// How long a unit with an expired client certificate waits for each earlier one, in seconds: two regular checks.

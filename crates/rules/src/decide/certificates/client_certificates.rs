@@ -10,6 +10,8 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
+
 use super::{ca_rotation, related_authority};
 use crate::decide::reports::monitoring;
 use crate::reason::Warning;
@@ -17,7 +19,6 @@ use crate::relations::PairIn;
 use crate::relations::authority::{AuthorityRecord, Client};
 use crate::relations::certificates::{Pair, clients_asked_for};
 use crate::relations::csr::CsrReplies;
-use crate::tls::{self, Bundle, Certificate};
 use crate::world::renewal::PairState;
 use crate::world::{AuthorityReply, Credentials, Related, World};
 

@@ -4,13 +4,14 @@
 //! A client reads any one unit, so its time begins when the last one has told it. Each unit records when it saw
 //! that, and compares it only with its own clock.
 
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
+
 use crate::decide::delay::Delay;
 use crate::decide::{Next, Waiting};
 use crate::reason::{CertificateReason, Reason};
 use crate::relations::ca_trust::ClientsTold;
 use crate::relations::port_trust::{Anchor, generation};
-use crate::times;
-use crate::tls::{self, Bundle, Certificate};
 use crate::world::{InstalledCertificates, Related, World};
 
 /// A hook waits for this many seconds itself; anything longer is left to a later one.

@@ -9,11 +9,12 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::tls::Certificate;
+
 use super::client_certificates;
 use crate::relations::Changes;
 use crate::relations::certificates::{Pair, ask_for_clients, clients_asked_for, server_renewal_s};
 use crate::relations::csr::CsrReplies;
-use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::renewal::{PairState, wants_successor};
 
@@ -70,11 +71,12 @@ pub(crate) fn due_s(w: &World) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::tls::{self, Authority, Validity};
+
     use super::*;
     use crate::decide::look_again_s;
     use crate::decide::rig::worlds::{consumer, settled, three};
     use crate::relations::certificates::Request;
-    use crate::tls::{self, Authority, Validity};
     use crate::world::{AuthorityReply, Leadership};
 
     const LIFE_S: u64 = 900;

@@ -3,11 +3,12 @@
 //! A unit that is down holds the change up for as long as the certificates allow, since clients that read its databag do
 //! not know the new CA.
 
+use etcd_charm_ports::tls::Bundle;
+
 use super::ca_rotation;
 use super::client_time::{BEFORE_EXPIRY_S, Round};
 use crate::decide::rotation::{trusts, who_does_not};
 use crate::relations::port_trust::Anchor;
-use crate::tls::Bundle;
 use crate::world::{Peer, World};
 
 /// Whether members may still connect to each other with their server certificates, as right after a takeover.

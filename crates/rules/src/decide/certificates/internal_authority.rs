@@ -8,13 +8,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::tls::{self, KeyKind};
+
 use super::own_request;
-use crate::juju::UnitName;
 use crate::reason::AccessTrouble;
 use crate::relations::authority::{AuthorityRecord, KEY, OwnRequest};
 use crate::relations::certificates::Pair;
 use crate::step::{Step, StepKind};
-use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::renewal::PairState;
 
@@ -160,12 +161,13 @@ pub(crate) fn unsigned_request(w: &World) -> Option<AccessTrouble> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::tls::{Authority, Request, Validity};
+
     use super::*;
     use crate::decide::rig::worlds::{credentials, first_hook, ready};
     use crate::options::CertificateAuthority;
     use crate::relations::authority::Draft;
     use crate::relations::certificates::Pair;
-    use crate::tls::{Authority, Request, Validity};
     use crate::world::{Leadership, Peer};
 
     const VALIDITY: Validity =

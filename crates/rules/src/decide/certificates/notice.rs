@@ -4,6 +4,9 @@
 //!
 //! A change that an operator has caused gets no notice: it may be the answer to a stolen key.
 
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::ca_rotation::{has_same_ca, pending};
 use crate::reason::Warning;
 use crate::relations::Changes;
@@ -11,8 +14,6 @@ use crate::relations::access::Holder;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::Pair;
 use crate::relations::csr::CsrReplies;
-use crate::times;
-use crate::tls::{self, Certificate};
 use crate::world::World;
 
 /// When the last shared pair that was packed expires (Unix time, in seconds). Every unit repeats what the others know,

@@ -1,8 +1,9 @@
 //! This unit's own key and request for a certificate, whoever signs.
 
+use etcd_charm_ports::tls::{self, KeyKind};
+
 use crate::relations::authority::OwnRequest;
 use crate::step::Step;
-use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::renewal::wants_successor;
 

@@ -12,15 +12,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::cipher_suites::missing_for;
+use etcd_charm_ports::times;
+use etcd_charm_ports::tls::{self, KeyKind};
+
 use super::own_request;
 use crate::decide::Next;
-use crate::etcd::cipher_suites::missing_for;
 use crate::reason::Warning;
 use crate::relations::authority::{Client, OwnRequest, SHARED_NAME};
 use crate::relations::csr::CsrReplies;
 use crate::step::Step;
-use crate::times;
-use crate::tls::{self, KeyKind};
 use crate::world::World;
 use crate::world::shared_client::SharedClient;
 
@@ -153,15 +154,15 @@ pub(crate) fn refused(w: &World) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::Databag;
+    use etcd_charm_ports::tls::{Authority, Request, Validity};
     use serde_json::json;
 
     use super::*;
     use crate::decide::rig::worlds::{consumer, ready, settled, three};
-    use crate::juju::Databag;
     use crate::relations::authority::ClientRequest;
     use crate::relations::certificates::Pair;
     use crate::step::StepKind;
-    use crate::tls::{Authority, Request, Validity};
     use crate::world::Leadership;
 
     const LIFE_S: i64 = 9000;

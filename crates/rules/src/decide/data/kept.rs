@@ -1,8 +1,9 @@
 //! Copies that were set aside: moved out of the directory that snapd copies at every refresh, and reported
 //! when they take up much of the disk.
 
+use etcd_charm_ports::paths::DATA;
+
 use crate::decide::Next;
-use crate::paths::DATA;
 use crate::reason::Warning;
 use crate::step::Step;
 use crate::world::{KeptCopy, World};
@@ -29,10 +30,11 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::ClusterId;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::*;
-    use crate::etcd::ClusterId;
     use crate::state::restore::{Journal, Phase};
     use crate::world::Kept;
 

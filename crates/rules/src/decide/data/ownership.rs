@@ -8,10 +8,11 @@
 //! The peer relation distinguishes an application from an earlier one of the same name; a new unit that does
 //! not see this relation yet touches nothing on its machine.
 
+use etcd_charm_ports::etcd::Identity;
+use etcd_charm_ports::juju::UnitName;
+
 use crate::decide::Next;
-use crate::etcd::Identity;
 use crate::event::Event;
-use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, DataPlace, Host, OwnServer, Owner, World};
@@ -184,13 +185,14 @@ fn called(w: &World, owner: &Owner, of: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::{ClusterId, MemberId};
+    use etcd_charm_ports::juju::{Databag, StatusKind};
+    use etcd_charm_ports::paths;
+
     use super::*;
     use crate::decide::reports::publication::{Publication, publication};
     use crate::decide::rig::worlds::*;
     use crate::decide::{next, why_hook_fails};
-    use crate::etcd::{ClusterId, MemberId};
-    use crate::juju::{Databag, StatusKind};
-    use crate::paths;
     use crate::world::{ConfigFile, Inside, Leadership, Membership, Mounted, Place, Reading, Service};
 
     const FOREIGN: ClusterId = ClusterId(0xf0);
@@ -240,8 +242,10 @@ mod tests {
         w.leadership = Leadership::Leader;
         let own = member(0, false);
         w.host.server.service = Service::Running;
-        w.etcd.own_server =
-            OwnServer::Answering(Box::new(crate::etcd::MemberStatus { cluster: FOREIGN, ..status(&own) }));
+        w.etcd.own_server = OwnServer::Answering(Box::new(etcd_charm_ports::etcd::MemberStatus {
+            cluster: FOREIGN,
+            ..status(&own)
+        }));
         w.etcd.membership = Membership::Confirmed(three());
         w.etcd.health = three().iter().map(|one| (one.id, crate::world::Health::Healthy)).collect();
         w

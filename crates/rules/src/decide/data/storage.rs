@@ -18,6 +18,8 @@ mod joining;
 
 pub(crate) use detaching::{is_in_use, keeps};
 pub(crate) use elsewhere::{move_home, move_home_blocker, stays_note, why_not_start, why_place_is_unknown};
+use etcd_charm_ports::host::volume::{Content, Device, MountUnit};
+use etcd_charm_ports::paths::{self, DATA, STORAGE, STORAGE_LABEL};
 pub(crate) use joining::why_no_room_to_join;
 
 use self::data::{aside, is_set_up, move_to, serves};
@@ -26,8 +28,6 @@ use crate::decide::members::membership;
 use crate::decide::wording::voters;
 use crate::decide::{Next, Waiting};
 use crate::event::Event;
-use crate::host::volume::{Content, Device, MountUnit};
-use crate::paths::{self, DATA, STORAGE, STORAGE_LABEL};
 use crate::reason::{DataReason, Reason};
 use crate::step::{Step, StepKind};
 use crate::world::{Attached, Data, Inside, Membership, Owner, Reading, Service, SetAside, World};

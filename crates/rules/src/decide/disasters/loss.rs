@@ -5,7 +5,8 @@
 //! that it has no data left (`member-data`) or only damaged data (`member-damage`).
 //! Then a restore on the leader starts from nothing.
 
-use crate::juju::UnitName;
+use etcd_charm_ports::juju::UnitName;
+
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::Remedy;
 use crate::world::{Membership, World};
@@ -58,13 +59,14 @@ pub(crate) fn status(w: &World) -> Option<Reason> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::StatusKind;
+    use etcd_charm_ports::paths;
+
     use super::*;
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::*;
     use crate::decide::server::service::own_file;
     use crate::decide::{Next, next};
-    use crate::juju::StatusKind;
-    use crate::paths;
     use crate::relations::cluster::{ClusterRecord, UnitRecord};
     use crate::step::Step;
     use crate::world::{Leadership, Peer, Place, Reading};
@@ -139,7 +141,7 @@ mod tests {
     fn a_voter_that_juju_has_never_heard_of_reports_its_member() {
         let mut w = settled(1, &three());
         w.host.member.identity =
-            Some(crate::etcd::Identity { member: member(1, false).id, cluster: CLUSTER });
+            Some(etcd_charm_ports::etcd::Identity { member: member(1, false).id, cluster: CLUSTER });
         w.etcd.own_server = crate::world::OwnServer::Silent("it waits for its quorum".into());
         w.etcd.membership = Membership::Unconfirmed { cause: "no answer".into(), last_known: vec![] };
         let reported = |w: &World| {

@@ -4,10 +4,11 @@
 //! The data is put back if the other members have a quorum again. A departing unit puts it back if others
 //! need its member, since they would never learn of the recovery.
 
+use etcd_charm_ports::etcd::replaced_by_start_alone;
+
 use super::{recovery_marks, revision};
 use crate::decide::Next;
 use crate::decide::server::starting;
-use crate::etcd::replaced_by_start_alone;
 use crate::reason::HealthReason;
 use crate::state::recovery::{Phase, Recovery};
 use crate::step::{Step, StepKind};
@@ -73,12 +74,13 @@ fn step(w: &World, recovery: &Recovery) -> Option<Step> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::start_alone;
+    use etcd_charm_ports::juju::StatusKind;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::*;
-    use crate::etcd::start_alone;
-    use crate::juju::StatusKind;
     use crate::world::{ConfigFile, Membership, OwnServer, Service};
 
     /// The last of three units, whose run was killed in this phase.

@@ -11,8 +11,9 @@
 //! the recovered cluster answers. A unit that joins later has an id that no mark names, so it is never
 //! mistaken for an earlier one. While a unit of a later recovery exists, no earlier unit can be recovered.
 
+use etcd_charm_ports::juju::UnitName;
+
 use crate::decide::advice;
-use crate::juju::UnitName;
 use crate::reason::{HealthReason, Reason};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::remedy::Remedy;
@@ -98,12 +99,13 @@ pub(crate) fn why_down(w: &World) -> Reason {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::{Identity, Member, MemberId};
+    use etcd_charm_ports::juju::StatusKind;
+
     use super::*;
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::*;
     use crate::decide::{Next, next};
-    use crate::etcd::{Identity, Member, MemberId};
-    use crate::juju::StatusKind;
     use crate::relations::cluster::UnitRecord;
     use crate::step::Step;
     use crate::world::recoveries::{Followed, followed};

@@ -13,6 +13,7 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::UnitName;
 use etcd_charm_ports::plural::counted;
 
 use super::survey::Survey;
@@ -20,7 +21,6 @@ use super::{recovery_marks, restoring, revision};
 use crate::decide::members::{etcd_users, healing, leaving};
 use crate::decide::versions::outdated;
 use crate::decide::{advice, wording};
-use crate::juju::UnitName;
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::state::recovery::Premises;

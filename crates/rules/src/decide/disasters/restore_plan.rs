@@ -7,11 +7,12 @@
 
 use std::path::{Path, PathBuf};
 
+use etcd_charm_ports::etcd::{OnDisk, Permission, quota_bytes};
+
 use super::{loss, restoring, revision};
 use crate::decide::advice;
 use crate::decide::server::service;
 use crate::decide::versions::outdated;
-use crate::etcd::{OnDisk, Permission, quota_bytes};
 use crate::remedy::{Advice, advise};
 use crate::state::restore::{Journal, Phase};
 use crate::world::{ConfigFile, Data, Deleted, Heard, Peer, World};

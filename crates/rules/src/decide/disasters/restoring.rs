@@ -14,11 +14,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use etcd_charm_ports::etcd::{Alarm, ClusterId, MemberStatus, Permission};
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
+
 use crate::decide::server::starting;
 use crate::decide::{Next, Waiting, advice};
-use crate::etcd::{Alarm, ClusterId, MemberStatus, Permission};
-use crate::juju::UnitName;
-use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{HealthReason, MembershipReason, Reason};
 use crate::remedy::{Remedy, advise};
 use crate::state::restore::{Journal, Phase};
@@ -194,11 +195,12 @@ pub(crate) fn is_of_old_cluster(w: &World) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::StatusKind;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::reports::publication::publication;
     use crate::decide::rig::worlds::*;
-    use crate::juju::StatusKind;
     use crate::world::{Leadership, OwnServer, Service};
 
     const RESTORED: ClusterId = ClusterId(0xd2);

@@ -28,9 +28,10 @@ pub(crate) fn above(w: &World, known: i64) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberStatus;
+
     use super::*;
     use crate::decide::rig::worlds::{member, settled, status, three};
-    use crate::etcd::MemberStatus;
 
     #[test]
     fn a_new_history_starts_above_all_that_is_known_whatever_the_clock_says() {

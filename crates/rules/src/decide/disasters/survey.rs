@@ -5,8 +5,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::etcd::{LogEnd, MemberStatus};
-use crate::juju::UnitName;
+use etcd_charm_ports::etcd::{LogEnd, MemberStatus};
+use etcd_charm_ports::juju::UnitName;
+
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::world::{Heard, Peer, Reading, World};
 
@@ -272,7 +273,7 @@ mod tests {
         w.peers.departing.insert(unit(2), other);
         let best = |w: &World| Survey::of(w, &Heard::default()).best(&BTreeSet::new()).map(UnitName::number);
         assert_eq!(best(&w), Some(2));
-        let old = crate::etcd::ClusterId(0xd2);
+        let old = etcd_charm_ports::etcd::ClusterId(0xd2);
         w.peers.cluster.replaced.insert(old);
         w.peers.departing.values_mut().for_each(|other| other.record.cluster = Some(old));
         assert_eq!(best(&w), Some(0), "its log is that of the cluster before a restore");

@@ -4,12 +4,13 @@
 //! Invariant: data is given up only if a majority without it has just agreed on its own, or if all the others agree
 //! and the operator has chosen.
 
+use etcd_charm_ports::etcd::{Member, MemberId};
+
 use crate::decide::Next;
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
 use crate::decide::members::healing;
 use crate::decide::versions::outdated;
-use crate::etcd::{Member, MemberId};
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::step::{Removal, Step};

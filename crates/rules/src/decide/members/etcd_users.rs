@@ -4,8 +4,9 @@
 //! A rejected linearizable read proves a quorum as well as an answered one: etcd checks its quorum before
 //! permissions.
 
+use etcd_charm_ports::etcd::Permission;
+
 use crate::decide::{Next, wording};
-use crate::etcd::Permission;
 use crate::reason::{HealthReason, Reason};
 use crate::remedy::Remedy;
 use crate::world::{Data, OwnServer, World};

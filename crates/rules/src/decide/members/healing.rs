@@ -5,15 +5,15 @@
 //!
 //! Only etcd's own messages count as a sign of damage, not any failure.
 
+use etcd_charm_ports::etcd::Member;
+use etcd_charm_ports::tls::seconds;
 use time::OffsetDateTime;
 
 use crate::decide::{Next, advice};
-use crate::etcd::Member;
 use crate::reason::{DataReason, Warning};
 use crate::remedy::{Advice, Remedy, advise};
 use crate::state::healed::Healed;
 use crate::step::{Step, StepKind};
-use crate::tls::seconds;
 use crate::world::{Data, Service, World, quorum};
 
 /// It may be newer than any snapshot.
@@ -106,11 +106,12 @@ fn utc(healed: &Healed) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberId;
+    use etcd_charm_ports::juju::StatusKind;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::*;
-    use crate::etcd::MemberId;
-    use crate::juju::StatusKind;
     use crate::step::Removal;
     use crate::world::{Health, Membership, OwnServer, Place};
 
@@ -138,7 +139,7 @@ mod tests {
     }
 
     fn replaces(w: &World) -> bool {
-        let place = Place::whole(crate::paths::DATA);
+        let place = Place::whole(etcd_charm_ports::paths::DATA);
         let is_it = |step: &Step| matches!(step, Step::ReplaceDamaged { member: MemberId(100), place: at, .. } if *at == place);
         matches!(next(w), Next::Do(step) if is_it(&step))
     }

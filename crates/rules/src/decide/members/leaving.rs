@@ -10,15 +10,16 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{Member, MemberId, Permission};
+use etcd_charm_ports::juju::UnitName;
+
 use super::{etcd_users, healing, membership, paused};
 use crate::decide::data::{ownership, storage};
 use crate::decide::disasters::{recovering, recovery_marks, restoring};
 use crate::decide::server::{fallback, starting};
 use crate::decide::versions::upgrade;
 use crate::decide::{Next, Waiting, advice};
-use crate::etcd::{Member, MemberId, Permission};
 use crate::event::{Event, LeavingHook};
-use crate::juju::UnitName;
 use crate::reason::MembershipReason;
 use crate::remedy::{Advice, Remedy, advise};
 use crate::state::recovery::Recovery;

@@ -14,14 +14,15 @@
 //!   remaining unit must also be visible, readable and at another address. Goal state and leadership are read
 //!   again right before, since units may have joined during a long hook.
 
+use etcd_charm_ports::etcd::{Member, MemberId};
+use etcd_charm_ports::juju::UnitName;
+
 use super::{first_start, healing};
 use crate::decide::data::storage;
 use crate::decide::disasters::{loss, restoring};
 use crate::decide::server::{addresses, fallback, ports, service, starting};
 use crate::decide::versions::{install, outdated, version_skew};
 use crate::decide::{Next, Waiting, advice, certificates, wording};
-use crate::etcd::{Member, MemberId};
-use crate::juju::UnitName;
 use crate::reason::{DataReason, MembershipReason};
 use crate::step::{Removal, Step, StepKind};
 use crate::world::naming::{called, is_at_unit, name_and_address};
@@ -295,7 +296,7 @@ mod tests {
         w.host.server.service = Service::Stopped;
         w.host.software.snap = crate::world::Reading::Unknown("snapd does not answer".into());
         assert!(retires(&w));
-        let old = crate::host::Installed { revision: "230".into(), version: "3.4.23".into() };
+        let old = etcd_charm_ports::host::Installed { revision: "230".into(), version: "3.4.23".into() };
         w.host.software.pending_upgrade = Some(crate::state::upgrade::PendingUpgrade::new(
             &Installation::Channel("3.5/stable".parse().unwrap()),
             old,

@@ -1,11 +1,12 @@
 //! What the actions `pause`, `resume` and `restart` decide. Invariant: unless it is forced, a pause leaves a working
 //! quorum. It is decided under the restart lock, which is held until the server is down.
 
+use etcd_charm_ports::etcd::MemberId;
+
 use crate::decide::data::ownership;
 use crate::decide::disasters::restoring;
 use crate::decide::wording::voters;
 use crate::decide::{self, Next};
-use crate::etcd::MemberId;
 use crate::reason::{PauseReason, Reason};
 use crate::step::Step;
 use crate::world::reserve::MemberDisk;

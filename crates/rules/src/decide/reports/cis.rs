@@ -1,6 +1,7 @@
 //! The checks of etcd in the CIS Kubernetes Benchmark, by their numbers there. Pure.
 
-use crate::etcd::{PortSecurity, Transport};
+use etcd_charm_ports::etcd::{PortSecurity, Transport};
+
 use crate::relations::port_trust::Anchor;
 use crate::world::World;
 

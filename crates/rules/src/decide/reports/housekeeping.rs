@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{MemberId, url};
+use etcd_charm_ports::paths;
+use etcd_charm_ports::tls::Bundle;
+
 use crate::decide::versions::snapd;
 use crate::decide::{Next, wording};
-use crate::etcd::{MemberId, url};
-use crate::paths;
 use crate::step::{Step, StepKind};
-use crate::tls::Bundle;
 use crate::world::World;
 
 /// Only a related authority goes into the host's trust store: every unit has the key of the application's own, and

@@ -3,6 +3,8 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
+use etcd_charm_ports::tls::Certificate;
+
 use crate::decide::certificates::notice;
 use crate::decide::daemon::Wanted;
 use crate::decide::server::{addresses, metrics};
@@ -10,7 +12,6 @@ use crate::decide::{Next, backups, ca_schedule};
 use crate::reason::Warning;
 use crate::relations::Endpoint;
 use crate::step::{Step, StepKind};
-use crate::tls::Certificate;
 use crate::world::World;
 use crate::world::comparison::Divergence;
 
@@ -103,9 +104,10 @@ pub(super) fn note(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::DaemonState;
+
     use super::*;
     use crate::decide::rig::worlds::{consumer, settled, three};
-    use crate::host::DaemonState;
     use crate::world::MonitorService;
 
     /// Starts it, and returns its arguments.

@@ -9,9 +9,10 @@
 //! application's databag. A rejection is not etcd's problem: the leader stays active and names it in its
 //! message while it lasts.
 
+use etcd_charm_ports::etcd::host_of;
+use etcd_charm_ports::juju::one_line;
+
 use super::monitor;
-use crate::etcd::host_of;
-use crate::juju::one_line;
 use crate::reason::Warning;
 use crate::relations::certificates::Pair;
 use crate::relations::db::ClientData;

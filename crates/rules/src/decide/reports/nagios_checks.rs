@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::paths::backups::{FOR_NAGIOS, REPORTS};
+use etcd_charm_ports::paths::{COMMON, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES};
+
 use crate::decide::server::metrics;
 use crate::decide::{Next, backups};
 use crate::options::Options;
-use crate::paths::backups::{FOR_NAGIOS, REPORTS};
-use crate::paths::{COMMON, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES};
 use crate::relations::Endpoint;
 use crate::relations::nrpe::{Check, host_name, plugin};
 use crate::step::Step;

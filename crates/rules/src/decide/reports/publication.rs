@@ -8,6 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
+use etcd_charm_ports::juju::{RelationId, UnitName};
+use etcd_charm_ports::tls;
+
 use super::{collector, monitoring, nagios_checks};
 use crate::decide::access::{handed, port_trust, requests};
 use crate::decide::backups;
@@ -17,8 +21,6 @@ use crate::decide::disasters::{loss, recovery_marks, restoring};
 use crate::decide::members::{healing, leaving};
 use crate::decide::server::{fallback, new_peer_port, ports, service};
 use crate::decide::versions::{release, upgrade_window, v2_cleanup};
-use crate::etcd::{ClusterId, LogEnd, Member, Version, port_of, url};
-use crate::juju::{RelationId, UnitName};
 use crate::relations::authority::REQUEST;
 use crate::relations::certificates::Pair;
 use crate::relations::cluster::{ClusterRecord, PAUSED, RECOVERY, SLOW_RESTART, UnitRecord, leader_settings};
@@ -28,7 +30,6 @@ use crate::relations::object_storage::StoreKind;
 use crate::relations::{Changes, Endpoint, PairIn, changes, etcd_client, for_joiners, nrpe, proxy, spelling};
 use crate::state::snapd_options;
 use crate::step::StepKind;
-use crate::tls;
 use crate::world::by_hand::ByHand;
 use crate::world::{Data, Reading, Related, V2Store, World, history, quota_restart, recoveries, versions};
 

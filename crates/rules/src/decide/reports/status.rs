@@ -2,6 +2,9 @@
 //!
 //! An alarm is reported first, whatever a run has decided; then a lost quorum.
 
+use etcd_charm_ports::etcd::{AlarmKind, Member, Permission, quota_bytes};
+use etcd_charm_ports::juju::StatusKind;
+
 use super::{monitor, monitoring};
 use crate::decide::certificates::client_certificates;
 use crate::decide::data::{deleted, inherited, kept, ownership, storage};
@@ -13,8 +16,6 @@ use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
 };
 use crate::decide::{Next, Waiting, access, advice, backups, ca_schedule, certificates};
-use crate::etcd::{AlarmKind, Member, Permission, quota_bytes};
-use crate::juju::StatusKind;
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
 use crate::remedy::Remedy;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
@@ -257,9 +258,10 @@ pub fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::{Alarm, MemberId};
+
     use super::*;
     use crate::decide::rig::worlds::{done, reason_of, settled, three};
-    use crate::etcd::{Alarm, MemberId};
     use crate::reason::OptionReason;
     use crate::step::StepKind;
     use crate::world::Health;

@@ -14,9 +14,10 @@ mod rollbacks;
 mod verdict;
 mod words;
 
+use etcd_charm_ports::etcd::Version;
+
 use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
-use crate::etcd::Version;
 use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
 use crate::step::{LastStep, Removal, Step};

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{ClusterState, Member, MemberId};
+use etcd_charm_ports::juju::UnitName;
 use proptest::prelude::*;
 
 use super::worlds::{consumer, member, ready, settled, status, unstarted};
 use crate::decide::reports::publication::publication;
 use crate::decide::*;
-use crate::etcd::{ClusterState, Member, MemberId};
 use crate::event::Event;
-use crate::juju::UnitName;
 use crate::step::{Removal, Step, StepKind};
 use crate::world::*;
 

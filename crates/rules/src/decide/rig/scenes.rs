@@ -8,6 +8,7 @@ mod machine;
 mod twists;
 mod volume;
 
+use etcd_charm_ports::etcd::PortAnswer::{Open, Refused, Rejects, Silent};
 use proptest::prelude::*;
 
 use self::choices::{Juju, Machine, Other, Scene};
@@ -15,7 +16,6 @@ use self::twists::{FOUND, TOLD};
 use super::worlds::{answer_ports, ready, written};
 use crate::decide::members::pause_plan;
 use crate::decide::{Next, next};
-use crate::etcd::PortAnswer::{Open, Refused, Rejects, Silent};
 use crate::state::recovery::Recovery;
 use crate::step::StepKind;
 use crate::world::recoveries::may_predate_recovery;

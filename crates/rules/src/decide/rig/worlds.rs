@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use etcd_charm_ports::etcd::{ClusterId, Member, MemberId, MemberStatus, PortAnswer};
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::host::disk::{Free, Inodes};
+use etcd_charm_ports::juju::{Databag, Status};
+use etcd_charm_ports::paths::DATA;
+use etcd_charm_ports::tls::Bundle;
+
 use crate::decide::*;
-use crate::etcd::{ClusterId, Member, MemberId, MemberStatus, PortAnswer};
 use crate::event::Event;
-use crate::host::Installed;
-use crate::host::disk::{Free, Inodes};
-use crate::juju::{Databag, Status};
 use crate::options::{CertificateAuthority, Options};
-use crate::paths::DATA;
 use crate::relations::Endpoint;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::Pair;
@@ -18,7 +20,6 @@ use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::relations::csr::{CsrReplies, Refusals};
 use crate::state::snapd_options::{Hold, SnapdRecord};
 use crate::step::Step;
-use crate::tls::Bundle;
 use crate::world::contact::{Contact, targets};
 use crate::world::*;
 use crate::world::{Daemons, Disk, OwnMember, Owner, Server, Software, Source, Tls, Volume};
@@ -52,7 +53,7 @@ fn easyrsa() -> Authority {
 
 /// A unit `etcd/N` at `10.0.0.N+1` in its first hook: Juju has answered, nothing is installed.
 pub fn first_hook(number: u32) -> World {
-    let unit: crate::juju::UnitName = format!("etcd/{number}").parse().unwrap();
+    let unit: etcd_charm_ports::juju::UnitName = format!("etcd/{number}").parse().unwrap();
     let address = format!("10.0.0.{}", number + 1);
     let juju = JujuFacts {
         secrets: Default::default(),
@@ -62,7 +63,7 @@ pub fn first_hook(number: u32) -> World {
         leadership: Leadership::Follower,
         // These worlds leave snapd alone; the tests of its rules change that.
         options: Options::parse(&serde_json::Map::from_iter([("snapd_refresh".to_owned(), "".into())])),
-        proxies: crate::juju::Proxies::default(),
+        proxies: etcd_charm_ports::juju::Proxies::default(),
         addresses: Addresses {
             peer: Some(address.clone()),
             client: Some(address.clone()),
@@ -88,7 +89,7 @@ pub fn first_hook(number: u32) -> World {
         etcd: Etcd {
             own_server: OwnServer::Down,
             membership: Membership::NobodyToAsk,
-            permission: crate::etcd::Permission::Granted,
+            permission: etcd_charm_ports::etcd::Permission::Granted,
             health: BTreeMap::new(),
             versions: BTreeMap::new(),
             largest_database_bytes: None,
@@ -107,7 +108,7 @@ pub fn first_hook(number: u32) -> World {
 }
 
 /// Nothing is installed on it; it is marked as this unit's.
-fn bare_machine(unit: &crate::juju::UnitName) -> Host {
+fn bare_machine(unit: &etcd_charm_ports::juju::UnitName) -> Host {
     Host {
         software: Software {
             snap: Reading::Known(None),
@@ -273,7 +274,7 @@ pub fn settled(own: u32, members: &[Member]) -> World {
         cluster: Some(CLUSTER),
         ..ClusterRecord::default()
     };
-    let units: BTreeSet<crate::juju::UnitName> =
+    let units: BTreeSet<etcd_charm_ports::juju::UnitName> =
         members.iter().map(|m| m.name.replace("etcd", "etcd/").parse().unwrap()).collect();
     w.peers.units =
         units.iter().filter(|unit| **unit != w.unit).map(|unit| (unit.clone(), peer_of(unit))).collect();
@@ -290,7 +291,7 @@ pub fn settled(own: u32, members: &[Member]) -> World {
     w
 }
 
-pub fn peer_of(unit: &crate::juju::UnitName) -> Peer {
+pub fn peer_of(unit: &etcd_charm_ports::juju::UnitName) -> Peer {
     let address = format!("10.0.0.{}", unit.number() + 1);
     Peer {
         record: UnitRecord {
@@ -401,7 +402,7 @@ pub fn reason_of(next: Next) -> Reason {
 
 /// The application `client`, related by `relation` (`db:7`), which has received nothing yet.
 pub fn consumer(relation: &str) -> Related {
-    let relation: crate::juju::RelationId = relation.parse().unwrap();
+    let relation: etcd_charm_ports::juju::RelationId = relation.parse().unwrap();
     Related {
         endpoint: Endpoint::named(relation.endpoint()).unwrap(),
         relation,

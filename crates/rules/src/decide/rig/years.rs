@@ -11,13 +11,13 @@ mod defects;
 mod hooks;
 mod oracle;
 
+use etcd_charm_ports::times::DAY_S;
 use proptest::prelude::*;
 
 use self::authority::{Kind, Outage};
 use self::cluster::Cluster;
 use self::defects::Defect;
 use self::oracle::Broken;
-use crate::times::DAY_S;
 
 /// The run ends just before easyrsa's CA does, which nobody renews.
 const DAYS: u64 = 3647;

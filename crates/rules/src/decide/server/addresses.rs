@@ -6,7 +6,8 @@
 
 use std::net::IpAddr;
 
-use crate::etcd::{OnDisk, host_of};
+use etcd_charm_ports::etcd::{OnDisk, host_of};
+
 use crate::reason::{CertificateReason, Reason};
 use crate::world::{Data, OwnServer, World};
 
@@ -67,14 +68,15 @@ fn awaits_certificate(w: &World, address: &Option<String>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::Member;
+    use etcd_charm_ports::juju::Databag;
+    use etcd_charm_ports::paths;
+
     use super::*;
     use crate::decide::reports::publication;
     use crate::decide::rig::worlds::{consumer, done, member, ready, settled, status};
     use crate::decide::server::service;
     use crate::decide::{Next, next};
-    use crate::etcd::Member;
-    use crate::juju::Databag;
-    use crate::paths;
     use crate::relations::certificates::Request;
     use crate::step::{Step, StepKind};
     use crate::world::{Addresses, AuthorityReply, ConfigFile, Membership};

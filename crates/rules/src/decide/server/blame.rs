@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::digest::{hex, sha256};
-use crate::etcd::tuning::{METRICS_URLS, Tunable};
-use crate::etcd::{changed_settings, port_of};
+use etcd_charm_ports::digest::{hex, sha256};
+use etcd_charm_ports::etcd::tuning::{METRICS_URLS, Tunable};
+use etcd_charm_ports::etcd::{changed_settings, port_of};
+
 use crate::options::Options;
 use crate::world::World;
 

@@ -42,14 +42,15 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberId;
+
     use super::*;
     use crate::decide::rig::worlds::{member, settled, three};
-    use crate::etcd::MemberId;
     use crate::options::Calendar;
     use crate::world::{Health, Reading};
 
     /// The first member is the raft leader, and it is 03:33.
-    fn fragmented(own: u32, members: &[crate::etcd::Member]) -> World {
+    fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
         let mut w = settled(own, members);
         w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("03:00");
         w.etcd.fragmented = members.iter().map(|one| one.id).collect();

@@ -17,12 +17,13 @@
 //!   Postponed ─ once it answers, the change begins again
 //! ```
 
-use super::{addresses, blame, service};
-use crate::decide::{Next, certificates};
-use crate::etcd::{
+use etcd_charm_ports::etcd::{
     EarlierFile, Permission, Settings, Topic, Version, host_of, port_of, read_config, same_at_run_time,
 };
-use crate::paths::port_trust::MEMBER;
+use etcd_charm_ports::paths::port_trust::MEMBER;
+
+use super::{addresses, blame, service};
+use crate::decide::{Next, certificates};
 use crate::reason::{OptionReason, Reason};
 use crate::relations::port_trust::{Anchor, generation};
 use crate::relations::refusal::Refusal;

@@ -1,9 +1,10 @@
 //! Where etcd serves its metrics and its health. Invariant: whatever the operator chooses, it also does so for this
 //! machine without credentials, since the checks, the collector and the charm's own metrics read them there.
 
+use etcd_charm_ports::etcd::{host_of, port_of};
+
 use super::ports::{self, Ports};
 use super::tuning;
-use crate::etcd::{host_of, port_of};
 use crate::options::{INSECURE_PORT, METRICS_PORT, Options, etcd_settings};
 use crate::world::World;
 
@@ -61,9 +62,10 @@ fn local_url(port: u16) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::tuning::METRICS_URLS;
+
     use super::*;
     use crate::decide::rig::worlds::{converge_files, settled, three};
-    use crate::etcd::tuning::METRICS_URLS;
 
     #[test]
     fn the_metrics_port_avoids_the_chosen_ports() {

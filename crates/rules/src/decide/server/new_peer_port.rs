@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::{Member, PortAnswer, host_of, port_of};
+
 use super::ports;
 use crate::decide::advice;
 use crate::decide::wording::voters;
-use crate::etcd::{Member, PortAnswer, host_of, port_of};
 use crate::reason::{OptionReason, PauseReason, Reason};
 use crate::remedy::{Remedy, advise};
 use crate::world::World;

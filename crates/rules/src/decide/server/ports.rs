@@ -14,9 +14,10 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{MemberId, host_of, port_of, url};
+
 use super::{addresses, new_peer_port};
 use crate::decide::Next;
-use crate::etcd::{MemberId, host_of, port_of, url};
 use crate::options::Options;
 use crate::reason::OptionReason;
 use crate::step::{Step, StepKind};
@@ -169,10 +170,11 @@ fn ports_of(urls: &[String]) -> Vec<u16> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::Settings;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{done, member, settled};
-    use crate::etcd::Settings;
     use crate::world::{ConfigFile, Membership, Peer, Related, RestartDue};
 
     /// Unit 0 of three, told to listen elsewhere.

@@ -6,14 +6,15 @@
 //! configuration only for the very first start; it is changed to `existing` right afterwards, without a
 //! restart.
 
+use etcd_charm_ports::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
+use etcd_charm_ports::paths::COMMON;
+use etcd_charm_ports::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
+
 use super::ports::{self, Ports, peer_url};
 use super::{addresses, fallback, metrics, starting, tuning};
 use crate::decide::versions::{outdated, v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
-use crate::etcd::{ClientTls, ClusterState, Member, Settings, Version, quota_bytes, url};
 use crate::options::{EnableV2, INSECURE_PORT, Options};
-use crate::paths::COMMON;
-use crate::paths::port_trust::{CLIENTS, MEMBER, PEERS, REVOKED};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::by_hand::ByHand;
@@ -88,7 +89,8 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         if let Some(why) = w.attempts.failed(StepKind::WriteConfig) {
             return Some(Next::done(OptionReason::NotWritten { why: why.to_owned() }));
         }
-        let restart = !w.host.config_text().is_some_and(|old| crate::etcd::same_at_run_time(old, &wanted));
+        let restart =
+            !w.host.config_text().is_some_and(|old| etcd_charm_ports::etcd::same_at_run_time(old, &wanted));
         return Some(Next::Do(Step::WriteConfig { settings: Box::new(settings), version, restart }));
     }
     if w.host.server.restart_due.is_none() {
@@ -127,7 +129,7 @@ pub(super) fn follows_options(w: &World) -> bool {
     let (Some((settings, version)), Some(file)) = (own_settings(w), w.host.config_text()) else {
         return false;
     };
-    crate::etcd::same_at_run_time(file, &settings.wanted_file(&version))
+    etcd_charm_ports::etcd::same_at_run_time(file, &settings.wanted_file(&version))
 }
 
 /// This member's settings, but with all of its data in `data_dir`.
@@ -275,10 +277,13 @@ mod tests {
     fn without_an_option_the_snapshot_count_is_etcds_own() {
         let mut w = crate::decide::rig::worlds::settled(0, &crate::decide::rig::worlds::three());
         let count = |w: &World| {
-            own_file(w).and_then(|file| crate::etcd::read_config(&file).ok()).unwrap().snapshot_count
+            own_file(w)
+                .and_then(|file| etcd_charm_ports::etcd::read_config(&file).ok())
+                .unwrap()
+                .snapshot_count
         };
         assert_eq!(count(&w), 100_000);
-        let snap = crate::host::Installed { revision: "x2".into(), version: "3.6.16".into() };
+        let snap = etcd_charm_ports::host::Installed { revision: "x2".into(), version: "3.6.16".into() };
         w.host.software.snap = crate::world::Reading::Known(Some(snap));
         assert_eq!(count(&w), 10_000);
         w.options.as_mut().unwrap().snapshot_count = Some(50_000);
@@ -385,7 +390,7 @@ mod tests {
         w.attempts.failed.insert(StepKind::RestartService, "etcd/1 holds the lock".into());
         let told = |w: &World| crate::decide::rig::worlds::done(next(w).unwrap()).to_string();
         assert_eq!(told(&w), "waiting Waiting to restart etcd: etcd/1 holds the lock");
-        w.etcd.health.insert(crate::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
+        w.etcd.health.insert(etcd_charm_ports::etcd::MemberId(102), Health::Unhealthy("unreachable".into()));
         assert!(told(&w).starts_with("blocked UnHealthy with 3 known peers: etcd2 (10.0.0.3) unreachable"));
     }
 

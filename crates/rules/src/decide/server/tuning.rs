@@ -1,15 +1,16 @@
 //! The further settings that this unit's server gets. Invariant: none is written that the installed etcd would
 //! ignore without the status saying so, and no upgrade begins that would lose one.
 
-use crate::etcd::tuning::{
+use etcd_charm_ports::etcd::tuning::{
     Kind, LOG_LEVEL, METRICS_URLS, REQUEST_BYTES, Tunable, Tuning, request_limit_below,
 };
-use crate::etcd::{Minor, Version};
+use etcd_charm_ports::etcd::{Minor, Version};
+use etcd_charm_ports::yaml::{self, Value};
+
 use crate::options::Options;
 use crate::reason::{Obstacle, OptionReason, Reason};
 use crate::world::World;
 use crate::world::by_hand::ByHand;
-use crate::yaml::{self, Value};
 
 /// What the operator has chosen, by hand or in the option, as far as the installed version can follow it.
 pub(super) fn chosen(w: &World, options: &Options) -> Tuning {
@@ -83,13 +84,13 @@ fn remedy(tunable: &Tunable, value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::Installed;
     use serde_json::json;
 
     use super::*;
     use crate::decide::rig::worlds::{converge_files, done, settled, three};
     use crate::decide::versions::version_skew;
     use crate::decide::{Next, next};
-    use crate::host::Installed;
     use crate::step::Step;
     use crate::world::Reading;
 

@@ -1,10 +1,11 @@
 //! The attached snap, once the leader has told all units to install it: one by one, in the order of their
 //! numbers. A unit whose upgrade fails keeps its old etcd, and those with higher numbers are not upgraded.
 
+use etcd_charm_ports::etcd::{Minor, Version};
+
 use super::goal::{refused_snap, wanted_snap};
 use super::{v2_cleanup, version_skew};
 use crate::decide::{Next, wording};
-use crate::etcd::{Minor, Version};
 use crate::reason::{Reason, VersionReason};
 use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};

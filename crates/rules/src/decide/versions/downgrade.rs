@@ -1,7 +1,8 @@
 //! Downgrades by one minor version. etcd 3.6 and later can do this, but only after preparing all members,
 //! which the action `downgrade` requests. After that the units switch one by one, as for an upgrade.
 
-use crate::etcd::{Minor, Version, WITHOUT_V2};
+use etcd_charm_ports::etcd::{Minor, Version, WITHOUT_V2};
+
 use crate::world::{World, versions};
 
 /// All members are prepared for this older version.
@@ -60,10 +61,11 @@ pub fn target(w: &World) -> Result<Minor, String> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::Installed;
+
     use super::*;
     use crate::decide::rig::worlds::{converge_files, done, settled, three};
     use crate::decide::{Next, next};
-    use crate::host::Installed;
     use crate::options::WantedChannel;
     use crate::state::installation::Installation;
     use crate::step::Step;

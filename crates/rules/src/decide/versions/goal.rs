@@ -1,8 +1,9 @@
 //! Which etcd the operator wants on this unit: by `bin-source`, by `channel`, or the attached snap that the
 //! action `upgrade` has rolled out. Also which of these was tried here and rolled back.
 
-use crate::etcd::{Channel, Minor, Track, Version};
-use crate::host::Release;
+use etcd_charm_ports::etcd::{Channel, Minor, Track, Version};
+use etcd_charm_ports::host::Release;
+
 use crate::options::{WantedChannel, WantedRelease};
 use crate::relations::rollout::AttachedRollout;
 use crate::state::installation::{Installation, InstallationName};

@@ -6,10 +6,11 @@
 //! - A unit without data may switch to any version, since nothing depends on the installed one. If that
 //!   cannot join the cluster, the charm installs one that can, if it has a source for it.
 
+use etcd_charm_ports::etcd::is_own_config;
+use etcd_charm_ports::host::SnapError;
+
 use super::{attached_snap, release, version_skew};
 use crate::decide::{Next, Waiting, wording};
-use crate::etcd::is_own_config;
-use crate::host::SnapError;
 use crate::options::{OptionError, Options};
 use crate::reason::{Reason, StartReason};
 use crate::step::{Step, StepKind};

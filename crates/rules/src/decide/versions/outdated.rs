@@ -4,12 +4,15 @@
 //! Such a member is started if it is down, leaves with its unit, and follows `channel` or an attached snap like any
 //! other. The earlier charm's file suits every version up to 3.4, once it says whether v2 is served.
 
+use etcd_charm_ports::etcd::{
+    Channel, Minor, OLDEST_MANAGED, Track, Version, changed_settings, is_own_config,
+};
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::paths::DATA;
+
 use super::{attached_snap, goal, install, upgrade, version_skew};
 use crate::decide::Next;
 use crate::decide::wording::wrong_options;
-use crate::etcd::{Channel, Minor, OLDEST_MANAGED, Track, Version, changed_settings, is_own_config};
-use crate::host::Installed;
-use crate::paths::DATA;
 use crate::reason::{Reason, VersionReason};
 use crate::step::Step;
 use crate::world::versions::most_outdated;

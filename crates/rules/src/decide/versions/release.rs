@@ -5,13 +5,14 @@
 
 use std::path::Path;
 
+use etcd_charm_ports::etcd::{UNSUPPORTED_ARCH, architecture, port_of};
+use etcd_charm_ports::paths::{self, RELEASE};
+
 use super::goal::{other_release, other_version, ready_release, refused_release, why_snap_stays};
 use super::{v2_cleanup, version_skew};
 use crate::decide::server::service;
 use crate::decide::{Next, wording};
-use crate::etcd::{UNSUPPORTED_ARCH, architecture, port_of};
 use crate::options::{Options, WantedRelease};
-use crate::paths::{self, RELEASE};
 use crate::reason::{Reason, VersionReason};
 use crate::relations::refusal::Refusal;
 use crate::remedy::Remedy;
@@ -184,12 +185,12 @@ fn failure(w: &World) -> Option<Reason> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::{Installed, Release};
     use serde_json::json;
 
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{converge_files, done, member, settled};
-    use crate::host::{Installed, Release};
     use crate::options::{SnapdRefresh, WantedChannel};
     use crate::state::installation::InstallationName;
     use crate::state::upgrade::RefusedUpgrade;

@@ -2,8 +2,9 @@
 //! application refresh in the same window, and only what this charm has set is ever reverted; other settings
 //! on the machine belong to somebody else.
 
+use etcd_charm_ports::host::RefreshTimer;
+
 use crate::decide::Next;
-use crate::host::RefreshTimer;
 use crate::options::{Options, SnapdRefresh, is_plain_url};
 use crate::reason::{OptionReason, Reason};
 use crate::state::snapd_options::{DIRECT, HTTP, HTTPS, Hold, STORE, SnapdRecord, TIMER};

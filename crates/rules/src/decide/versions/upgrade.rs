@@ -11,6 +11,10 @@
 
 use std::cmp::Ordering;
 
+use etcd_charm_ports::etcd::{Channel, Minor, Track, Version};
+use etcd_charm_ports::host::{Installed, Offer};
+use etcd_charm_ports::juju::UnitName;
+
 use super::goal::{
     from_channel, is_for_releases, refused_channel, refused_release, refused_snap, wanted_channel,
     why_snap_stays,
@@ -19,10 +23,7 @@ use super::{v2_cleanup, version_skew};
 use crate::decide::Next;
 use crate::decide::data::ownership;
 use crate::decide::wording::given_up;
-use crate::etcd::{Channel, Minor, Track, Version};
 use crate::event::Event;
-use crate::host::{Installed, Offer};
-use crate::juju::UnitName;
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
 use crate::remedy::Remedy;
 use crate::step::{Step, StepKind};

@@ -3,9 +3,10 @@
 //! only while every member is healthy, and each revision once: if one does not serve, an operator has to
 //! investigate.
 
+use etcd_charm_ports::etcd::Version;
+use etcd_charm_ports::host::Offer;
+
 use super::upgrade;
-use crate::etcd::Version;
-use crate::host::Offer;
 use crate::options::WantedChannel;
 use crate::relations::rollout::Rollout;
 use crate::world::World;
@@ -46,9 +47,10 @@ pub fn daily_check_s(w: &World) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::Installed;
+
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
-    use crate::host::Installed;
     use crate::options::Calendar;
     use crate::state::store_check::StoreCheck;
     use crate::world::{Health, Leadership, Reading};

@@ -4,9 +4,10 @@
 //! its log. No member is upgraded before all have done so, since one that lags behind is sent another one's
 //! log.
 
+use etcd_charm_ports::etcd::{Minor, OldRecords, WITHOUT_V2};
+
 use super::{downgrade, goal, version_skew};
 use crate::decide::Next;
-use crate::etcd::{Minor, OldRecords, WITHOUT_V2};
 use crate::options::Options;
 use crate::reason::VersionReason;
 use crate::step::{Step, StepKind};
@@ -142,10 +143,11 @@ pub fn why_not_yet(w: &World, named: &str, minor: Minor) -> Option<VersionReason
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::host::Installed;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{converge_files, done, member, settled, three, unstarted};
-    use crate::host::Installed;
     use crate::options::WantedChannel;
     use crate::world::{Membership, RestartDue, TrackedChannel};
 

@@ -2,11 +2,12 @@
 //! ahead of any member, or on data that it cannot start on. A first member or learner that is two ahead would
 //! stop all running ones.
 
+use etcd_charm_ports::etcd::{Channel, KEEPS_MEMBERS, Minor, OldRecords, Track, Version, WITHOUT_V2};
+use etcd_charm_ports::juju::UnitName;
+
 use super::goal;
 use crate::decide::Next;
 use crate::decide::server::tuning;
-use crate::etcd::{Channel, KEEPS_MEMBERS, Minor, OldRecords, Track, Version, WITHOUT_V2};
-use crate::juju::UnitName;
 use crate::reason::{MembershipReason, Obstacle, Reason};
 use crate::step::Step;
 use crate::world::versions::{self, Other, member_of, others};
@@ -145,12 +146,13 @@ pub(crate) fn match_member_version(w: &World) -> Option<Next> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::etcd::MemberId;
+    use etcd_charm_ports::host::Installed;
+
     use super::*;
     use crate::decide::next;
     use crate::decide::rig::worlds::{done, member, peer_of, ready, settled, three, unstarted};
     use crate::decide::versions::v2_cleanup::why_not_yet;
-    use crate::etcd::MemberId;
-    use crate::host::Installed;
     use crate::options::WantedChannel;
     use crate::reason::VersionReason;
     use crate::step::StepKind;

@@ -1,9 +1,10 @@
 //! Splits the text of `etcd_settings` into names and values. People paste it from etcd's configuration file, from a
 //! command line, from a pod's manifest and from an environment file, or type it into one line.
 
-use crate::etcd::tuning::{Tunable, reserved};
+use etcd_charm_ports::etcd::tuning::{Tunable, reserved};
+use etcd_charm_ports::yaml::{self, Mapping, Value};
+
 use crate::options::typed::{INVISIBLE, QUOTES};
-use crate::yaml::{self, Mapping, Value};
 
 /// Word processors turn two hyphens into one of the others.
 const DASHES: [char; 3] = ['-', '–', '—'];

@@ -1,6 +1,7 @@
 //! What the relation to the certificate authority contains, unchecked.
 
-use crate::juju::{Databag, RelationId, UnitName};
+use etcd_charm_ports::juju::{Databag, RelationId, UnitName};
+
 use crate::relations::Endpoint;
 use crate::relations::certificates::LegacyReply;
 use crate::relations::csr::{CsrReplies, Refusals};

@@ -1,10 +1,11 @@
 //! What an authority's answer must have before anything relies on it.
 
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
+
 use super::uses::trusting_ports;
 use super::{AuthorityFacts, AuthorityReply};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::port_trust::Anchor;
-use crate::tls::{self, Bundle, Certificate};
 use crate::world::{Credentials, Host, InstalledCertificates};
 
 /// What this unit demands of an answer.

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::tls::{self, Bundle};
+
 use super::demands::Demands;
 use crate::options::CertificateAuthority;
 use crate::relations::authority::{AuthorityRecord, Client, Draft};
 use crate::relations::certificates::{LegacyReply, Pair, Request};
 use crate::relations::csr::CsrReplies;
-use crate::tls::{self, Bundle};
 use crate::world::shared_client::SharedClient;
 use crate::world::{
     Authority, AuthorityBags, AuthorityReply, Credentials, Host, InstalledCertificates, JujuFacts,
@@ -196,8 +197,9 @@ fn internal_answer(facts: &AuthorityFacts<'_>, host: &Host, now_s: u64) -> Legac
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::tls::{Authority, Request, Validity};
+
     use super::*;
-    use crate::tls::{Authority, Request, Validity};
 
     #[test]
     fn no_name_that_a_client_may_use_is_left_out_of_a_request() {

@@ -1,11 +1,12 @@
 //! The dates that the charm prints, held against what the cluster does when they come.
 
+use etcd_charm_ports::tls::Bundle;
+
 use super::*;
 use crate::decide::ca_schedule::{Cause, End, admitted_until, note, note_changes_s, packed_until};
 use crate::decide::rig::worlds::done;
 use crate::options::CertificateAuthority;
 use crate::relations::access::Holder;
-use crate::tls::Bundle;
 use crate::{decide, issuing};
 
 const DAY_S: u64 = 86_400;

@@ -1,9 +1,10 @@
 //! What the leader makes of requests, people and etcd's users.
 
+use etcd_charm_ports::etcd::{UserChange, Users};
+
 use super::*;
 use crate::decide::access::{requests, users};
 use crate::decide::rig::access::change_user;
-use crate::etcd::{UserChange, Users};
 
 /// The leader of a cluster with `by_role`, in which etcd has these users.
 fn by_role(all: &[(&str, &[&str])]) -> World {

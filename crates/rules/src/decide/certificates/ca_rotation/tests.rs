@@ -1,10 +1,11 @@
 //! Single decisions during a change of the server CA. `rig::access` plays whole changes.
 
+use etcd_charm_ports::tls::{Authority, Request, Validity};
+
 use super::*;
 use crate::decide::rig::worlds::{authority, credentials, settled, three};
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::certificates::Pair;
-use crate::tls::{Authority, Request, Validity};
 use crate::world::{Membership, Service};
 
 fn other() -> Bundle {

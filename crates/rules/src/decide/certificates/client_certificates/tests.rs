@@ -1,14 +1,15 @@
 //! Which pair a related application gets, for each kind of authority and while one replaces another.
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::{Authority, Request, Validity};
+
 use super::*;
 use crate::decide::certificates::internal_authority;
 use crate::decide::next;
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{consumer, done, settled, three};
-use crate::juju::Databag;
 use crate::options::CertificateAuthority;
 use crate::relations::certificates::ask_for_clients;
-use crate::tls::{Authority, Request, Validity};
 use crate::world::{Credentials, InstalledCertificates, Leadership, RestartDue, Unread};
 
 const VALIDITY: Validity =

@@ -4,12 +4,13 @@
 //! The member first moves its data to the machine's disk; it is simply stopped only if a confirmed quorum
 //! does not need it. When the whole application is removed, units do not wait for each other indefinitely.
 
+use etcd_charm_ports::paths::{self, DATA};
+
 use super::data::{aside, is_set_up, move_to};
 use crate::decide::data::ownership;
 use crate::decide::server::starting;
 use crate::decide::{Next, Waiting, wording};
 use crate::event::{Event, LeavingHook};
-use crate::paths::{self, DATA};
 use crate::reason::{AGAIN, DataReason, Reason};
 use crate::step::{Step, StepKind};
 use crate::world::{Data, Inside, Mounted, OwnServer, Reading, Service, SetAside, World, quorum};

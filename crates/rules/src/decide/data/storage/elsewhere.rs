@@ -9,11 +9,12 @@
 //! configuration. Of two copies, the older one is never started. If the file has lost `data-dir` and no
 //! server shows the place, nothing is moved or set aside either.
 
+use etcd_charm_ports::etcd::quota_bytes;
+use etcd_charm_ports::paths::{DATA, STORAGE_DATA};
+
 use super::data::{aside, move_to, serves};
 use super::usable;
 use crate::decide::Next;
-use crate::etcd::quota_bytes;
-use crate::paths::{DATA, STORAGE_DATA};
 use crate::reason::{DataReason, Reason, Warning};
 use crate::step::StepKind;
 use crate::world::{Data, DataPlace, Reading, Service, SetAside, World, room};
@@ -106,11 +107,12 @@ pub(crate) fn move_home_blocker(w: &World) -> Option<Reason> {
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_ports::juju::StatusKind;
+    use etcd_charm_ports::paths;
+
     use super::*;
     use crate::decide::rig::worlds::{converge_files, done, free, settled, three};
     use crate::decide::{Next, next};
-    use crate::juju::StatusKind;
-    use crate::paths;
     use crate::step::Step;
     use crate::world::{ConfigFile, OwnServer, Place};
 
@@ -143,7 +145,7 @@ mod tests {
     fn a_restart_never_changes_where_the_data_is() {
         for place in [moved(), log_apart(), Place { log: Some("/fast/wal".into()), ..moved() }] {
             let w = settled_in(place.clone(), Data::Empty);
-            let config = crate::etcd::read_config(w.host.config_text().unwrap()).unwrap();
+            let config = etcd_charm_ports::etcd::read_config(w.host.config_text().unwrap()).unwrap();
             assert_eq!((config.data_dir, config.wal_dir), (Some(place.data.clone()), place.log.clone()));
             assert_eq!(next(&stopped(w)), Next::Do(Step::StartService), "{place}");
         }

@@ -3,7 +3,8 @@
 //! A new volume reads as zeros or, if its cloud encrypts it, as random bytes. So does a used one that is read
 //! with the wrong key: random bytes count as empty only on storage that this machine has never mounted.
 
-use crate::host::volume::Content;
+use etcd_charm_ports::host::volume::Content;
+
 use crate::world::World;
 
 /// Whether nothing is lost if the storage with this id is formatted. etcd's data must be elsewhere.

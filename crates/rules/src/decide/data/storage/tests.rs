@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use etcd_charm_ports::juju::StatusKind;
+use etcd_charm_ports::paths;
+
 use super::*;
 use crate::decide::rig::worlds::{CLUSTER, converge_files, done, member, ready, settled, three};
 use crate::decide::{Next, next};
-use crate::juju::StatusKind;
-use crate::paths;
 use crate::reason::AGAIN;
 use crate::step::StepKind;
 use crate::world::{Leadership, Mounted, OwnServer, Place, RestartDue, SetAside, Volume};
@@ -67,7 +68,7 @@ pub(super) fn settled_there() -> World {
 }
 
 /// A settled member whose storage is being detached. `members`: the whole cluster.
-pub(super) fn detaching(members: &[crate::etcd::Member]) -> World {
+pub(super) fn detaching(members: &[etcd_charm_ports::etcd::Member]) -> World {
     let mut w = settled(0, members);
     mount(&mut w, Data::Present, owner("etcd/0", members.len()));
     w.host.disk.place = Place::whole(paths::STORAGE_DATA);
@@ -256,7 +257,7 @@ fn the_last_copy_of_the_data_is_served() {
 #[test]
 fn the_last_copy_of_another_cluster_is_not_served() {
     let mut w = gets_data_of_another(1);
-    w.peers.cluster.cluster = Some(crate::etcd::ClusterId(0xbad));
+    w.peers.cluster.cluster = Some(etcd_charm_ports::etcd::ClusterId(0xbad));
     assert_eq!(done(next(&w)).kind, StatusKind::Blocked);
     mount(&mut w, Data::Present, None);
     w.peers.cluster.cluster = Some(CLUSTER);

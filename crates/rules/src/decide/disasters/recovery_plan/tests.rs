@@ -1,8 +1,9 @@
 //! Tests of what the action `recover-quorum` decides.
 
+use etcd_charm_ports::etcd::{Alarm, LogEnd, MemberId, MemberStatus, Roster};
+
 use super::*;
 use crate::decide::rig::worlds::{CLUSTER, member, settled, status, three};
-use crate::etcd::{Alarm, LogEnd, MemberId, MemberStatus, Roster};
 use crate::state::recovery::{Phase, Recovery};
 use crate::world::{Membership, OwnServer, Reading};
 

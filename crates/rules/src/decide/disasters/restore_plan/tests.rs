@@ -1,9 +1,10 @@
 //! Tests of what the action `restore` decides.
 
+use etcd_charm_ports::etcd::{Alarm, Identity, Member, MemberId};
+use etcd_charm_ports::host::Installed;
+
 use super::*;
 use crate::decide::rig::worlds::{CLUSTER, member, settled, three};
-use crate::etcd::{Alarm, Identity, Member, MemberId};
-use crate::host::Installed;
 use crate::state::installation::Installation;
 use crate::state::upgrade::PendingUpgrade;
 use crate::world::{Health, Leadership, Membership, OwnServer, Reading};

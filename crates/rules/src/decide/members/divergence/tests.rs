@@ -1,9 +1,10 @@
 //! Every way in which up to five members can differ, followed by an operator who runs what is printed.
 
+use etcd_charm_ports::etcd::{ClusterId, Hash};
+
 use super::*;
 use crate::decide::next;
 use crate::decide::rig::worlds::{CLUSTER, done, member, settled, three};
-use crate::etcd::{ClusterId, Hash};
 use crate::world::comparison::{Answer, Contents, Record};
 use crate::world::restart_safety::why_not_restart;
 use crate::world::{Health, OwnServer};

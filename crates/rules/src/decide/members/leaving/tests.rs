@@ -1,14 +1,16 @@
 //! Which departing units wait, and for what.
 
+use std::path::Path;
+
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, Identity};
+
 use super::*;
 use crate::decide::reports::status::alarm_first;
 use crate::decide::rig::worlds::*;
 use crate::decide::{next, why_hook_fails};
-use crate::etcd::{Alarm, AlarmKind, Identity};
 use crate::state::installation::Installation;
 use crate::state::recovery::Phase;
 use crate::world::{Health, Place, Reading};
-use std::path::Path;
 
 const IDENTITY: Option<Identity> = Some(Identity { member: MemberId(100), cluster: CLUSTER });
 
@@ -112,7 +114,7 @@ fn a_member_is_recorded_as_dispensable_only_once_it_is_removed() {
 #[test]
 fn data_that_is_elsewhere_during_an_upgrade_does_not_count_as_none() {
     let mut w = leaver(&three(), &["etcd/1", "etcd/2"]);
-    let old = crate::host::Installed { revision: "230".into(), version: "3.4.23".into() };
+    let old = etcd_charm_ports::host::Installed { revision: "230".into(), version: "3.4.23".into() };
     let pending = crate::state::upgrade::PendingUpgrade::new(
         &Installation::Channel("3.5/stable".parse().unwrap()),
         old,
@@ -175,7 +177,7 @@ fn data_on_a_disk_that_is_not_mounted_does_not_count_as_none() {
         (Data::Empty, Service::Stopped, OwnServer::Down);
     w.etcd.membership = Membership::NobodyToAsk;
     assert!(waits_for(&w).contains("may be the only copy"));
-    w.host.disk.place = Place::whole(crate::paths::DATA);
+    w.host.disk.place = Place::whole(etcd_charm_ports::paths::DATA);
     assert_eq!(next(&w), Next::Do(Step::DistrustAuthority), "there is none");
 }
 
@@ -210,7 +212,7 @@ fn a_stopped_member_serves_again_when_a_new_unit_needs_its_data() {
     assert_eq!(done(next(&w)).message, "Left the cluster");
     w.peers.expected.as_mut().unwrap().insert("etcd/1".parse().unwrap());
     assert_eq!(next(&w), Next::Do(Step::StartService));
-    let old = crate::host::Installed { revision: "230".into(), version: "3.4.23".into() };
+    let old = etcd_charm_ports::host::Installed { revision: "230".into(), version: "3.4.23".into() };
     let pending = crate::state::upgrade::PendingUpgrade::new(
         &Installation::Channel("3.5/stable".parse().unwrap()),
         old,

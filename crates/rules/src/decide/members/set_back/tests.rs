@@ -1,11 +1,12 @@
 //! The unit that was set back, and the others beside it.
 
+use etcd_charm_ports::etcd::{ClusterId, Identity, LogEnd, MemberId, Roster};
+use etcd_charm_ports::juju::UnitName;
+
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::*;
 use crate::decide::{Next, next};
-use crate::etcd::{ClusterId, Identity, LogEnd, MemberId, Roster};
 use crate::event::Event;
-use crate::juju::UnitName;
 use crate::relations::cluster::UnitRecord;
 use crate::step::Step;
 use crate::world::history::{why_doubted, why_set_back};

@@ -1,8 +1,9 @@
 //! The checks of the backups.
 
+use etcd_charm_ports::times::DAY_S;
+
 use super::{Finding, Measured, Stored};
 use crate::decide::backups;
-use crate::times::DAY_S;
 use crate::world::backups::{Location, Settings};
 use crate::world::{Reading, World};
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
+
 use super::{Finding, Measured};
 use crate::decide::members::divergence;
 use crate::decide::reports::status;
 use crate::decide::wording;
-use crate::etcd::{self, AlarmKind, Channel, Member};
 use crate::options::WantedRelease;
 use crate::remedy::Remedy;
 use crate::world::World;

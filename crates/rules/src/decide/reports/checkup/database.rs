@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use etcd_charm_ports::etcd::quota_bytes;
+
 use super::{Finding, Measured, cluster};
 use crate::decide::reports::status;
-use crate::etcd::quota_bytes;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
 

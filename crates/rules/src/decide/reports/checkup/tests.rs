@@ -1,12 +1,12 @@
 //! A cluster that lacks nothing, and each way in which it can fall short.
 
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId};
+use etcd_charm_ports::host::DaemonState;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::decide::Next;
 use crate::decide::rig::worlds::{consumer, converge_files, free, member, settled, three};
-use crate::etcd::{Alarm, AlarmKind, MemberId};
-use crate::host::DaemonState;
 use crate::options::Options;
 use crate::relations::port_trust::{Anchor, Trust};
 use crate::step::Step;

@@ -1,12 +1,12 @@
 //! Which unit makes which requests to the monitoring charms, in given worlds.
 
+use etcd_charm_ports::juju::Databag;
 use serde_json::Value;
 
 use super::*;
 use crate::decide;
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{consumer, done, settled, three};
-use crate::juju::Databag;
 use crate::world::{Leadership, Membership, Unread};
 
 /// Unit `own` of three, with Prometheus and Grafana.

@@ -1,10 +1,11 @@
 //! Which files exist, with which content, and that none is left behind.
 
+use etcd_charm_ports::juju::Databag;
+
 use super::*;
 use crate::decide::next;
 use crate::decide::rig::worlds::{consumer, settled, three};
 use crate::event::Event;
-use crate::juju::Databag;
 use crate::relations::nrpe::is_own_file;
 use crate::step::StepKind;
 use crate::world::ConfigFile;

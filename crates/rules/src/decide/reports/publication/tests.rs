@@ -1,14 +1,15 @@
 //! What is published to others, in given worlds.
 
+use etcd_charm_ports::etcd::LogEnd;
+use etcd_charm_ports::tls::{self, Authority, Validity};
+
 use super::{own_inquiry, publication};
 use crate::decide::rig::worlds::*;
-use crate::etcd::LogEnd;
 use crate::relations::Changes;
 use crate::relations::authority::OwnRequest;
 use crate::relations::certificates::Request;
 use crate::relations::csr::CsrReplies;
 use crate::step::StepKind;
-use crate::tls::{self, Authority, Validity};
 use crate::world::*;
 
 /// Names and peer URLs, the same from every unit, with the credentials.
@@ -230,7 +231,7 @@ fn a_joining_unit_publishes_what_the_leader_does() {
     leader.leadership = Leadership::Leader;
     leader.related = vec![consumer("db:7"), consumer("proxy:8")];
     let (relation, agreed) = publication(&leader, "t").application.unwrap();
-    let agreed: crate::juju::Databag =
+    let agreed: etcd_charm_ports::juju::Databag =
         agreed.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     let mut new = first_hook(3);
     (new.peers.relation, new.peers.application) = (Some(relation), agreed.clone());

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::juju::{Databag, RelationId};
+use etcd_charm_ports::tls::Certificate;
+
 use super::etcd::Rights;
 use crate::decide::rig::worlds::consumer;
-use crate::juju::{Databag, RelationId};
-use crate::tls::Certificate;
 use crate::world::{Reading, Related, SecretContent, Unread, World};
 
 /// The default of `ca_change_delay`.

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use etcd_charm_ports::etcd::{UserChange, Users};
+use etcd_charm_ports::juju::{Databag, RelationId};
+use etcd_charm_ports::tls::{self, Certificate, Validity};
 use serde_json::{Map, Value};
 
 use super::client::Client;
@@ -12,8 +15,6 @@ use crate::decide::certificates::ca_rotation;
 use crate::decide::reports::publication::publication;
 use crate::decide::rig::worlds::{converge_files, settled, status, three};
 use crate::decide::{Next, next};
-use crate::etcd::{UserChange, Users};
-use crate::juju::{Databag, RelationId};
 use crate::options::Options;
 use crate::relations::access::AccessList;
 use crate::relations::ca_trust::UnitTrust;
@@ -21,7 +22,6 @@ use crate::relations::certificates::{Pair, Request};
 use crate::relations::cluster::UnitRecord;
 use crate::relations::port_trust::UnitPortTrust;
 use crate::step::Step;
-use crate::tls::{self, Certificate, Validity};
 use crate::world::*;
 
 const ALWAYS: Validity = Validity { not_before_s: 0, not_after_s: 3_000_000_000 };

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::etcd::{UserChange, Users};
-use crate::paths::port_trust::MEMBER;
-use crate::tls::Certificate;
+use etcd_charm_ports::etcd::{UserChange, Users};
+use etcd_charm_ports::paths::port_trust::MEMBER;
+use etcd_charm_ports::tls::Certificate;
+
 use crate::world::Host;
 
 /// The prefixes that a client may use. The empty one means all keys, and none at all that it is refused.

@@ -1,5 +1,7 @@
 //! What operators and consumers do, and what happens to them.
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::tls::Certificate;
 use serde_json::json;
 
 use super::client::{Client, Kind};
@@ -7,10 +9,8 @@ use super::cluster::{Cluster, offers, server_ca, signed};
 use super::steps::write;
 use crate::decide::access::{people, users};
 use crate::issuing;
-use crate::juju::Databag;
 use crate::options::Options;
 use crate::relations::access::AccessList;
-use crate::tls::Certificate;
 
 /// Each with its endpoint. `shop` behaves well, and `rogue` sends anything.
 pub(super) const APPLICATIONS: [(&str, &str); 5] =

@@ -8,12 +8,13 @@
 //! - the operator's users never change;
 //! - in the end each client has exactly its rights, and no watch from wider ones is open.
 
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::client::{Client, DELAY_S, Held, Kind};
 use super::cluster::Cluster;
 use super::etcd::{Rights, covers, names, rights};
 use crate::options::Options;
 use crate::relations::port_trust::{Anchor, generation};
-use crate::tls::{self, Certificate};
 
 impl Cluster {
     pub fn demand(&mut self, holds: bool, fault: impl FnOnce() -> String) {

@@ -1,12 +1,13 @@
 //! What steps with real certificates leave on a machine and in the databags.
 
+use etcd_charm_ports::juju::{Changes, Databag};
+use etcd_charm_ports::tls::Certificate;
+
 use crate::decide::access::{grants, last_steps};
 use crate::decide::rig::worlds::written;
 use crate::issuing;
-use crate::juju::{Changes, Databag};
 use crate::relations::access::Answer;
 use crate::step::{LastStep, Step};
-use crate::tls::Certificate;
 use crate::world::{CaDraft, ConfigFile, Credentials, Host, InstalledCertificates, RestartDue, World};
 
 pub(super) fn install(host: &mut Host, files: Credentials) {

@@ -1,11 +1,12 @@
 //! What must hold when it changes who gets in.
 
+use etcd_charm_ports::etcd::UserChange;
+use etcd_charm_ports::tls::Bundle;
+
 use super::verdict::{Verdict, demand};
-use crate::etcd::UserChange;
 use crate::relations::access::{AccessList, Holder};
 use crate::relations::port_trust::Anchor;
 use crate::step::LastStep;
-use crate::tls::Bundle;
 use crate::world::{PortTrustChange, World};
 
 /// No connection outlives the server CA under which it was made.

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{quota_bytes, read_config};
+use etcd_charm_ports::juju::UnitName;
+
 use super::verdict::{Verdict, confirmed, demand};
-use crate::etcd::{quota_bytes, read_config};
-use crate::juju::UnitName;
 use crate::world::{Data, Heard, Leadership, World};
 
 fn enforce(w: &World, heard: &Heard, verdict: Verdict) {

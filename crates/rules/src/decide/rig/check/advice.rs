@@ -4,11 +4,12 @@
 //! Some advice needs no condition. `juju remove-unit` without `--force` waits until the data exists elsewhere.
 //! `remove-old-data` only lists, unless it is confirmed. `mv`, `apt-get remove` and `pause force=true` delete no data.
 
+use etcd_charm_ports::etcd::PortAnswer;
+use etcd_charm_ports::host::volume::Content;
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::paths::STORAGE_LABEL;
+
 use super::verdict::{Verdict, confirmed, demand};
-use crate::etcd::PortAnswer;
-use crate::host::volume::Content;
-use crate::juju::UnitName;
-use crate::paths::STORAGE_LABEL;
 use crate::world::{Data, Health, Peer, World};
 
 /// Nothing that a unit can know justifies these.

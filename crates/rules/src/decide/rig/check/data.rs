@@ -3,13 +3,14 @@
 
 use std::path::Path;
 
+use etcd_charm_ports::etcd::{ClusterState, Member, MemberId, Minor, OldRecords, OnDisk, Settings, Version};
+use etcd_charm_ports::host::volume::Content;
+use etcd_charm_ports::paths;
+
 use super::members::{is_needed, is_own};
 use super::owner::{check_owner, is_named, is_on_storage};
 use super::verdict::{Verdict, confirmed, demand};
-use crate::etcd::{ClusterState, Member, MemberId, Minor, OldRecords, OnDisk, Settings, Version};
 use crate::event::Event;
-use crate::host::volume::Content;
-use crate::paths;
 use crate::relations::nrpe::is_own_file;
 use crate::state::healed::Healed;
 use crate::state::recovery::{self, Recovery};

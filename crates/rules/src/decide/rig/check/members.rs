@@ -1,15 +1,16 @@
 //! Members that join, vote, stop and leave. This module counts the voters itself.
 
+use etcd_charm_ports::etcd::{Member, MemberId};
+use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::tls::Certificate;
+
 use super::owner::check_owner;
 use super::verdict::{Verdict, confirmed, demand};
 use crate::decide::why_hook_fails;
-use crate::etcd::{Member, MemberId};
 use crate::event::{Event, LeavingHook};
-use crate::juju::UnitName;
 use crate::reason::Reason;
 use crate::relations::cluster::UnitRecord;
 use crate::step::{Removal, StepKind};
-use crate::tls::Certificate;
 use crate::world::{Data, Health, Leadership, OwnServer, World};
 
 /// A learner whose server runs publishes its name long before this many seconds have passed.

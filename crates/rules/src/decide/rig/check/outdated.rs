@@ -1,7 +1,8 @@
 //! What must not happen while this unit or another member has an etcd before 3.4.
 
+use etcd_charm_ports::etcd::Version;
+
 use super::verdict::{Verdict, demand};
-use crate::etcd::Version;
 use crate::event::Event;
 use crate::step::Step;
 use crate::world::World;

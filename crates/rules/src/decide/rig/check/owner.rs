@@ -1,7 +1,8 @@
 //! Whose data a unit would use.
 
+use etcd_charm_ports::paths;
+
 use super::verdict::{Verdict, demand};
-use crate::paths;
 use crate::world::{Data, Inside, Owner, Reading, World};
 
 /// The data belongs to this unit, and its storage is mounted.

@@ -1,8 +1,9 @@
 //! Members that an operator pauses or restarts.
 
+use etcd_charm_ports::etcd::{Member, MemberId};
+
 use super::verdict::{Verdict, confirmed, demand};
 use super::{actions, data, members};
-use crate::etcd::{Member, MemberId};
 use crate::step::Step;
 use crate::world::{Service, World};
 

@@ -1,10 +1,11 @@
 //! Changes that are rolled back, and what the other units do then.
 
+use etcd_charm_ports::etcd::{PortAnswer, Settings, Version, port_of, read_config};
+use etcd_charm_ports::host::Release;
+use etcd_charm_ports::paths::port_trust::REVOKED;
+
 use super::members::is_own;
 use super::verdict::{Verdict, confirmed, demand};
-use crate::etcd::{PortAnswer, Settings, Version, port_of, read_config};
-use crate::host::Release;
-use crate::paths::port_trust::REVOKED;
 use crate::relations::cluster::UnitRecord;
 use crate::state::config_change::ConfigChange;
 use crate::world::{Data, Service, World};

@@ -1,13 +1,14 @@
 //! A checker that never objects proves nothing: each invariant is broken once here.
 
+use etcd_charm_ports::etcd::{ClusterState, MemberId, Settings};
+use etcd_charm_ports::host::volume::{Content, Device};
+use etcd_charm_ports::juju::Status;
+use etcd_charm_ports::paths::{self, COMMON, DATA, NRPE_PLUGINS};
+
 use super::verdict;
 use crate::decide::rig::worlds::{CLUSTER, member, peer_of, ready, settled, three, unstarted};
 use crate::decide::{Next, Waiting, why_hook_fails};
-use crate::etcd::{ClusterState, MemberId, Settings};
 use crate::event::Event;
-use crate::host::volume::{Content, Device};
-use crate::juju::Status;
-use crate::paths::{self, COMMON, DATA, NRPE_PLUGINS};
 use crate::reason::{MembershipReason, OptionReason, Reason};
 use crate::state::restore::Journal;
 use crate::step::{Removal, Step};
@@ -67,7 +68,7 @@ fn an_unnamed_learner_may_belong_to_a_unit_that_is_not_visible_yet() {
     let mut w = without_the_third();
     w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), unstarted(2)]);
     assert_eq!(refused(&w, gone(2)), "");
-    let unit: crate::juju::UnitName = "etcd/2".parse().unwrap();
+    let unit: etcd_charm_ports::juju::UnitName = "etcd/2".parse().unwrap();
     w.peers.expected.as_mut().unwrap().insert(unit.clone());
     w.peers.units.remove(&unit);
     assert!(refused(&w, gone(2)).contains("has not entered"));
@@ -167,7 +168,7 @@ fn a_cluster_starts_once_and_on_the_announced_unit() {
     w.peers.cluster.cluster = Some(CLUSTER);
     assert!(refusal(&w, &file(&w, new)).contains("started before"));
     w.peers.cluster.cluster = None;
-    let other: crate::juju::UnitName = "etcd/1".parse().unwrap();
+    let other: etcd_charm_ports::juju::UnitName = "etcd/1".parse().unwrap();
     w.peers.units.insert(other.clone(), peer_of(&other));
     assert!(refusal(&w, &file(&w, new)).contains("has published a member"));
     let mut w = settled(0, &three());
@@ -326,7 +327,8 @@ fn an_operator_is_told_what_to_do_in_one_line() {
 
 #[test]
 fn a_rejection_needs_an_exit_and_undoes_nothing_else() {
-    use crate::etcd::EarlierFile;
+    use etcd_charm_ports::etcd::EarlierFile;
+
     use crate::relations::port_trust::Anchor;
     use crate::relations::refusal::Refusal;
     use crate::state::config_change::Outcome;

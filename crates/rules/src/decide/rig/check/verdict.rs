@@ -1,6 +1,7 @@
 //! What every part of the checker builds on.
 
-use crate::etcd::Member;
+use etcd_charm_ports::etcd::Member;
+
 use crate::world::{Membership, World};
 
 /// Whether a decision is safe; if not, why.

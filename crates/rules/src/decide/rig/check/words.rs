@@ -1,7 +1,8 @@
 //! What an operator reads: one line that says what to do, or what the unit is waiting for.
 
+use etcd_charm_ports::juju::{Status, StatusKind};
+
 use super::verdict::{Verdict, demand};
-use crate::juju::{Status, StatusKind};
 use crate::reason::Reason;
 
 /// Longer messages are useless in `juju status`.

@@ -1,7 +1,8 @@
 //! The choices that make a scene.
 
+use etcd_charm_ports::etcd::PortAnswer;
+
 use super::twists::Twist;
-use crate::etcd::PortAnswer;
 use crate::event::Event;
 use crate::state::recovery;
 use crate::step::StepKind;

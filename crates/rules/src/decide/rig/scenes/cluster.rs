@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{Alarm, AlarmKind, ClusterId, Member, MemberId, OldRecords, Version};
+use etcd_charm_ports::juju::{Databag, UnitName};
 use proptest::prelude::*;
 
 use super::choices::{
     Agreed, EVENTS, Goal, Heard, Juju, Listed, Machine, Other, Published, Reply, Room, Scene,
 };
 use crate::decide::rig::worlds::{CLUSTER, authority, consumer, member, peer_of, status, three, unstarted};
-use crate::etcd::{Alarm, AlarmKind, ClusterId, Member, MemberId, OldRecords, Version};
-use crate::juju::{Databag, UnitName};
 use crate::options::Options;
 use crate::relations::ca_trust::UnitTrust;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
@@ -327,7 +327,11 @@ fn own_server(w: &World, scene: &Scene, own: Listed) -> OwnServer {
     let me = member(scene.own, matches!(own, Listed::Learner));
     let open = |cluster: ClusterId| {
         let raft_leader = Some(MemberId(100)).filter(|_| scene.machine.has_quorum);
-        OwnServer::Answering(Box::new(crate::etcd::MemberStatus { cluster, raft_leader, ..status(&me) }))
+        OwnServer::Answering(Box::new(etcd_charm_ports::etcd::MemberStatus {
+            cluster,
+            raft_leader,
+            ..status(&me)
+        }))
     };
     match scene.machine.reply {
         Reply::OfCluster | Reply::OfAnother if !scene.is_believed(w) => {

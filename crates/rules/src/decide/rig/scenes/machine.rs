@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::etcd::{ClusterId, ClusterState, Identity, MemberId};
+use etcd_charm_ports::host::{Installed, Release};
+use etcd_charm_ports::paths::{self, DATA};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -10,10 +13,7 @@ use super::cluster::{ANOTHER, listed};
 use super::volume::volume;
 use crate::decide::rig::worlds::CLUSTER;
 use crate::decide::server::service;
-use crate::etcd::{ClusterId, ClusterState, Identity, MemberId};
-use crate::host::{Installed, Release};
 use crate::options::Options;
-use crate::paths::{self, DATA};
 use crate::relations::recovery_mark::RecoveryMark;
 use crate::state::installation::Installation;
 use crate::state::recovery::{self, Recovery};

@@ -4,15 +4,16 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::decide::rig::worlds::{CLUSTER, consumer, credentials, free};
-use crate::decide::server::service;
-use crate::etcd::{
+use etcd_charm_ports::etcd::{
     Alarm, AlarmKind, ClusterId, Identity, LogEnd, MemberId, MemberStatus, Permission, Roster,
 };
+use etcd_charm_ports::host::{Installed, Offer};
+use etcd_charm_ports::paths::{DATA, NRPE_PLUGINS};
+
+use crate::decide::rig::worlds::{CLUSTER, consumer, credentials, free};
+use crate::decide::server::service;
 use crate::event::Event;
-use crate::host::{Installed, Offer};
 use crate::options::{CertificateAuthority, KeyPlace};
-use crate::paths::{DATA, NRPE_PLUGINS};
 use crate::relations::Endpoint;
 use crate::relations::authority::{Draft, OwnRequest};
 use crate::relations::certificates::{Pair, Request};

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use etcd_charm_ports::host::volume::{Content, Device, MountUnit};
+use etcd_charm_ports::paths::{self, STORAGE, STORAGE_LABEL};
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::choices::{Machine, Scene, Volume};
 use crate::decide::rig::worlds::CLUSTER;
-use crate::host::volume::{Content, Device, MountUnit};
-use crate::paths::{self, STORAGE, STORAGE_LABEL};
 use crate::world::{Attached, Data, Inside, Mounted, Owner, Place, Reading, World};
 
 const UUID: &str = "7e6d-1";

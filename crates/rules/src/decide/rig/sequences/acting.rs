@@ -1,11 +1,12 @@
 //! What a step does to a machine and to the cluster.
 
+use etcd_charm_ports::etcd::{MemberId, read_config};
+
 use super::model::Model;
 use super::observing::{another_voter, peers};
 use super::raft::{Entry, Machine};
 use super::rejection::{Flaw, REJECTED};
 use crate::decide::rig::worlds::written;
-use crate::etcd::{MemberId, read_config};
 use crate::state::config_change::ConfigChange;
 use crate::state::healed::Healed;
 use crate::state::installation::Installation;

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::PortAnswer;
+use etcd_charm_ports::juju::UnitName;
 use proptest::prelude::*;
 
 use super::excuses::Excuse;
@@ -11,8 +13,6 @@ use super::observing::machine_at;
 use super::raft::Machine;
 use super::{Op, explore, ops};
 use crate::decide::rig::check::advice::arguments_of;
-use crate::etcd::PortAnswer;
-use crate::juju::UnitName;
 use crate::world::World;
 use crate::world::contact::{Contact, Target, targets};
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::UnitName;
+
 use crate::decide::disasters::recovery_plan;
 use crate::decide::disasters::restore_plan::{Fence, Plan};
-use crate::juju::UnitName;
 use crate::world::Heard;
 
 /// Its next stage. They are those of `src/actions` and `src/act`, so that it can be interrupted between any two.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::etcd::{ClusterId, Member, MemberId};
+use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
 
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]

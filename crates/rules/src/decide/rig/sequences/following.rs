@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use etcd_charm_ports::juju::UnitName;
+
 use super::barriers::Barrier;
 use super::deed::{Deed, Pausing, Recover, Restore};
 use super::excuses::Excuse;
@@ -10,7 +12,6 @@ use super::model::{Life, Model};
 use super::raft::{Disk, Entry, Machine};
 use super::troubles::NEW_PEER_PORT;
 use crate::decide::disasters::recovery_plan::Consent;
-use crate::juju::UnitName;
 use crate::reason::Reason;
 use crate::relations::cluster::ClusterRecord;
 use crate::remedy::{Advice, Remedy};

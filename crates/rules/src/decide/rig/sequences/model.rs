@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::{Databag, UnitName};
+
 use super::barriers::Barrier;
 use super::clients::Clients;
 use super::deed::Deed;
@@ -13,8 +16,6 @@ use crate::decide::disasters::recovery_plan::Consent;
 use crate::decide::reports::publication::Publication;
 use crate::decide::rig::worlds::{HEARTBEAT_MS, ready};
 use crate::event::Event;
-use crate::host::Installed;
-use crate::juju::{Databag, UnitName};
 use crate::reason::Reason;
 use crate::relations::Changes;
 use crate::remedy::Remedy;

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use etcd_charm_ports::etcd::{
+    Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission,
+};
+use etcd_charm_ports::host::Offer;
+use etcd_charm_ports::juju::{Databag, UnitName};
+
 use super::disk::Damage;
 use super::model::{Life, Model, Run, Unit, name};
 use super::raft::{Disk, Machine, Server};
 use super::rejection::REJECTED;
 use crate::decide::rig::worlds::{self, first_hook, peer_of};
-use crate::etcd::{Alarm, ClusterId, Identity, LogEnd, Member, MemberId, MemberStatus, Permission};
-use crate::host::Offer;
-use crate::juju::{Databag, UnitName};
 use crate::options::WantedChannel;
 use crate::relations::cluster::{ClusterRecord, UnitRecord};
 use crate::world::history::{why_doubted, why_set_back};

@@ -8,8 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use etcd_charm_ports::etcd::{ClusterId, Member, MemberId};
+
 pub(super) use super::disk::{Disk, Entry, Line};
-use crate::etcd::{ClusterId, Member, MemberId};
 
 /// A machine, by the number of its unit.
 pub(super) type Machine = u32;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use etcd_charm_ports::etcd::{replaced_by_start_alone, start_alone};
+
 use super::deed::{Agreed, Deed, Recover};
 use super::excuses::Excuse;
 use super::following::Answer;
@@ -11,7 +13,6 @@ use super::observing::heard;
 use super::raft::Machine;
 use crate::decide::disasters::recovery_plan::{self, Consent};
 use crate::decide::reports::publication::{Publication, own_inquiry};
-use crate::etcd::{replaced_by_start_alone, start_alone};
 use crate::relations::cluster::{INQUIRY, LOG};
 use crate::state::recovery::{Phase, Recovery};
 use crate::world::World;

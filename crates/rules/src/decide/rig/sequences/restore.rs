@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use etcd_charm_ports::etcd::read_config;
+
 use super::acting::cluster;
 use super::deed::{Deed, Restore};
 use super::following::Answer;
@@ -9,7 +11,6 @@ use super::model::Model;
 use super::observing::heard;
 use super::raft::{Entry, Machine};
 use crate::decide::disasters::restore_plan::{self, Fence, Snapshot, Swap};
-use crate::etcd::read_config;
 use crate::state::restore::{Journal, Phase};
 
 impl Model {

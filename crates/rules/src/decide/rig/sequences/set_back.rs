@@ -1,11 +1,12 @@
 //! A hypervisor takes a copy of a machine, and later returns the machine to it. Its unit's databag stays as
 //! it is in Juju.
 
+use etcd_charm_ports::etcd::{Member, MemberId, Roster};
+
 use super::disk::{Disk, Entry};
 use super::excuses::Excuse;
 use super::model::{Image, Model};
 use super::raft::Machine;
-use crate::etcd::{Member, MemberId, Roster};
 
 /// How much of a machine is set back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! The way back to green after the last event. A fault stays until a printed remedy names it, and a lost machine never
 //! returns. Hooks run until nothing changes, then the operator follows one remedy, and so on.
 
+use etcd_charm_ports::juju::StatusKind;
+
 use super::excuses::Excuse;
 use super::model::{Model, Unit};
 use super::{is_settled, told};
-use crate::juju::StatusKind;
 use crate::remedy::Remedy;
 
 /// How many hooks each unit gets between two remedies.

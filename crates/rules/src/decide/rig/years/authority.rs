@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::juju::Databag;
+use etcd_charm_ports::times::DAY_S;
+use etcd_charm_ports::tls::{self, Validity};
 use serde_json::{Map, Value, json};
-
-use crate::juju::Databag;
-use crate::times::DAY_S;
-use crate::tls::{self, Validity};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use etcd_charm_ports::etcd::Member;
+use etcd_charm_ports::host::Installed;
+use etcd_charm_ports::juju::{Databag, RelationId};
+use etcd_charm_ports::tls::Certificate;
 use serde_json::{Map, Value, json};
 
 use super::authority::{Kind, Outage, Provider};
@@ -10,12 +14,8 @@ use super::oracle::{Broken, Ledger, Verdict};
 use super::{Op, Start};
 use crate::decide::rig::access::etcd::Server;
 use crate::decide::rig::worlds::ready;
-use crate::etcd::Member;
-use crate::host::Installed;
-use crate::juju::{Databag, RelationId};
 use crate::reason::Reason;
 use crate::relations::certificates::Pair;
-use crate::tls::Certificate;
 use crate::world::{Reading, World};
 
 /// The interval of `update-status`, in seconds.

@@ -1,5 +1,8 @@
 //! One hook: what it observes, what its steps do, and what it publishes.
 
+use etcd_charm_ports::etcd::{MemberStatus, Users};
+use etcd_charm_ports::tls::{self, Certificate};
+
 use super::authority::Kind;
 use super::cluster::{CHECK_S, Cluster, Unit};
 use crate::decide::certificates::client_certificates::to_share;
@@ -10,7 +13,6 @@ use crate::decide::rig::access::steps::{record_access, write, write_files};
 use crate::decide::rig::worlds::{consumer, member, status, unstarted};
 use crate::decide::versions::upgrade_window::daily_check_s;
 use crate::decide::{Next, TIMED, next, steady};
-use crate::etcd::{MemberStatus, Users};
 use crate::issuing;
 use crate::options::Options;
 use crate::reason::Reason;
@@ -20,7 +22,6 @@ use crate::relations::certificates::{Pair, Request};
 use crate::relations::cluster::ClusterRecord;
 use crate::state::store_check::StoreCheck;
 use crate::step::Step;
-use crate::tls::{self, Certificate};
 use crate::world::restart_safety::{Dependents, RestartKind, dependents, why_not_restart};
 use crate::world::*;
 

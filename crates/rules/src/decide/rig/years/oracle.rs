@@ -5,6 +5,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use etcd_charm_ports::juju::{Databag, RelationId, StatusKind};
+use etcd_charm_ports::times::DAY_S;
+use etcd_charm_ports::tls::{self, Bundle, Certificate};
+
 use super::authority::{Kind, asks_for_clients};
 use super::cluster::{Cluster, Unit};
 use crate::decide::access::people;
@@ -12,11 +16,8 @@ use crate::decide::certificates::notice;
 use crate::decide::reports::monitor;
 use crate::decide::rig::access::steps::write;
 use crate::decide::rig::worlds::member;
-use crate::juju::{Databag, RelationId, StatusKind};
 use crate::reason::Reason;
 use crate::step::StepKind;
-use crate::times::DAY_S;
-use crate::tls::{self, Bundle, Certificate};
 
 /// The default of `ca_change_delay`.
 const DELAY_S: u64 = 600;

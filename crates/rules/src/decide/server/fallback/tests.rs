@@ -1,9 +1,10 @@
 //! One member through a rejected change, step by step.
 
+use etcd_charm_ports::paths::port_trust::REVOKED;
+
 use super::*;
 use crate::decide::next;
 use crate::decide::rig::worlds::{done, settled, three};
-use crate::paths::port_trust::REVOKED;
 use crate::world::changes::begun_by;
 use crate::world::{ConfigFile, Data, OwnServer, RestartDue};
 

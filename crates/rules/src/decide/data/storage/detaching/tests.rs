@@ -141,7 +141,9 @@ fn data_that_cannot_move_stays_where_the_quorum_needs_it() {
     assert!(fails(&w).unwrap().contains("etcd/1 holds the lock"), "it gets its turn");
     w.attempts.refused.clear();
     assert_eq!(next(&w), Next::Do(Step::StopService));
-    w.etcd.health.insert(crate::etcd::MemberId(101), crate::world::Health::Unhealthy("stopped".into()));
+    w.etcd
+        .health
+        .insert(etcd_charm_ports::etcd::MemberId(101), crate::world::Health::Unhealthy("stopped".into()));
     assert!(fails(&w).unwrap().contains("only 1 of the other 2 voters passed the health check"));
     let mut w = detaching(&three());
     let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
@@ -154,7 +156,9 @@ fn a_departing_members_storage_stays_while_the_quorum_needs_it() {
     let mut w = detaching(&three());
     w.event = Event::Leaving("data-storage-detaching".into());
     w.juju.peers.leaving.insert(w.juju.unit.clone());
-    w.etcd.health.insert(crate::etcd::MemberId(102), crate::world::Health::Unhealthy("gone".into()));
+    w.etcd
+        .health
+        .insert(etcd_charm_ports::etcd::MemberId(102), crate::world::Health::Unhealthy("gone".into()));
     w.attempts.run_age_s = 60;
     assert!(matches!(next(&w), Next::Wait(Waiting::Leave(_))));
     assert!(fails(&w).unwrap().contains("Leaving: only 1 of the other 2 voters passed the health check"));
