@@ -28,7 +28,7 @@ parts:
     source: .
     rust-cargo-parameters: [--config, .cargo/static.toml]
     rust-features: [tracing/release_max_level_debug]
-    build-packages: [libprotobuf-dev, protobuf-compiler]
+    build-packages: [libprotobuf-dev, protobuf-compiler, python3]
     organize:
       bin/dispatch: dispatch
     override-build: |
@@ -36,3 +36,4 @@ parts:
       # Unlike `make charm`, leave out hooks/ and actions/: charmcraft would pack a copy of the binary for every link,
       # and Juju prefers dispatch anyway.
       cp LICENSE README.md icon.svg "$CRAFT_PART_INSTALL/"
+      scripts/notices >"$CRAFT_PART_INSTALL/THIRD-PARTY-NOTICES"

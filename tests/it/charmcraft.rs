@@ -68,7 +68,7 @@ mv etcd_ubuntu@26.04-*.charm ../by-charmcraft.charm
 fn copy_of_the_project(scratch: &Path) -> PathBuf {
     let copy = scratch.join("project");
     fs::create_dir(&copy).unwrap();
-    let script = r#"cd "$1"; for name in .cargo *; do case $name in target | *.charm) ;; *) cp -R "$name" "$2" ;; esac; done"#;
+    let script = r#"cd "$1"; for name in .cargo *; do case $name in dist | target | *.charm) ;; *) cp -R "$name" "$2" ;; esac; done"#;
     run_script(scratch, script, &[PROJECT, copy.to_str().unwrap()]);
     copy
 }
@@ -80,7 +80,7 @@ fn pack_with_charmcraft(project: &Path) -> PathBuf {
     let unpacked = unpack(&charm);
     assert_eq!(
         run_script(&unpacked, "echo *", &[]),
-        "LICENSE README.md actions.yaml config.yaml dispatch icon.svg manifest.yaml metadata.yaml\n"
+        "LICENSE README.md THIRD-PARTY-NOTICES actions.yaml config.yaml dispatch icon.svg manifest.yaml metadata.yaml\n"
     );
     for name in ["actions.yaml", "config.yaml", "metadata.yaml"] {
         assert!(fs::read(unpacked.join(name)).unwrap() == fs::read(project.join(name)).unwrap(), "{name}");
@@ -110,6 +110,7 @@ fn charmcraft_builds_as_make_charm_does() {
         &[],
     );
     let by_make = unpack(&scratch.path().join("by-make.charm"));
+    run_script(scratch.path(), "diff by-charmcraft/THIRD-PARTY-NOTICES by-make/THIRD-PARTY-NOTICES >&2", &[]);
     for charm in [by_charmcraft, by_make] {
         let built = run_script(&charm, "./dispatch", &[]);
         assert_eq!(built, "static=true quiet=true own_protoc=true", "{}", charm.display());

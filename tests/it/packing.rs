@@ -12,10 +12,11 @@ use zip::ZipArchive;
 
 use crate::sim::given;
 
-/// What a controller needs and what the store shows; nothing else except for the links.
-const FILES: [&str; 9] = [
+/// What a controller needs, what the store shows and what licenses ask for; nothing else except for the links.
+const FILES: [&str; 10] = [
     "LICENSE",
     "README.md",
+    "THIRD-PARTY-NOTICES",
     "actions.yaml",
     "config.yaml",
     "dispatch",
@@ -108,6 +109,23 @@ fn its_surface_is_the_one_in_the_sources() {
 }
 
 #[test]
+fn its_notices_cover_what_is_linked_into_dispatch() {
+    let notices = String::from_utf8(read("THIRD-PARTY-NOTICES")).unwrap();
+    assert_eq!(notices.lines().find(|line| line.starts_with("INCOMPLETE")), None);
+    for (work, words) in [
+        ("glibc's license", "GNU LESSER GENERAL PUBLIC LICENSE"),
+        ("glibc's source", "\nSource package: glibc=2."),
+        ("the standard library", "Copyright notices for The Rust Standard Library"),
+        ("a crate", "\netcd-client 0."),
+        ("the C code in zstd-sys", "For Zstandard software"),
+        ("the C code in ring", "the fiat-crypto authors"),
+    ] {
+        assert!(notices.contains(words), "the notices lack {work}");
+    }
+    assert!(!notices.contains("\nproptest "), "the notices name a crate that only tests use");
+}
+
+#[test]
 fn it_names_every_ubuntu_it_runs_on() {
     let manifest = parse(&read("manifest.yaml"));
     let bases = manifest["bases"].as_array().unwrap().iter();
@@ -129,7 +147,7 @@ binary, write = pathlib.Path(zipfile.ZipFile(charm).extract('dispatch')), names[
 def write_here(path, entries, compression):
     write(pathlib.Path('again.charm'), entries, zipfile.ZIP_STORED)
     sys.exit()
-names.update(build=lambda _: binary, check_is_static=lambda _: None, write_charm=write_here)
+names.update(build=lambda _: binary, check_is_static=lambda _: None, notices=lambda _: None, write_charm=write_here)
 sys.argv[1:] = arguments
 names['main']()";
 
