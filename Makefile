@@ -38,7 +38,7 @@ ifeq ($(filter test-one,$(MAKECMDGOALS))$(TEST),test-one)
 $(error name the test: make test-one TEST=NAME)
 endif
 
-.PHONY: help setup basics machines charm sim image quick demo format lint unit check doc test test-all test-rest
+.PHONY: help setup basics machines charm dist sim image quick demo format lint unit check doc test test-all test-rest
 .PHONY: integration test-one test-versions test-full faults deny advisories fuzz release-check bench clean
 # Each target needs the processors for itself, and set-up comes first.
 .NOTPARALLEL:
@@ -61,6 +61,9 @@ machines:
 
 charm: needs-charm ## build and pack the charm: etcd_<platform>.charm (PLATFORM=amd64, arm64, ppc64el or s390x; BASE=22.04: for one Ubuntu)
 	@scripts/pack $(PLATFORM) $(BASE)
+
+dist: needs-dist charm ## put a release into dist/: the charm, etcd-backupctl, notices, a bill of materials, checksums (PLATFORM: as for charm)
+	@scripts/dist $(PLATFORM)
 
 # Built with the features of the whole workspace, so that the tests do not have to rebuild its libraries.
 BUILD := cargo build --locked --workspace
@@ -169,4 +172,4 @@ bench: machines needs-bench sim ## measure deployments, backups, restores, memor
 
 # The image for booted machines belongs to root.
 clean: ## remove everything built or downloaded
-	$(if $(wildcard $(JUJU_SIM_IMAGE)),scripts/as-root) rm -rf target .cache etcd_*.charm
+	$(if $(wildcard $(JUJU_SIM_IMAGE)),scripts/as-root) rm -rf target dist .cache etcd_*.charm

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# For scripts/setup: the pinned programs and libraries that the longer tests need. All of them stay in .cache.
+# For scripts/setup: the pinned programs and libraries that the longer tests and a release need. All of them stay in .cache.
 
 readonly charmcraft_version=4.5.0
 # conda-forge's package with Kubernetes' API server for x86-64, and its SHA-256.
@@ -35,6 +35,8 @@ readonly nextest_package="cargo-nextest ==0.9.132 hb17b654_0"
 readonly nextest_sum=a77214b86490ccf69d3f3fe90cdd25fb537d9b55a717b9ba86cc1b7ade0e45a1
 readonly deny_package="cargo-deny ==0.19.0 hb17b654_0"
 readonly deny_sum=2fde7b941f0dbffabd1bbf73bd28bc7f68b122b3aa096fb8da26feca76000ce8
+# It writes a release's bill of materials.
+readonly cyclonedx_version=0.5.10
 # Microsoft's emulator of Azure Storage. The day pins its dependencies.
 readonly azurite_version=3.35.0 azurite_day=2026-12-28
 # The version of PyPI's client for conda channels, so that the machine needs no conda.
@@ -168,9 +170,15 @@ need_crate() {
     version=${version% *}
     if [ "$(uname -m)" = x86_64 ]; then
         need_program "$@"
-    elif [[ $("$cache/$1/bin/$1" --version 2>/dev/null) != *"$version"* ]]; then
-        plan "$1 $version in .cache/$1, built with cargo" cargo install --quiet --locked --root "$cache/$1" --version "$version" "$1"
+    else
+        need_built_crate "$1" "$version"
     fi
+}
+
+# need_built_crate PROGRAM VERSION [OPTION OF CARGO INSTALL...]
+need_built_crate() {
+    grep -qsF "\"$1 $2 " "$cache/$1/.crates.toml" ||
+        plan "$1 $2 in .cache/$1, built with cargo" cargo install --quiet --locked --root "$cache/$1" --version "$2" "${@:3}" "$1"
 }
 
 # Only unpacked: installing the package would start a server. Later releases have promtool in a package of its own.
