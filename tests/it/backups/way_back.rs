@@ -1,15 +1,26 @@
-//! A cluster that uses no new option can be refreshed back to the release before.
+//! A cluster that uses no new option can be refreshed back to an earlier release, and a refresh finishes the changes
+//! that such a release has begun.
 
 mod long {
-    use crate::PRESENT;
     use crate::backups::put;
     use crate::backups::truth::{UNIT, await_health, checked, now, store};
-    use crate::sim::{Bucket, Model, RESTART_MS, Writer, given};
+    use crate::sim::{Bucket, Model, RESTART_MS, Writer, given, wait_until};
+    use crate::upgrading::version;
+    use crate::{OLD_ETCD, PRESENT};
 
     #[test]
-    fn a_cluster_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
+    fn a_cluster_of_0_3_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
+        refresh_and_refresh_back("4031d7d.charm");
+    }
+
+    #[test]
+    fn a_cluster_of_0_4_0_is_refreshed_and_refreshed_back_under_load_with_its_backups() {
+        refresh_and_refresh_back("daf4e74.charm");
+    }
+
+    fn refresh_and_refresh_back(package: &str) {
         let model = Model::new(PRESENT);
-        let released = given("RELEASED_CHARMS").join("4031d7d.charm");
+        let released = given("RELEASED_CHARMS").join(package);
         model.deploy_easyrsa();
         model.deploy_etcd_from(&released, "etcd", 3, &[]);
         model.integrate("etcd", "easyrsa").settle(3);
@@ -48,6 +59,85 @@ mod long {
             assert_eq!(checked(&model, &model.leader(), &[&format!("revision={revision}")]), Ok(revision));
         }
         model.run_action(UNIT, &["verify-backup"]);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn a_refresh_finishes_the_change_of_configuration_that_0_4_0_has_begun() {
+        let model = cluster_of_0_4_0();
+        let writer = Writer::deploy(&model);
+        model.wait_all_idle();
+        let units = model.units("etcd");
+        let servers: Vec<String> = units.iter().map(|unit| model.server_pid(unit)).collect();
+        refresh_in_the_middle(&model, "heartbeat_interval=150", "systemctl restart", "config-change.json");
+        for (unit, before) in units.iter().zip(servers) {
+            assert!(model.etcd_config(unit).contains("heartbeat-interval: 150\n"), "{unit}");
+            assert_ne!(model.server_pid(unit), before, "{unit} has not restarted");
+        }
+        writer.stop(RESTART_MS);
+    }
+
+    /// At the refresh, etcd/0 has the new version and etcd/2 the old one.
+    #[test]
+    fn a_refresh_finishes_the_change_of_version_that_0_4_0_has_begun() {
+        let model = cluster_of_0_4_0();
+        let writer = Writer::deploy(&model);
+        model.wait_all_idle();
+        refresh_in_the_middle(&model, "channel=3.5/stable", "snap channel=3.5", "upgrade.json");
+        for unit in model.units("etcd") {
+            assert!(version(&model, &unit).starts_with("3.5."), "{unit}");
+        }
+        writer.stop(RESTART_MS);
+    }
+
+    /// The unit whose hook is killed in the middle of a change.
+    const INTERRUPTED: &str = "etcd/1";
+
+    /// The next call of the program `$1` with `$2` in its arguments does its work, but does not return.
+    const HANG_AFTER: &str = r#"cat > /run/wrapper <<END
+#!/bin/sh
+$(command -v $1) "\$@" || exit
+case "\$*" in *$2*) mkdir /run/held 2>/dev/null && exec sleep 999 ;; esac
+exit 0
+END
+install /run/wrapper /usr/local/sbin/$1"#;
+
+    fn cluster_of_0_4_0() -> Model {
+        let model = Model::new(OLD_ETCD);
+        model.deploy_easyrsa();
+        model.deploy_etcd_from(&given("RELEASED_CHARMS").join("daf4e74.charm"), "etcd", 3, &[]);
+        model.integrate("etcd", "easyrsa").settle(3);
+        model
+    }
+
+    /// Sets an option, kills the hook after `command` (see [`HANG_AFTER`]), and refreshes. Juju retries that hook
+    /// only with the new charm, which therefore finds the `record` of the unfinished change.
+    fn refresh_in_the_middle(model: &Model, option: &str, command: &str, record: &str) {
+        let members = model.member_ids(INTERRUPTED);
+        model.run(&["model-config", "automatically-retry-hooks=false"]);
+        model.shell(INTERRUPTED, &format!("set -- {command}\n{HANG_AFTER}"));
+        model.configure(option);
+        wait_until(command, || model.attempt(&["ssh", INTERRUPTED, "test -e /run/held"]).status.success());
+        // Juju repeats a killed hook at once, so that attempt must fail before it can do anything.
+        model.kill_hooks(INTERRUPTED, &[]);
+        model.shell(INTERRUPTED, "pkill -9 -x dispatch");
+        model.wait(&[INTERRUPTED, "--status", "error"]);
+        model.shell(INTERRUPTED, &format!("ls /var/lib/etcd-charm/{record}"));
+
+        model.run(&[
+            "refresh",
+            "etcd",
+            "--force-units",
+            "--path",
+            &given("ETCD_CHARM").display().to_string(),
+        ]);
+        model.run(&["model-config", "automatically-retry-hooks=true"]);
+        model.settle(3);
+        for unit in model.units("etcd") {
+            let left = model.shell(&unit, "ls /var/lib/etcd-charm");
+            assert!(!left.contains(record) && !left.contains("restart-"), "{unit}: {left}");
+        }
+        assert_eq!(model.member_ids(INTERRUPTED), members);
         model.assert_no_hook_failed();
     }
 }
