@@ -17,6 +17,9 @@ pub struct ConfigChange {
     pub started_us: u64,
     /// Nothing else needs the restart that is due.
     pub is_only_cause: bool,
+    /// etcd was already exiting on the earlier file, so further exits say nothing about the new one.
+    #[serde(default)]
+    pub was_failing: bool,
     /// What has become of it.
     pub outcome: Outcome,
 }

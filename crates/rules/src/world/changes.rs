@@ -16,17 +16,17 @@ pub struct Refused<'a> {
     pub refusal: &'a Refusal,
 }
 
-/// The record to write before etcd's configuration becomes `new`. There is none if one exists already, or if nothing
-/// says that the present file works.
+/// The record to write before etcd's configuration becomes `new`. There is none if one exists already, or if this unit
+/// has never had a member that served.
 pub fn begun_by(w: &World, new: &str) -> Option<ConfigChange> {
     let server = &w.host.server;
     let earlier = usable_file(w).filter(|old| server.change.is_none() && !same_at_run_time(old, new))?;
-    let is_failing = matches!(server.service, Service::Failing(_));
-    let has_served = w.own_status().is_some() || (w.own_record().was_member() && !is_failing);
+    let has_served = w.own_status().is_some() || w.own_record().was_member();
     has_served.then(|| ConfigChange {
         earlier: earlier.to_owned(),
         started_us: server.lifetime.started_us,
         is_only_cause: server.restart_due.is_none(),
+        was_failing: matches!(server.service, Service::Failing(_)),
         outcome: Outcome::Open,
     })
 }

@@ -75,6 +75,7 @@ pub(super) fn reject(w: &World) -> Option<Next> {
         return None;
     }
     let words = &match (&server.service, &server.lifetime.words) {
+        (Service::Failing(_), _) if change.was_failing => return None,
         (Service::Failing(words), _) => words.clone(),
         (_, Some(words)) => format!("{STALLED}: {words}"),
         (_, None) => STALLED.to_owned(),

@@ -404,7 +404,8 @@ fn not_usable(w: &mut World, why: Unready) {
 fn change_config(w: &mut World, outcome: Outcome) {
     let Some(file) = w.host.whole_config().and(w.host.config_text()) else { return };
     let earlier = file.replace("heartbeat-interval: ", "heartbeat-interval: 1").replace(":2380", ":3380");
-    w.host.server.change = Some(ConfigChange { earlier, started_us: 0, is_only_cause: true, outcome });
+    w.host.server.change =
+        Some(ConfigChange { earlier, started_us: 0, is_only_cause: true, was_failing: false, outcome });
 }
 
 /// Its configuration names this place.

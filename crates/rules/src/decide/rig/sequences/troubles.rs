@@ -149,6 +149,13 @@ fn a_rejected_first_start_ends_with_the_corrected_option_wherever_its_hook_is_ki
     }
 }
 
+#[test]
+fn a_setting_that_arrives_while_etcd_is_down_is_on_trial_too() {
+    use Op::*;
+    assert_eq!(play(1, &[SpoilOption(Some(Flaw::Isolates)), FillDisk(0)]), Ok(()));
+    assert_eq!(play(2, &[SpoilOption(Some(Flaw::Isolates)), FillDisk(1)]), Ok(()));
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
