@@ -51,12 +51,19 @@ pub(super) fn check_judgement(w: &World, change: &ConfigChange) -> Verdict {
     }
     demand(w.host.server.damage.is_none(), "the data is to blame")?;
     let exits = matches!(w.host.server.service, Service::Failing(_));
-    let is_alone = w.peers.all().all(|peer| !peer.record.was_member());
+    let is_alone = w.peers.all().all(|peer| !peer.record.was_member() || is_left_behind(w, &peer.record));
     let mut contacts = w.etcd.contacts.known().into_iter().flat_map(|all| all.values());
     let has_company = confirmed(w).is_ok()
         || contacts.any(|it| ![PortAnswer::Silent, PortAnswer::Refused].contains(&it.client));
     demand(exits || is_alone || has_company, "a server that lacks its quorum has rejected nothing")?;
     check_useless(w)
+}
+
+/// A restore or a recovery has made a cluster without this unit's member.
+fn is_left_behind(w: &World, record: &UnitRecord) -> bool {
+    let own_recovery = w.own_record().mark.map(|mark| mark.number);
+    w.peers.cluster.replaced.iter().any(|cluster| record.cluster == Some(*cluster))
+        || record.mark.as_ref().map(|mark| mark.number) < own_recovery
 }
 
 /// Such a server is restarted without the lock, so it must be of no use to anybody.
