@@ -17,6 +17,13 @@ use super::{Data, Host, JujuFacts, World};
 use crate::relations::cluster::UnitRecord;
 use crate::state::recovery::Recovery;
 
+/// Whether this record is of a member from before a restore, or from before a recovery that this unit has followed.
+pub fn is_superseded(w: &World, record: &UnitRecord) -> bool {
+    let own_recovery = w.own_record().mark.map_or(0, |mark| mark.number);
+    record.cluster.is_some_and(|theirs| w.peers.cluster.replaced.contains(&theirs))
+        || record.mark.as_ref().map_or(0, |mark| mark.number) < own_recovery
+}
+
 /// The members that units have published for the current cluster, including this unit's. Each has voted. A
 /// restore or a recovery explains why the others are missing from it.
 fn published(juju: &JujuFacts, host: &Host) -> Vec<(UnitName, MemberId)> {

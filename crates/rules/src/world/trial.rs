@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::PortAnswer;
 
+use super::history::is_superseded;
 use super::quorum::quorum;
 use super::{Data, OwnServer, Service, World};
 
@@ -116,7 +117,8 @@ pub fn needs_ports(w: &World) -> bool {
 
 /// The second of two members has no quorum without this one, so only its port shows that it runs.
 fn lacks_others(w: &World) -> bool {
-    let others = w.peers.visible().filter(|(_, peer)| peer.record.was_member());
+    let others =
+        w.peers.visible().filter(|(_, peer)| peer.record.was_member() && !is_superseded(w, &peer.record));
     let answers = Vec::from_iter(others.map(|(unit, _)| w.contact(&unit.member_name()).map(|it| it.client)));
     let running =
         answers.iter().flatten().filter(|it| !matches!(it, PortAnswer::Silent | PortAnswer::Refused)).count();

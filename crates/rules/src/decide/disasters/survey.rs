@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_charm_ports::etcd::{LogEnd, MemberStatus};
 use etcd_charm_ports::juju::UnitName;
 
-use crate::relations::recovery_mark::RecoveryMark;
-use crate::world::{Heard, Peer, Reading, World};
+use crate::world::{Heard, Peer, Reading, World, history};
 
 /// What is known about a survivor's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,12 +110,8 @@ impl Survey {
 
 /// Data from before a restore, or from before a recovery that this unit has followed, does not count.
 pub(crate) fn may_have_data(world: &World, unit: &UnitName, peer: &Peer) -> bool {
-    let number = |mark: &Option<RecoveryMark>| mark.as_ref().map_or(0, |one| one.number);
-    let exists = world.peers.may_exist(unit);
-    let is_replaced =
-        peer.record.cluster.is_some_and(|theirs| world.peers.cluster.replaced.contains(&theirs));
-    let is_of_ours = !is_replaced && number(&peer.record.mark) >= number(&world.own_record().mark);
-    exists && (peer.unread.is_some() || (peer.record.was_member() && is_of_ours))
+    let has_member = peer.record.was_member() && !history::is_superseded(world, &peer.record);
+    world.peers.may_exist(unit) && (peer.unread.is_some() || has_member)
 }
 
 /// Units that exist and have a member, as far as this unit's server remembers, but are not in the peer

@@ -41,6 +41,13 @@ fn verdict(w: &World) -> Verdict {
     Trial::of(w, Tried::Configuration).verdict()
 }
 
+/// Whether other work has this server in hand. The record of a finished recovery stays until the server answers.
+fn is_busy(w: &World) -> bool {
+    w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done)
+        || w.host.member.restore.is_some()
+        || w.host.software.pending_upgrade.is_some()
+}
+
 /// Ends a change that is over, and reopens one whose inputs have changed.
 pub(crate) fn next(w: &World) -> Option<Next> {
     let change = w.host.server.change.as_ref()?;
@@ -81,10 +88,8 @@ pub(super) fn reject(w: &World) -> Option<Next> {
         (_, None) => STALLED.to_owned(),
     };
     let new = usable_file(w).filter(|new| !same_at_run_time(new, &change.earlier))?;
-    let has_other_cause = server.damage.is_some()
-        || server.is_removed
-        || server.lifetime.is_sandbox_refused
-        || w.host.half_done().is_some();
+    let has_other_cause =
+        server.damage.is_some() || server.is_removed || server.lifetime.is_sandbox_refused || is_busy(w);
     // systemd's count of exits is still that of the file before.
     let is_untried = w.attempts.done(StepKind::WriteConfig)
         && !w.attempts.done(StepKind::StartService)
@@ -119,11 +124,7 @@ pub(crate) fn when_stalled(w: &World) -> Option<Next> {
     let is_shut_out = w.etcd.permission != Permission::Granted
         || certificates::expired(w).or_else(|| addresses::awaited_certificate(w)).is_some();
     let is_overdue = Trial::of(w, Tried::Configuration).start == Start::Overdue;
-    // The record of a finished recovery stays until the server answers.
-    let is_busy = w.host.member.recovery.as_ref().is_some_and(Recovery::is_half_done)
-        || w.host.member.restore.is_some()
-        || w.host.software.pending_upgrade.is_some();
-    if !is_overdue || !is_unproven || is_shut_out || is_busy || w.is_outdated() {
+    if !is_overdue || !is_unproven || is_shut_out || is_busy(w) || w.is_outdated() {
         return None;
     }
     let (settings, version) = service::own_settings(w)?;

@@ -156,6 +156,16 @@ fn a_setting_that_arrives_while_etcd_is_down_is_on_trial_too() {
     assert_eq!(play(2, &[SpoilOption(Some(Flaw::Isolates)), FillDisk(1)]), Ok(()));
 }
 
+#[test]
+fn a_restored_or_recovered_member_takes_back_a_setting_that_isolates_it() {
+    use Op::*;
+    assert_eq!(play(4, &[SpoilOption(Some(Flaw::Isolates)), Restore(0)]), Ok(()));
+    assert_eq!(
+        play(1, &[SpoilOption(Some(Flaw::Isolates)), Advance(0), Reboot(0), RecoverQuorum(0)]),
+        Ok(())
+    );
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
