@@ -5,7 +5,10 @@ use etcd_charm_ports::juju::UnitName;
 
 use super::advice;
 use crate::options::OptionError;
-use crate::reason::{HealthReason, KnownPeers, OptionReason, PauseReason, Reason, VersionReason};
+use crate::reason::{
+    HealthReason, KnownPeers, MembershipReason, OptionReason, PauseReason, Reason, VersionReason,
+};
+use crate::remedy::Advice;
 use crate::step::StepKind;
 use crate::world::naming::name_and_address;
 use crate::world::{Membership, World};
@@ -15,9 +18,30 @@ use crate::world::{Membership, World};
 pub(super) fn given_up(w: &World, named: &str, steps: &[StepKind]) -> Option<Reason> {
     let (step, why) = steps.iter().find_map(|step| Some((*step, w.attempts.failed(*step)?)))?;
     Some(match w.attempts.refused(step) {
-        true => VersionReason::Postponed { named: named.to_owned(), why: why.to_owned() }.into(),
+        true => {
+            with_joiner(w, VersionReason::Postponed { named: named.to_owned(), why: why.to_owned() }.into())
+        }
         false => VersionReason::Failed { named: named.to_owned(), why: why.to_owned() }.into(),
     })
+}
+
+/// The status of a restart that `waits`, and what to do if a learner holds it up. The list of the sick has only voters.
+pub(super) fn with_joiner(w: &World, waits: Reason) -> Reason {
+    let members = w.members().unwrap_or_default();
+    let is_held_up = members.iter().any(|member| member.learner && !w.is_healthy(member.id));
+    // A learner that has not started has no name, and its unit may not have published its address.
+    let joiners = Vec::from_iter(w.units_without_voter().map(|unit| advice::about_obstacle(w, unit)));
+    if !is_held_up || joiners.is_empty() {
+        return waits;
+    }
+    Reason::from(MembershipReason::OtherHasNotJoined { remedy: Advice::list(joiners) }).after(Some(waits))
+}
+
+/// The status of an upgrade that `waits` for another unit's. That takes an operator while a member is paused.
+pub(super) fn awaited_turn(w: &World, waits: VersionReason) -> Reason {
+    let Some(unit) = w.awaited_pause() else { return waits.into() };
+    let remedy = advice::about_pause(w, unit);
+    PauseReason::AwaitsResume { step: "Upgrading etcd".to_owned(), unit: unit.clone(), remedy }.into()
 }
 
 /// All invalid options, in one line.

@@ -45,6 +45,10 @@ reasons! {
         Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
         meaning: "units join one at a time, and that one has stopped half-way",
         remedy: "start that machine, or remove its unit";
+    OtherHasNotJoined { remedy: Advice = "see the status of etcd/2" }
+        Waiting: "another unit has not finished joining: {remedy}",
+        meaning: "no member restarts or upgrades while one that is joining does not answer",
+        remedy: "nothing; if it lasts, start that machine, or remove its unit";
     NoAddressToJoin
         Waiting: "Joining: this unit has no address yet",
         meaning: "Juju has not reported an address for this unit",

@@ -6,6 +6,13 @@ use etcd_charm_ports::juju::UnitName;
 use super::{Health, Peer, World};
 
 impl World {
+    /// The other units that Juju lists, and for which no quorum has confirmed a voter.
+    pub fn units_without_voter(&self) -> impl Iterator<Item = &UnitName> {
+        let members = self.members().unwrap_or_default();
+        let others = self.peers.expected.iter().flatten().filter(|unit| **unit != self.unit);
+        others.filter(move |unit| !members.iter().any(|it| !it.learner && it.name == unit.member_name()))
+    }
+
     /// The units whose turn comes before this one's: those with a lower number that are not leaving.
     pub fn staying_before(&self) -> impl Iterator<Item = (&UnitName, &Peer)> {
         let staying = self.peers.units.iter().filter(|(unit, _)| !self.peers.leaving.contains(*unit));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, host_of, port_of, url};
 use etcd_charm_ports::juju::UnitName;
 
-use super::naming::{called, name_and_address, unit_of};
+use super::naming::{called, name_and_address};
 use super::{Membership, OwnServer, World};
 use crate::relations::ca_trust::UnitTrust;
 
@@ -76,14 +76,7 @@ pub fn why_not_restart(w: &World) -> Option<String> {
     let mut others = w.members()?.iter().filter(|member| member.id != own);
     others.find_map(|member| {
         let name = if member.is_started() { name_and_address(member) } else { called(w, member) };
-        // The status names unhealthy voters with their remedy, but not learners.
-        let is_learning = member.learner && member.is_started();
-        let remedy = if is_learning {
-            format!("; check the machine and the status of {}", unit_of(w, member))
-        } else {
-            String::new()
-        };
-        Some(format!("{name} {}{remedy}", w.why_unhealthy(member.id)?))
+        Some(format!("{name} {}", w.why_unhealthy(member.id)?))
     })
 }
 
@@ -196,8 +189,6 @@ mod tests {
         w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), unstarted(2)]);
         w.etcd.health.insert(sick, Health::Unhealthy("has not started".into()));
         assert_eq!(why_not_restart(&w).as_deref(), Some("etcd/2 (10.0.0.3) has not started"));
-        w.etcd.membership = Membership::Confirmed(vec![member(0, false), member(1, false), member(2, true)]);
-        assert!(why_not_restart(&w).unwrap().ends_with("check the machine and the status of etcd/2"));
     }
 
     #[test]

@@ -104,7 +104,9 @@ pub(crate) fn next(w: &World) -> Option<Next> {
         Some(_) if w.members().is_none() => None,
         // While a member is unhealthy no other one restarts, and the operator has to know about that one.
         Some(refusal) => {
-            let waits = || OptionReason::AwaitsRestart { refusal: refusal.to_owned() }.into();
+            let waits = || {
+                wording::with_joiner(w, OptionReason::AwaitsRestart { refusal: refusal.to_owned() }.into())
+            };
             Some(Next::Done(wording::sick_members(w).unwrap_or_else(waits)))
         }
         None => Some(Next::Do(Step::RestartService)),

@@ -45,7 +45,7 @@ pub(crate) fn snap_blocker(w: &World) -> Option<Reason> {
     wording::given_up(w, &name, &[StepKind::InstallAttached]).or_else(|| {
         let is_older = |theirs: Option<&Version>| theirs.is_none_or(|theirs| *theirs < wanted.version);
         let first = version_skew::first_behind(w, is_older)?;
-        Some(VersionReason::AttachedAwaitsTurn { name, first: first.clone() }.into())
+        Some(wording::awaited_turn(w, VersionReason::AttachedAwaitsTurn { name, first: first.clone() }))
     })
 }
 

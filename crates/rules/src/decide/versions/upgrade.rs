@@ -22,7 +22,7 @@ use super::goal::{
 use super::{v2_cleanup, version_skew};
 use crate::decide::Next;
 use crate::decide::data::ownership;
-use crate::decide::wording::given_up;
+use crate::decide::wording::{awaited_turn, given_up};
 use crate::event::Event;
 use crate::reason::{Obstacle, Reason, StartReason, VersionReason};
 use crate::remedy::Remedy;
@@ -137,7 +137,10 @@ pub(crate) fn upgrade_blocker(w: &World) -> Option<Reason> {
             Some(version) if target.minor == installed => version.to_string(),
             _ => target.minor.to_string(),
         };
-        Some(VersionReason::AwaitsTurn { channel: channel.clone(), first: first.clone(), to }.into())
+        Some(awaited_turn(
+            w,
+            VersionReason::AwaitsTurn { channel: channel.clone(), first: first.clone(), to },
+        ))
     })
 }
 

@@ -166,6 +166,14 @@ fn a_restored_or_recovered_member_takes_back_a_setting_that_isolates_it() {
     );
 }
 
+#[test]
+fn a_change_that_waits_for_a_joining_or_paused_machine_names_it() {
+    use Op::*;
+    assert_eq!(play(2, &[AddUnit, Advance(2), SwitchOff(2), ChangeOption]), Ok(()));
+    assert_eq!(play(2, &[AddUnit, Advance(2), SwitchOff(2), RollOut]), Ok(()));
+    assert_eq!(play(3, &[Ask(0, PAUSE), Hook(0), LoseMachine(0), RollOut]), Ok(()));
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
