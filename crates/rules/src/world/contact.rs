@@ -105,7 +105,9 @@ pub fn targets(w: &World) -> BTreeMap<String, Target> {
 impl World {
     /// Whether the others' ports have to be tried: there is trouble to explain, or a unit offers a new peer port.
     pub fn needs_contacts(&self) -> bool {
-        !self.etcd.is_all_well() || self.is_peer_moving()
+        let awaits_successor = self.event.is_leaving()
+            && self.units_without_voter().any(|unit| !self.peers.leaving.contains(unit));
+        !self.etcd.is_all_well() || awaits_successor || self.is_peer_moving()
     }
 
     /// Whether another unit waits for this one to reach its new peer port.

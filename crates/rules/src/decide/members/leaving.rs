@@ -291,8 +291,9 @@ fn way_on(w: &World) -> Vec<Advice> {
         all.push(advise!("etcd does not start: {words}; {}", advice::see_log(w)));
     }
     let Some(members) = w.members() else {
-        // A server that runs reports the lost quorum itself.
-        if w.host.server.service != Service::Running {
+        // A server that runs reports the lost quorum itself, but only with the units that it knows.
+        let is_running = w.host.server.service == Service::Running;
+        if !is_running || (w.last_known().is_empty() && w.peers.units.is_empty()) {
             all.extend(stayers(w).into_iter().map(|unit| advice::about_obstacle(w, unit)));
         }
         return all;

@@ -174,6 +174,13 @@ fn a_change_that_waits_for_a_joining_or_paused_machine_names_it() {
     assert_eq!(play(3, &[Ask(0, PAUSE), Hook(0), LoseMachine(0), RollOut]), Ok(()));
 }
 
+#[test]
+fn a_departing_unit_names_the_machines_that_it_waits_for() {
+    use Op::*;
+    assert_eq!(play(3, &[LoseTheOthers(1), AddUnit, RecoverQuorum(1), RemoveUnit(1)]), Ok(()));
+    assert_eq!(play(1, &[AddUnit, RemoveUnit(0), Hook(1), SwitchOff(1), SwitchOff(0)]), Ok(()));
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
