@@ -289,7 +289,12 @@ impl Cluster {
             return self.demand(is_due && (packed.is_warned || was_red), Verdict::NoNotice, number);
         }
         drop(members);
-        packed.old_end_s = self.units.values().filter_map(Unit::end_s).fold(u64::MAX, u64::min);
+        let mut members = self.awake().filter(|(number, _)| packed.members.contains(number));
+        let are_cas_enough = members.all(|(_, unit)| unit.is_known_by(&packed.cas, self.now_s));
+        drop(members);
+        if are_cas_enough {
+            packed.old_end_s = self.units.values().filter_map(Unit::end_s).fold(u64::MAX, u64::min);
+        }
         packed.is_warned |= self.awake().any(|(_, unit)| unit.says("pack"));
         self.ledger.packed = Some(packed);
         Ok(())
