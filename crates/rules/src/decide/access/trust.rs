@@ -29,11 +29,14 @@ pub(crate) fn trusted_by_own_server(w: &World) -> Trust {
 }
 
 /// Whether a quorum has confirmed the members, and each is known to trust `anchor`. The generation of this unit's
-/// member certificate always counts as trusted, even while a member is missing. A unit whose own certificates are
-/// complete and valid switches to a generation only once every member trusts that generation.
+/// member certificate counts as trusted even while a member is missing, since a unit switches only once every member
+/// trusts it. A new unit starts with the newest generation, though, so a member that denies it is believed.
 pub(crate) fn is_everywhere(w: &World, anchor: &Anchor) -> bool {
     let is_used = w.host.tls.port_trust.member.as_ref().is_some_and(|own| anchor.has_issued(own));
-    is_used
+    let mut members = w.peers.existing().map(|(_, peer)| peer).filter(|peer| peer.record.was_member());
+    let is_denied =
+        members.any(|peer| peer.port_trust.are_known() && !peer.port_trust.trusted.contains(anchor));
+    (is_used && !is_denied)
         || (trusted_by_own_server(w).contains(anchor)
             && who_does_not_trust(w, &Trust::from([anchor.clone()])).is_none())
 }

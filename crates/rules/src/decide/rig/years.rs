@@ -144,6 +144,13 @@ fn a_revocation_ends_the_notice_for_packed_credentials() {
     }
 }
 
+#[test]
+fn a_new_unit_hands_out_no_pair_of_a_client_ca_that_the_members_have_yet_to_load() {
+    use Op::*;
+    let start = Start { kind: Kind::EasyRsa, ..self_signed("own") };
+    assert_eq!(play(start, &[Pass(290), SwitchOff(0, 30), Pass(10), AddUnit], 2700, None), Ok(()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
