@@ -57,14 +57,19 @@ impl PairState {
 /// some clock was wrong, and an immediate request would get the same answer.
 pub fn wants_successor(pem: &str, asked_s: u64, now_s: u64) -> bool {
     let Some(certificate) = Certificate::leaf(pem) else { return false };
+    let is_due = successor_due_s(pem, asked_s, now_s).is_some_and(|due_s| now_s >= due_s);
+    let is_recent = asked_s <= now_s && tls::seconds(now_s - asked_s) < DAY_S;
+    is_due || (!certificate.is_valid(tls::seconds(now_s)) && !is_recent)
+}
+
+/// When those two thirds are over.
+pub fn successor_due_s(pem: &str, asked_s: u64, now_s: u64) -> Option<u64> {
+    let certificate = Certificate::leaf(pem)?;
     // If the clock was wrong at the time of the request, that time says nothing.
     let asked_s = if asked_s <= now_s { tls::seconds(asked_s) } else { i64::MIN };
     let begin_s = certificate.not_before_s.max(asked_s);
     let life_s = certificate.not_after_s.saturating_sub(begin_s);
-    let is_due = life_s > 0 && tls::seconds(now_s) >= begin_s.saturating_add(life_s / 3 * 2);
-    is_due
-        || (!certificate.is_valid(tls::seconds(now_s))
-            && tls::seconds(now_s) >= asked_s.saturating_add(DAY_S))
+    (life_s > 0).then(|| u64::try_from(begin_s.saturating_add(life_s / 3 * 2)).unwrap_or(0))
 }
 
 impl AuthorityRecord {

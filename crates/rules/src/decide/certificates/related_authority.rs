@@ -23,6 +23,7 @@ use crate::relations::authority::{Client, OwnRequest, SHARED_NAME};
 use crate::relations::csr::CsrReplies;
 use crate::step::Step;
 use crate::world::World;
+use crate::world::renewal::successor_due_s;
 use crate::world::shared_client::SharedClient;
 
 /// The status names a request that has been open for this many seconds. A person may have to answer it.
@@ -116,14 +117,17 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
     Some(Warning::RequestOpen { authority: w.authority.signer().to_owned(), since: times::day(since_s) })
 }
 
-/// When an open request gets its warning, or a certificate that outlasts its CA is due (Unix time, in seconds).
+/// When an open request gets its warning, or an answer is due by its own lifetime or its CA's (Unix time, in seconds).
 pub(crate) fn due_s(w: &World) -> Option<u64> {
     let own = w.host.tls.request.as_ref()?;
     let signed = &w.authority.signed;
-    let server = signed.to(&own.request).and_then(|answer| signed.ca_due_s(&answer.certificate, own.made_s));
+    let answer = signed.to(&own.request);
+    let server = answer.and_then(|answer| signed.ca_due_s(&answer.certificate, own.made_s));
+    // The fast path watches only the certificate in use, and an answer may wait for months during a notice.
+    let unused = answer.and_then(|answer| successor_due_s(&answer.certificate, own.made_s, w.now_s));
     let clients = wanted(w).into_keys().filter_map(|whose| client(w, &whose).ca_due_s());
     let warning = open_since_s(w).map(|since_s| since_s + OPEN_S);
-    clients.chain(server).chain(warning).filter(|at_s| *at_s > w.now_s).min()
+    clients.chain(server).chain(unused).chain(warning).filter(|at_s| *at_s > w.now_s).min()
 }
 
 /// Whose certificate is in use here although the authority, which answers others, has withdrawn it.

@@ -151,6 +151,22 @@ fn a_new_unit_hands_out_no_pair_of_a_client_ca_that_the_members_have_yet_to_load
     assert_eq!(play(start, &[Pass(290), SwitchOff(0, 30), Pass(10), AddUnit], 2700, None), Ok(()));
 }
 
+#[test]
+fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
+    use Op::*;
+    let start = Start {
+        kind: Kind::Alternating,
+        stretch: 6,
+        units: 1,
+        client_authority: "own",
+        version: "3.4.23",
+        seed: 16446671474255267632,
+    };
+    let before = [Rename, Pass(58), Fail(Outage::Denial, 3), Pass(29), Pass(30), Lead(2), Pack(1)];
+    let after = [AddUnit, AddUnit, AddUnit, Pass(30), Pass(32), Pass(27), SwitchOff(2, 49)];
+    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
