@@ -145,7 +145,8 @@ restore-keys:
       description: |
         The last revision of the mistake, or latest. Only the keys that were deleted or marked for deletion after
         revision and up to this one are meant, and those that are still marked lose their marks. A key that was put in
-        between keeps that put, unless it went with its namespace, definition or owner. With through, prefix, namespace
+        between keeps that put, unless its namespace was already being emptied,
+        or it went with its definition or owner. With through, prefix, namespace
         and key are optional.
     edits:
       type: boolean

@@ -3,7 +3,8 @@
 //! A key that was put between the start of the mistake and its own turn keeps that put. The exception is what goes with
 //! its namespace, definition or owner: controllers write such objects because of the deletion, to scale them down or to
 //! declare a Job failed, so they all get the values of the one revision before it. So does a record of Helm, whose put
-//! is the first step of an uninstall.
+//! is the first step of an uninstall. Kubernetes waits some seconds before it empties a marked namespace, and the puts of
+//! that time are kept.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -40,6 +41,8 @@ const PUTS_BYTES_MAX: usize = 16 << 20;
 struct Put {
     revision: i64,
     value: Vec<u8>,
+    /// It was not made between the mark of a namespace and the first removal of its contents.
+    may_be_reaction: bool,
 }
 
 impl Put {
@@ -74,6 +77,8 @@ pub(super) struct Affected {
     pub rollback: Option<String>,
     /// The keys that were deleted or marked. It is filled only for a target with `through`.
     keys: HashSet<u64>,
+    /// Some of `keys` are not namespaces.
+    has_taken_contents: bool,
     /// The selected keys that were put without a lease after the target's revision.
     written: HashSet<u64>,
     /// Their last puts, where those are to come back and there is room for them.
@@ -130,7 +135,8 @@ impl Affected {
         }
         self.written.insert(key);
         self.forget_put(key);
-        let put = Put { revision, value: event.change.value.clone().unwrap_or_default() };
+        let value = event.change.value.clone().unwrap_or_default();
+        let put = Put { revision, value, may_be_reaction: self.has_taken_contents || self.keys.is_empty() };
         let may_be_mark = event.object.is_some_and(|it| it.may_hide_mark(&put.value));
         if !may_be_mark && self.puts_bytes + put.bytes() <= PUTS_BYTES_MAX {
             self.puts_bytes += put.bytes();
@@ -169,7 +175,9 @@ impl Affected {
         }
         let is_new = self.keys.len() < KEYS_MAX && self.keys.insert(key);
         let may_be_edit = event.kind == ChangeKind::Suspected && revision > target.revision + 1;
-        if may_be_edit || (is_new && cause.parent.is_some()) {
+        self.has_taken_contents |= !event.object.is_some_and(|it| it.is_namespace());
+        let may_be_reaction = self.puts.get(&key).is_some_and(|put| put.may_be_reaction);
+        if may_be_edit || (is_new && cause.parent.is_some() && may_be_reaction) {
             self.forget_put(key);
         }
         let is_rewritten = may_be_edit || (is_new && self.written.contains(&key));

@@ -252,6 +252,22 @@ fn an_edit_that_cannot_be_excepted_is_named() {
 }
 
 #[test]
+fn an_edit_before_a_marked_namespace_is_emptied_is_kept_and_a_later_one_is_named() {
+    let mut example = Example::new(Encrypted::Secrets);
+    let key = "/registry/namespaces/shop".to_owned();
+    example.write(Thing { key, is_marked: true, ..Thing::default() });
+    example.put(PRICES, 1, Some("kubectl-edit"));
+    let expected = [example.value(PRICES), example.value(WEB)];
+    example.delete(PRICES);
+    example.put(WEB, 1, Some("operator"));
+    example.delete(WEB);
+    let command = example.run("list-changes")["next"].clone();
+    assert_says(&actions::run(&mut example.etcd, &command), &format!("lose that write:\n    {WEB}"));
+    example.confirm(&command);
+    assert_eq!([example.value(PRICES), example.value(WEB)], expected);
+}
+
+#[test]
 fn a_counter_is_neither_listed_nor_set_back() {
     let mut example = Example::new(Encrypted::Secrets);
     for round in 0..=40 {
