@@ -22,7 +22,7 @@ use oracle::Outcome;
 
 const USUAL_SEEDS: u64 = 150;
 /// The promised shares are judged only with so many seeds. With fewer, chance alone could miss them.
-const SEEDS_FOR_SHARES: u64 = 3000;
+const SEEDS_FOR_SHARES: u64 = 5000;
 
 /// How some mistakes have ended.
 #[derive(Debug, Default)]
@@ -33,11 +33,9 @@ struct Score {
 }
 
 impl Score {
-    /// Whether fewer than this share were exact, by more than two standard errors.
+    /// Whether fewer than this share were exact.
     fn falls_short_of(&self, share: f64) -> bool {
-        let all = (self.exact + self.warned) as f64;
-        let standard_error = (all * share * (1.0 - share)).sqrt();
-        (self.exact as f64) < all * share - 2.0 * standard_error
+        (self.exact as f64) < (self.exact + self.warned) as f64 * share
     }
 }
 
