@@ -5,7 +5,7 @@ use etcd_charm_ports::clock;
 
 use super::Output;
 use super::arguments::ListChanges;
-use super::failure::usage;
+use super::failure::{self, usage};
 use super::session::{Scratch, Session, USUAL_OUTPUT};
 use crate::catalog::history::{self, History};
 use crate::catalog::{Timeline, flaws};
@@ -51,6 +51,10 @@ struct Commands<'a> {
 }
 
 impl Wording for Commands<'_> {
+    fn error(&self, error: &anyhow::Error) -> String {
+        failure::in_words(error)
+    }
+
     fn parameter(&self, name: &str) -> String {
         format!("--{name} ")
     }

@@ -78,6 +78,9 @@ pub trait Wording {
     /// One of `since`, `until`, `prefix`, `namespace` and `key`, as an operator types it before its value.
     fn parameter(&self, name: &str) -> String;
 
+    /// An error with its causes, and with this program's parameters in its advice.
+    fn error(&self, error: &anyhow::Error) -> String;
+
     /// The command that goes back to before a change, if there is one. With `overwrite` it also replaces later values.
     fn way_back(&self, target: &Target, overwrite: bool) -> Option<String>;
 
@@ -94,6 +97,10 @@ pub struct Commands {
 }
 
 impl Wording for Commands {
+    fn error(&self, error: &anyhow::Error) -> String {
+        format!("{error:#}")
+    }
+
     fn parameter(&self, name: &str) -> String {
         format!("{name}=")
     }

@@ -43,7 +43,7 @@ pub(crate) const STOP_NOW: &str = "Stop every kube-controller-manager now: it go
 pub(crate) struct Changes {
     query: Query,
     /// Why the values at the start of the period are unknown, if they are.
-    no_baseline: Option<String>,
+    no_baseline: Option<anyhow::Error>,
     finder: Finder,
     /// The writes to the selected key, if it is a single one.
     history: KeyHistory,
@@ -68,10 +68,12 @@ struct Writes {
 
 impl Changes {
     pub fn new(query: &Query, baseline: anyhow::Result<Baseline>) -> Changes {
+        let mut no_baseline = None;
+        let baseline = baseline.map_err(|error| no_baseline = Some(error)).ok();
         Changes {
             query: query.clone(),
-            no_baseline: baseline.as_ref().err().map(|error| format!("{error:#}")),
-            finder: Finder::new(query.selection.clone(), query.selection.clone(), baseline.ok()),
+            no_baseline,
+            finder: Finder::new(query.selection.clone(), query.selection.clone(), baseline),
             last_put_back: 0,
             history: KeyHistory::default(),
             writes: VecDeque::new(),
@@ -151,7 +153,7 @@ impl Changes {
             return None;
         }
         let why = match &self.no_baseline {
-            Some(why) => why.clone(),
+            Some(error) => wording.error(error),
             None if self.finder.values.has_overflowed => format!(
                 "there are over {} keys; narrow it down with {}",
                 values::KEYS_MAX,
