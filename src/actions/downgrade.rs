@@ -41,7 +41,10 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
         let client = client(world).await?;
         let is_new = is_new(&client, to, world.installed_version()).await?;
         if only_look {
-            return output(format!("all members can be downgraded to {to}"));
+            return Ok(Report::of(Results::from([
+                ("output".to_owned(), format!("all members can be downgraded to {to}")),
+                ("next".to_owned(), format!("juju run {} downgrade --wait=30m", world.unit)),
+            ])));
         }
         if is_new {
             tools.progress("saving a snapshot").await;

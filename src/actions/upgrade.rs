@@ -41,7 +41,9 @@ pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) 
         Some(installed) => to_attached(world, installed, tools).await?,
         None => to_offer(world, tools).await?,
     };
-    if !only_look && results.contains_key("moves") {
+    if only_look && results.contains_key("moves") {
+        results.insert("next".to_owned(), format!("juju run {} upgrade --wait=30m", world.unit));
+    } else if results.contains_key("moves") {
         let relation = world.peers.relation.as_ref();
         let relation = relation.context("Juju does not list the peer relation; try again")?;
         let change = [(ROLLOUT.to_owned(), Some(text))].into();
