@@ -12,6 +12,7 @@ mod cis_benchmark;
 mod clients;
 mod cluster;
 mod compact;
+mod comparing;
 mod debug;
 mod defrag;
 mod downgrade;

@@ -16,7 +16,7 @@ use super::backups::Opened;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{Report, Results};
-use super::{compact, replace_data};
+use super::{compact, comparing};
 use crate::reconcile::remembered;
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
@@ -54,7 +54,7 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
 
 /// Compares the members, and updates this unit's status if that has news for it.
 async fn compare(call: Call<'_>, world: &World) -> Verdict {
-    let verdict = match replace_data::compare(world, call.tools).await {
+    let verdict = match comparing::compare(world, call.tools).await {
         Ok(comparison) => comparison.verdict(),
         Err(error) => Verdict::Unknown(format!("{error:#}")),
     };

@@ -1,20 +1,19 @@
 //! `replace-data`: gives this unit's member the other members' data, and keeps its own.
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use etcd_charm_backups::comparison;
-use etcd_charm_ports::etcd::{AlarmKind, Client};
+use etcd_charm_ports::etcd::AlarmKind;
 use etcd_charm_ports::juju::Tools;
 use etcd_charm_rules::decide::members::divergence;
 use etcd_charm_rules::world::World;
-use etcd_charm_rules::world::comparison::{Comparison, Verdict};
+use etcd_charm_rules::world::comparison::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
-use super::cluster::{NO_CERTIFICATES, current_world};
+use super::cluster::current_world;
+use super::comparing::{compare, voter};
 use super::report::{Report, Results};
 use super::{alarms, backups, pause};
 use crate::act;
-use crate::servers::Servers;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
@@ -76,15 +75,4 @@ async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<
         results.insert("next".to_owned(), format!("juju run {} create-backup --wait=30m", world.unit));
     }
     Ok(())
-}
-
-async fn voter(world: &World) -> Result<Client> {
-    let credentials = world.host.client_credentials().context(NO_CERTIFICATES)?;
-    Ok(Servers::voters(world).any_voter(&credentials).await?)
-}
-
-pub(super) async fn compare(world: &World, tools: &Tools) -> Result<Comparison> {
-    let client = voter(world).await?;
-    tools.progress("comparing the members").await;
-    Box::pin(comparison::run(&client)).await.context("cannot compare the members")
 }
