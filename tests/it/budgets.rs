@@ -187,8 +187,6 @@ fn costs(model: &Model, word: &str) -> [(&'static str, Runs); 4] {
     ]
 }
 
-on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, COMING);
-
 /// Every remembered answer is also requested from Juju; a difference fails the hook.
 fn every_remembered_answer_is_jujus(kind: Kind) {
     let charm = verifying_charm();
@@ -272,4 +270,6 @@ mod long {
             assert!(most(fifty) <= most(one) + more, "{hook}: {one:?}\n{fifty:?}");
         }
     }
+
+    on_kinds!(every_remembered_answer_is_jujus: PRESENT; OLD, COMING);
 }

@@ -30,61 +30,6 @@ pub fn the_authority_can_be_removed_and_related_again(model: &Model) {
     assert!(host_trusts.contains(": OK"), "{host_trusts}");
 }
 
-/// At first the authority does not know about clients: nobody waits for it. It never renews anything by itself,
-/// and its first certificates are due 15 s after it has signed them.
-#[test]
-fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
-    let model = Model::new(PRESENT);
-    model.deploy_easyrsa();
-    model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
-    model.deploy_etcd_with(2, SIGNERS_CLIENTS);
-    model.integrate("etcd", "easyrsa");
-    model.deploy_consumer("consumer");
-    model.deploy_consumer("other");
-    model.settle(2);
-    model.wait_all_idle();
-    for name in ["consumer", "other"] {
-        model.wait_active(name);
-        assert_eq!(model.identity(&format!("{name}/0")), "client");
-    }
-    let writers = [Writer::start(&model, "consumer/0"), Writer::start(&model, "other/0")];
-    let asked = |unit: &str| {
-        let get = format!("relation-get -r $(relation-ids certificates) client_cert_requests {unit}");
-        model.exec(unit, &get)
-    };
-    assert_eq!((asked("etcd/0").matches("sans").count(), asked("etcd/1").trim()), (2, ""));
-    model.run(&["config", "easyrsa", "client_requests=true"]);
-    model.assert_known_by_their_own(&["consumer", "other"]);
-    let started = pids(&model);
-    wait_until("the renewal of every certificate", || {
-        model.check_all();
-        in_use(&model, &["consumer", "other"]).iter().all(|one| one.contains("DNS:renewal-"))
-    });
-    model.run(&["config", "easyrsa", "first_age_s=0"]);
-    model.wait_all_idle();
-    assert_identities_stay(&model, &["consumer", "other"]);
-    assert_eq!(pids(&model), started);
-    let pair = |unit: &str| model.shell(unit, PAIR);
-    assert_ne!(pair("consumer/0"), pair("other/0"));
-    // The unit that made the request is removed: the next leader keeps valid certificates and requests
-    // nothing.
-    let before = (pair("consumer/0"), pair("other/0"));
-    model.remove_units(&["etcd/0"], 1);
-    model.assert_known_by_their_own(&["consumer", "other"]);
-    assert_eq!((pair("consumer/0"), pair("other/0"), asked("etcd/1").trim()), (before.0, before.1, ""));
-    // It does request one for a new application.
-    model.make_consumer("late");
-    model.assert_known_by_their_own(&["late"]);
-    let kept = || model.agreed().lines().filter(|line| line.starts_with("consumer-")).count();
-    assert_eq!((asked("etcd/1").matches("sans").count(), kept()), (1, 3));
-    writers.into_iter().for_each(|writer| writer.stop(RESTART_MS));
-    model.remove_relation("late", "etcd");
-    model.remove_relation("other", "etcd");
-    model.wait_all_idle();
-    assert_eq!((asked("etcd/1").trim(), kept()), ("", 1));
-    model.assert_no_hook_failed();
-}
-
 /// Serial number and names of each certificate in use: the server's and the shared one on each unit, then the consumers'.
 pub fn in_use(model: &Model, consumers: &[&str]) -> Vec<String> {
     let show = |unit: &str, pem: &str| {
@@ -218,5 +163,60 @@ mod long {
         assert_ne!(authorities(&model), before);
         known_under_it(&model);
         writer.stop(RESTART_MS);
+    }
+
+    /// At first the authority does not know about clients: nobody waits for it. It never renews anything by itself,
+    /// and its first certificates are due 15 s after it has signed them.
+    #[test]
+    fn each_application_gets_its_own_pair_from_an_authority_that_creates_keys() {
+        let model = Model::new(PRESENT);
+        model.deploy_easyrsa();
+        model.run(&["config", "easyrsa", "client_requests=false", "lifetime_s=7200", "first_age_s=4785"]);
+        model.deploy_etcd_with(2, SIGNERS_CLIENTS);
+        model.integrate("etcd", "easyrsa");
+        model.deploy_consumer("consumer");
+        model.deploy_consumer("other");
+        model.settle(2);
+        model.wait_all_idle();
+        for name in ["consumer", "other"] {
+            model.wait_active(name);
+            assert_eq!(model.identity(&format!("{name}/0")), "client");
+        }
+        let writers = [Writer::start(&model, "consumer/0"), Writer::start(&model, "other/0")];
+        let asked = |unit: &str| {
+            let get = format!("relation-get -r $(relation-ids certificates) client_cert_requests {unit}");
+            model.exec(unit, &get)
+        };
+        assert_eq!((asked("etcd/0").matches("sans").count(), asked("etcd/1").trim()), (2, ""));
+        model.run(&["config", "easyrsa", "client_requests=true"]);
+        model.assert_known_by_their_own(&["consumer", "other"]);
+        let started = pids(&model);
+        wait_until("the renewal of every certificate", || {
+            model.check_all();
+            in_use(&model, &["consumer", "other"]).iter().all(|one| one.contains("DNS:renewal-"))
+        });
+        model.run(&["config", "easyrsa", "first_age_s=0"]);
+        model.wait_all_idle();
+        assert_identities_stay(&model, &["consumer", "other"]);
+        assert_eq!(pids(&model), started);
+        let pair = |unit: &str| model.shell(unit, PAIR);
+        assert_ne!(pair("consumer/0"), pair("other/0"));
+        // The unit that made the request is removed: the next leader keeps valid certificates and requests
+        // nothing.
+        let before = (pair("consumer/0"), pair("other/0"));
+        model.remove_units(&["etcd/0"], 1);
+        model.assert_known_by_their_own(&["consumer", "other"]);
+        assert_eq!((pair("consumer/0"), pair("other/0"), asked("etcd/1").trim()), (before.0, before.1, ""));
+        // It does request one for a new application.
+        model.make_consumer("late");
+        model.assert_known_by_their_own(&["late"]);
+        let kept = || model.agreed().lines().filter(|line| line.starts_with("consumer-")).count();
+        assert_eq!((asked("etcd/1").matches("sans").count(), kept()), (1, 3));
+        writers.into_iter().for_each(|writer| writer.stop(RESTART_MS));
+        model.remove_relation("late", "etcd");
+        model.remove_relation("other", "etcd");
+        model.wait_all_idle();
+        assert_eq!((asked("etcd/1").trim(), kept()), ("", 1));
+        model.assert_no_hook_failed();
     }
 }

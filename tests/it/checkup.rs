@@ -44,43 +44,6 @@ fn leave_free(model: &Model, mib: u64) {
     model.run(&["lab", "fill-disk", UNIT, "--free", &(mib * 1024).to_string()]);
 }
 
-#[test]
-fn the_steps_lead_from_a_default_deployment_to_one_that_is_ok() {
-    let home = tempfile::tempdir().unwrap();
-    let snaps = given("JUJU_SIM_SNAPS").display().to_string();
-    run_script(home.path(), "mkdir -p store/etcd; cp -rL \"$1/etcd/3.4\" store/etcd", &[&snaps]);
-    let model = Model::with_store(Kind { channel: "auto", ..PRESENT }, home.path().join("store"));
-    model.make_cluster(1);
-    model.deploy_bucket(Bucket::MinioOnTrack2, None);
-    model.run(&[
-        "deploy",
-        &test_charm("collector"),
-        "opentelemetry-collector",
-        "--config",
-        "program=/bin/true",
-    ]);
-    sources::play_upstream(&model);
-    leave_free(&model, 4096);
-    model.etcdctl(UNIT, "put kept here");
-
-    model.configure("channel=3.5/stable").wait_all_blocked("or a version in bin-source");
-    model.reset("channel").settle(1);
-
-    assert!(steps(&model).len() >= 6);
-    wait_until("checkup to have no more steps", || {
-        let all = steps(&model);
-        all.iter().for_each(|step| follow(&model, home.path(), step));
-        all.is_empty()
-    });
-    assert_eq!(model.get(UNIT, "kept"), "here");
-    let objects = model.shell(crate::sim::S3, "find /srv/s3/backups -name '*.zst*'");
-    assert!(!objects.is_empty() && objects.lines().all(|name| name.ends_with(".age")), "{objects}");
-
-    backups_fit_beside_the_data(&model);
-    plain_backups_are_not_called_encrypted(&model, home.path());
-    model.assert_no_hook_failed();
-}
-
 fn backups_fit_beside_the_data(model: &Model) {
     model.remove_relation("etcd", "s3-integrator");
     model.shell(UNIT, "mkdir /srv/backups");
@@ -102,4 +65,45 @@ fn plain_backups_are_not_called_encrypted(model: &Model, home: &Path) {
     model.run_action(UNIT, &["create-backup"]);
     let told = model.run_action(UNIT, &["checkup"])["checks"]["backups-encrypted"].to_string();
     assert!(told.contains("objects in plain text"), "{told}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_steps_lead_from_a_default_deployment_to_one_that_is_ok() {
+        let home = tempfile::tempdir().unwrap();
+        let snaps = given("JUJU_SIM_SNAPS").display().to_string();
+        run_script(home.path(), "mkdir -p store/etcd; cp -rL \"$1/etcd/3.4\" store/etcd", &[&snaps]);
+        let model = Model::with_store(Kind { channel: "auto", ..PRESENT }, home.path().join("store"));
+        model.make_cluster(1);
+        model.deploy_bucket(Bucket::MinioOnTrack2, None);
+        model.run(&[
+            "deploy",
+            &test_charm("collector"),
+            "opentelemetry-collector",
+            "--config",
+            "program=/bin/true",
+        ]);
+        sources::play_upstream(&model);
+        leave_free(&model, 4096);
+        model.etcdctl(UNIT, "put kept here");
+
+        model.configure("channel=3.5/stable").wait_all_blocked("or a version in bin-source");
+        model.reset("channel").settle(1);
+
+        assert!(steps(&model).len() >= 6);
+        wait_until("checkup to have no more steps", || {
+            let all = steps(&model);
+            all.iter().for_each(|step| follow(&model, home.path(), step));
+            all.is_empty()
+        });
+        assert_eq!(model.get(UNIT, "kept"), "here");
+        let objects = model.shell(crate::sim::S3, "find /srv/s3/backups -name '*.zst*'");
+        assert!(!objects.is_empty() && objects.lines().all(|name| name.ends_with(".age")), "{objects}");
+
+        backups_fit_beside_the_data(&model);
+        plain_backups_are_not_called_encrypted(&model, home.path());
+        model.assert_no_hook_failed();
+    }
 }

@@ -50,28 +50,6 @@ fn all_came_right(model: &Model) {
     model.assert_no_hook_failed();
 }
 
-/// The action is killed too; the operator runs it again.
-#[test]
-fn killed_at_every_call_while_a_snapshot_is_restored() {
-    let home = tempfile::tempdir().unwrap();
-    let model = Model::with_cluster(PRESENT, 3);
-    assert!(restoring::keys(&model, "etcd/0", "put", 500, "old-"));
-    let snapshot = restoring::fetched_snapshot(&model, "etcd/0", &home, "v3");
-    model.attach(&format!("snapshot={snapshot}")).settle(3);
-    assert!(restoring::keys(&model, "etcd/0", "put", 500, "new-"));
-    let units = model.units("etcd");
-    model.kill_every_hook(&units, STEP);
-    let finished_first =
-        |told: &str| told.starts_with("an interrupted restore or recovery had to be finished");
-    model.insist("etcd/0", &["restore"], finished_first);
-    model.settle(3);
-    all_came_right(&model);
-    for unit in &units {
-        assert!(restoring::keys(&model, unit, "compare", 500, "old-"), "{unit}");
-    }
-    model.note_keys(500);
-}
-
 mod long {
     use super::*;
 
@@ -145,6 +123,28 @@ mod long {
         all_came_right(&model);
         for unit in model.units("etcd") {
             assert!(restoring::keys(&model, &unit, "compare", 500, "kept-"), "{unit}");
+        }
+        model.note_keys(500);
+    }
+
+    /// The action is killed too; the operator runs it again.
+    #[test]
+    fn killed_at_every_call_while_a_snapshot_is_restored() {
+        let home = tempfile::tempdir().unwrap();
+        let model = Model::with_cluster(PRESENT, 3);
+        assert!(restoring::keys(&model, "etcd/0", "put", 500, "old-"));
+        let snapshot = restoring::fetched_snapshot(&model, "etcd/0", &home, "v3");
+        model.attach(&format!("snapshot={snapshot}")).settle(3);
+        assert!(restoring::keys(&model, "etcd/0", "put", 500, "new-"));
+        let units = model.units("etcd");
+        model.kill_every_hook(&units, STEP);
+        let finished_first =
+            |told: &str| told.starts_with("an interrupted restore or recovery had to be finished");
+        model.insist("etcd/0", &["restore"], finished_first);
+        model.settle(3);
+        all_came_right(&model);
+        for unit in &units {
+            assert!(restoring::keys(&model, unit, "compare", 500, "old-"), "{unit}");
         }
         model.note_keys(500);
     }

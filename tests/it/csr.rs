@@ -69,37 +69,6 @@ fn each_unit_requests_its_own_certificate_and_the_leader_those_of_clients() {
     writer.stop(2500);
 }
 
-/// Like the Vault charms, it signs with an intermediate CA, and ignores other keys without a word.
-#[test]
-fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
-    let model = Model::with_quick_retries(PRESENT);
-    model.deploy_charm("authority", "vault");
-    model.run(&[
-        "config",
-        "vault",
-        "rsa-only=true",
-        "report-errors=false",
-        "intermediate=true",
-        "validity=120",
-    ]);
-    model.deploy_etcd_with(1, SIGNERS_CLIENTS);
-    model.deploy_consumer("consumer");
-    model.integrate("etcd", "vault").settle(1);
-    model.assert_known_by_their_own(&["consumer"]);
-    let (first, started) = (in_use(&model, &["consumer"]), model.server_pid("etcd/0"));
-    model.run(&["config", "vault", "--reset", "validity"]);
-    let writer = Writer::start(&model, "consumer/0");
-    wait_until("the renewal of every certificate", || {
-        model.check_all();
-        in_use(&model, &["consumer"]).iter().all(|one| !first.contains(one))
-    });
-    model.settle(1);
-    writer.stop(2000);
-    assert_identities_stay(&model, &["consumer"]);
-    assert_eq!(model.server_pid("etcd/0"), started);
-    model.assert_no_hook_failed();
-}
-
 fn nonsense_is_refused_until_it_is_taken_back(model: &Model) {
     let before = (file(model, "etcd/0", "server.crt"), model.server_pid("etcd/0"));
     let nonsense = "relation-set -r $(relation-ids certificates) --app certificates=nonsense";
@@ -123,30 +92,6 @@ fn what_is_withdrawn_is_used_until_it_is_given_again(model: &Model) {
     model.assert_known_by_their_own(&["consumer"]);
     model.check("csr-provider").settle(1);
     assert_eq!((file(model, "etcd/0", "server.crt"), model.server_pid("etcd/0")), before);
-}
-
-#[test]
-fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
-    let model = with_authority(COMING);
-    model.deploy_easyrsa();
-    model.deploy_etcd_with(3, SIGNERS_CLIENTS);
-    model.integrate("etcd", "easyrsa").settle(3);
-    model.configure(crate::certificates::SHORT_DELAY);
-    let writer = Writer::deploy(&model);
-    let before = file(&model, "etcd/0", "ca.crt");
-    model.remove_relation("etcd", "easyrsa");
-    let missing = "Missing relation to certificate authority.";
-    model.wait_all_blocked(missing);
-    model.wait_all_idle();
-    model.integrate("etcd", "csr-provider");
-    wait_until("another authority", || file(&model, "etcd/0", "ca.crt") != before);
-    model.settle(3);
-    wait_until("the old authority to be dropped", || {
-        model.units("etcd").iter().all(|unit| file(&model, unit, "ca.crt").matches("BEGIN").count() == 1)
-    });
-    model.assert_known_by_their_own(&["consumer"]);
-    writer.stop(RESTART_MS);
-    assert_each_has_its_own(&model);
 }
 
 mod long {
@@ -237,5 +182,60 @@ mod long {
         what_is_withdrawn_is_used_until_it_is_given_again(&model);
         assert_each_has_its_own(&model);
         model.assert_no_hook_failed();
+    }
+
+    /// Like the Vault charms, it signs with an intermediate CA, and ignores other keys without a word.
+    #[test]
+    fn an_authority_that_signs_only_rsa_issues_and_renews_every_certificate() {
+        let model = Model::with_quick_retries(PRESENT);
+        model.deploy_charm("authority", "vault");
+        model.run(&[
+            "config",
+            "vault",
+            "rsa-only=true",
+            "report-errors=false",
+            "intermediate=true",
+            "validity=120",
+        ]);
+        model.deploy_etcd_with(1, SIGNERS_CLIENTS);
+        model.deploy_consumer("consumer");
+        model.integrate("etcd", "vault").settle(1);
+        model.assert_known_by_their_own(&["consumer"]);
+        let (first, started) = (in_use(&model, &["consumer"]), model.server_pid("etcd/0"));
+        model.run(&["config", "vault", "--reset", "validity"]);
+        let writer = Writer::start(&model, "consumer/0");
+        wait_until("the renewal of every certificate", || {
+            model.check_all();
+            in_use(&model, &["consumer"]).iter().all(|one| !first.contains(one))
+        });
+        model.settle(1);
+        writer.stop(2000);
+        assert_identities_stay(&model, &["consumer"]);
+        assert_eq!(model.server_pid("etcd/0"), started);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn an_authority_that_signs_requests_replaces_one_that_creates_keys() {
+        let model = with_authority(COMING);
+        model.deploy_easyrsa();
+        model.deploy_etcd_with(3, SIGNERS_CLIENTS);
+        model.integrate("etcd", "easyrsa").settle(3);
+        model.configure(crate::certificates::SHORT_DELAY);
+        let writer = Writer::deploy(&model);
+        let before = file(&model, "etcd/0", "ca.crt");
+        model.remove_relation("etcd", "easyrsa");
+        let missing = "Missing relation to certificate authority.";
+        model.wait_all_blocked(missing);
+        model.wait_all_idle();
+        model.integrate("etcd", "csr-provider");
+        wait_until("another authority", || file(&model, "etcd/0", "ca.crt") != before);
+        model.settle(3);
+        wait_until("the old authority to be dropped", || {
+            model.units("etcd").iter().all(|unit| file(&model, unit, "ca.crt").matches("BEGIN").count() == 1)
+        });
+        model.assert_known_by_their_own(&["consumer"]);
+        writer.stop(RESTART_MS);
+        assert_each_has_its_own(&model);
     }
 }

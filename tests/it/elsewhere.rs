@@ -42,46 +42,6 @@ fn answers(model: &Model, unit: &str) {
     });
 }
 
-#[test]
-fn moved_data_is_served_in_place_and_then_moved_back() {
-    let model = Model::with_cluster(PRESENT, 1);
-    moves_data(&model, "etcd/0");
-    answers(&model, "etcd/0");
-    model.etcdctl("etcd/0", "put after move");
-    model.configure("snapshot_count=20000").settle(1);
-    assert_eq!(model.get("etcd/0", "after"), "move");
-    assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
-    assert!(model.shell("etcd/0", "ls /srv/etcd").starts_with("member.moved-"));
-    old_copies_are_told_and_removed(&model);
-
-    // Only the log; its old copy is beside the database.
-    moves_log(&model, "etcd/0");
-    answers(&model, "etcd/0");
-    model.etcdctl("etcd/0", "put after log");
-    model.configure("snapshot_count=30000").settle(1);
-    assert_eq!(model.get("etcd/0", "after"), "log");
-    assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
-
-    // A disk that is missing after a reboot does not count as a disk without data.
-    moves_data_again(&model, "etcd/0");
-    model.shell("etcd/0", "systemctl stop snap.etcd.etcd && mv /srv/etcd /srv/gone");
-    model.check("etcd/0");
-    model.wait_all_blocked("says that etcd's data is in /srv/etcd");
-    assert_eq!(model.shell("etcd/0", "ls -d /srv/etcd 2>/dev/null; pgrep -x etcd || true"), "");
-    model.shell("etcd/0", "mv /srv/gone /srv/etcd");
-    model.check("etcd/0").settle(1);
-    assert_eq!(model.get("etcd/0", "after"), "again");
-    assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
-
-    it_stays_off_a_full_disk(&model);
-    a_file_without_its_place_starts_nothing(&model);
-    model.run(&["lab", "free-disk", "etcd/0"]);
-    model.check("etcd/0").settle(1);
-    assert_eq!(model.get("etcd/0", "after"), "full");
-    assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
-    model.assert_no_hook_failed();
-}
-
 /// There is room for the data as it is, but not for its quota.
 fn it_stays_off_a_full_disk(model: &Model) {
     model.shell("etcd/0", "mkdir /srv/disk && mount -t tmpfs -o size=1g disk /srv/disk");
@@ -189,5 +149,45 @@ mod long {
             assert!(left.starts_with("member.moved-"), "{unit}: {left}");
         }
         writer.stop(GAP_MS);
+    }
+
+    #[test]
+    fn moved_data_is_served_in_place_and_then_moved_back() {
+        let model = Model::with_cluster(PRESENT, 1);
+        moves_data(&model, "etcd/0");
+        answers(&model, "etcd/0");
+        model.etcdctl("etcd/0", "put after move");
+        model.configure("snapshot_count=20000").settle(1);
+        assert_eq!(model.get("etcd/0", "after"), "move");
+        assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
+        assert!(model.shell("etcd/0", "ls /srv/etcd").starts_with("member.moved-"));
+        old_copies_are_told_and_removed(&model);
+
+        // Only the log; its old copy is beside the database.
+        moves_log(&model, "etcd/0");
+        answers(&model, "etcd/0");
+        model.etcdctl("etcd/0", "put after log");
+        model.configure("snapshot_count=30000").settle(1);
+        assert_eq!(model.get("etcd/0", "after"), "log");
+        assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
+
+        // A disk that is missing after a reboot does not count as a disk without data.
+        moves_data_again(&model, "etcd/0");
+        model.shell("etcd/0", "systemctl stop snap.etcd.etcd && mv /srv/etcd /srv/gone");
+        model.check("etcd/0");
+        model.wait_all_blocked("says that etcd's data is in /srv/etcd");
+        assert_eq!(model.shell("etcd/0", "ls -d /srv/etcd 2>/dev/null; pgrep -x etcd || true"), "");
+        model.shell("etcd/0", "mv /srv/gone /srv/etcd");
+        model.check("etcd/0").settle(1);
+        assert_eq!(model.get("etcd/0", "after"), "again");
+        assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
+
+        it_stays_off_a_full_disk(&model);
+        a_file_without_its_place_starts_nothing(&model);
+        model.run(&["lab", "free-disk", "etcd/0"]);
+        model.check("etcd/0").settle(1);
+        assert_eq!(model.get("etcd/0", "after"), "full");
+        assert_eq!(places(&model, "etcd/0"), format!("data-dir: {HOME}"));
+        model.assert_no_hook_failed();
     }
 }

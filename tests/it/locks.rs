@@ -5,48 +5,6 @@ use crate::sim::{Model, Writer};
 
 const RESTART: &str = "etcd-charm/restart";
 
-#[test]
-fn no_client_keeps_members_from_restarting_and_a_missing_unit_is_named() {
-    let model = Model::with_cluster(PRESENT, 3);
-    let writer = Writer::deploy(&model);
-    // Written without a lease, it would stay forever.
-    model.etcdctl("etcd/0", &format!("put {RESTART} etcd/1"));
-    model.configure("debug=true").settle(3);
-    all_follow(&model, "debug");
-
-    let held = |value: &str| {
-        let granted = model.etcdctl("etcd/0", "lease grant 600");
-        let lease = granted.split_whitespace().nth(1).unwrap().to_owned();
-        model.etcdctl("etcd/0", &format!("put {RESTART} {value} --lease={lease}"));
-        lease
-    };
-    held("by-hand");
-    model.configure("debug=false").settle(3);
-    all_follow(&model, "info");
-
-    // A unit that is missing cannot take over its own lock.
-    let written = writer.pause_after(|| model.kill_machines(["etcd/2"]));
-    let lease = held("etcd/2");
-    model.configure("debug=true");
-    // The status names the machine that needs attention, and the log the lock.
-    let named = "no answer); check that machine";
-    model.wait(&["etcd/0", "etcd/1", "--status", "blocked", "--message", named, "--idle"]);
-    assert!(model.log().contains(&format!("etcd/2 holds the lock {RESTART}")));
-    model.etcdctl("etcd/0", &format!("lease revoke {lease}"));
-    model.start_machines(["etcd/2"]);
-    model.wait_idle("etcd/2");
-    for unit in ["etcd/0", "etcd/1", "etcd/2"] {
-        model.check(unit);
-    }
-    model.settle(3);
-    all_follow(&model, "debug");
-    written.verify();
-    model.assert_no_hook_failed();
-
-    a_voter_leaves_under_the_lock(&model, &held("etcd/0"));
-    a_voter_leaves_a_cluster_that_grants_no_lock(&model);
-}
-
 /// `lease`: of the lock, which etcd/0 holds.
 fn a_voter_leaves_under_the_lock(model: &Model, lease: &str) {
     model.run(&["remove-unit", "etcd/2", "--no-prompt"]);
@@ -89,5 +47,51 @@ fn all_follow(model: &Model, level: &str) {
         assert!(file.contains(level), "{unit}: {file}");
         let due = model.shell(unit, "ls /var/lib/etcd-charm/restart-due 2>/dev/null || true");
         assert_eq!(due, "", "{unit} has not restarted");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn no_client_keeps_members_from_restarting_and_a_missing_unit_is_named() {
+        let model = Model::with_cluster(PRESENT, 3);
+        let writer = Writer::deploy(&model);
+        // Written without a lease, it would stay forever.
+        model.etcdctl("etcd/0", &format!("put {RESTART} etcd/1"));
+        model.configure("debug=true").settle(3);
+        all_follow(&model, "debug");
+
+        let held = |value: &str| {
+            let granted = model.etcdctl("etcd/0", "lease grant 600");
+            let lease = granted.split_whitespace().nth(1).unwrap().to_owned();
+            model.etcdctl("etcd/0", &format!("put {RESTART} {value} --lease={lease}"));
+            lease
+        };
+        held("by-hand");
+        model.configure("debug=false").settle(3);
+        all_follow(&model, "info");
+
+        // A unit that is missing cannot take over its own lock.
+        let written = writer.pause_after(|| model.kill_machines(["etcd/2"]));
+        let lease = held("etcd/2");
+        model.configure("debug=true");
+        // The status names the machine that needs attention, and the log the lock.
+        let named = "no answer); check that machine";
+        model.wait(&["etcd/0", "etcd/1", "--status", "blocked", "--message", named, "--idle"]);
+        assert!(model.log().contains(&format!("etcd/2 holds the lock {RESTART}")));
+        model.etcdctl("etcd/0", &format!("lease revoke {lease}"));
+        model.start_machines(["etcd/2"]);
+        model.wait_idle("etcd/2");
+        for unit in ["etcd/0", "etcd/1", "etcd/2"] {
+            model.check(unit);
+        }
+        model.settle(3);
+        all_follow(&model, "debug");
+        written.verify();
+        model.assert_no_hook_failed();
+
+        a_voter_leaves_under_the_lock(&model, &held("etcd/0"));
+        a_voter_leaves_a_cluster_that_grants_no_lock(&model);
     }
 }

@@ -40,29 +40,6 @@ fn a_power_cut_of_all_machines_loses_nothing(model: &Model) {
 /// Another program takes the peer port, so etcd exits at every start.
 const TAKE_PORT: &str = "setsid python3 -m http.server 2380 >/dev/null 2>&1 </dev/null &";
 
-#[test]
-fn a_unit_whose_etcd_cannot_start_does_not_block_others() {
-    let model = Model::new(PRESENT);
-    model.deploy_easyrsa();
-    model.deploy_etcd(3);
-    model.wait_all_blocked("Missing relation");
-    model.harm("etcd/1", TAKE_PORT);
-    model.integrate("etcd", "easyrsa");
-    for unit in ["etcd/0", "etcd/2"] {
-        model.wait_for(unit, Active, "Healthy with 2 known peers");
-    }
-    model.wait(&["etcd/1", "--message", "address already in use"]);
-    model.shell("etcd/1", "pkill -f 'http.server 2380'");
-    // systemd starts the server, and a later hook promotes its member.
-    wait_until("etcd/1 to become a member", || {
-        model.check_all();
-        model.shown("etcd/1").starts_with("active")
-    });
-    model.settle(3);
-    a_closed_port_is_named_and_its_member_is_not_given_up(&model);
-    model.assert_no_hook_failed();
-}
-
 fn a_closed_port_is_named_and_its_member_is_not_given_up(model: &Model) {
     let rule = "ipproto tcp sport 2379 blackhole";
     model.harm("etcd/1", &format!("ip rule add {rule}"));
@@ -189,5 +166,28 @@ mod long {
         model.run_action("etcd/1", &["recover-quorum", "confirm=true", "without=etcd/2,etcd/3"]);
         model.settle(3);
         assert_eq!(model.get("etcd/3", "kept"), "yes");
+    }
+
+    #[test]
+    fn a_unit_whose_etcd_cannot_start_does_not_block_others() {
+        let model = Model::new(PRESENT);
+        model.deploy_easyrsa();
+        model.deploy_etcd(3);
+        model.wait_all_blocked("Missing relation");
+        model.harm("etcd/1", TAKE_PORT);
+        model.integrate("etcd", "easyrsa");
+        for unit in ["etcd/0", "etcd/2"] {
+            model.wait_for(unit, Active, "Healthy with 2 known peers");
+        }
+        model.wait(&["etcd/1", "--message", "address already in use"]);
+        model.shell("etcd/1", "pkill -f 'http.server 2380'");
+        // systemd starts the server, and a later hook promotes its member.
+        wait_until("etcd/1 to become a member", || {
+            model.check_all();
+            model.shown("etcd/1").starts_with("active")
+        });
+        model.settle(3);
+        a_closed_port_is_named_and_its_member_is_not_given_up(&model);
+        model.assert_no_hook_failed();
     }
 }

@@ -8,7 +8,6 @@ use crate::on_kinds;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
 
 on_kinds!(a_healthy_cluster_is_maintained: COMING_ETCD; OLD, PRESENT, NEXT);
-on_kinds!(a_full_database_is_cured_by_maintain: NEXT; OLD, PRESENT, COMING_ETCD);
 on_kinds!(a_full_database_takes_a_larger_quota: OLD; PRESENT, NEXT, COMING_ETCD);
 
 /// The longest interruption that a client may see from a busy member.
@@ -294,4 +293,6 @@ mod long {
         assert_eq!(model.etcdctl("etcd/1", "get large --prefix --keys-only | grep -c large"), "111\n");
         model.assert_no_hook_failed();
     }
+
+    on_kinds!(a_full_database_is_cured_by_maintain: NEXT; OLD, PRESENT, COMING_ETCD);
 }

@@ -4,8 +4,6 @@ use crate::sim::{Active, Kind, Model, given, ids_in, wait_until};
 use crate::sources::{broken_snap, folder};
 use crate::{OLD, PRESENT, on_kinds};
 
-on_kinds!(the_package_becomes_the_snap: OLD; PRESENT);
-
 const BLOCKED: &str = "Manual migration required: run the snap-upgrade action";
 
 /// Without the index of manual pages, which takes longer than everything else.
@@ -118,19 +116,6 @@ fn the_package_becomes_the_snap(kind: Kind) {
     model.assert_no_hook_failed();
 }
 
-#[test]
-fn the_packages_data_stays_on_a_mount_of_its_own() {
-    let model = with_package(OLD);
-    model.integrate("etcd", "easyrsa");
-    model.wait(&["easyrsa", "etcd", "--idle"]);
-    model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
-    let results = model.run_action("etcd/0", &["snap-upgrade", "backup=false"]);
-    assert_eq!(results["data-kept"], "/var/lib/etcd/default");
-    assert!(model.shell("etcd/0", "ls /var/lib/etcd/default/member/snap").contains("db"));
-    model.settle(1);
-    assert_eq!(model.get("etcd/0", "kept"), "here");
-}
-
 /// As an earlier charm left it: the package with the related authority's certificates, from this unit's
 /// relation.
 const WITH_TLS: &str = r#"
@@ -205,61 +190,80 @@ fn with_package_cluster() -> Model {
 
 const UNITS: [&str; 3] = ["etcd/0", "etcd/1", "etcd/2"];
 
-#[test]
-fn a_cluster_of_the_package_is_migrated_one_unit_at_a_time() {
-    let model = with_package_cluster();
-    let before = package_etcdctl(&model, "etcd/0", "member list").unwrap();
-    let order = ["snap-upgrade", "backup=false"];
-    model.shell("etcd/2", "systemctl stop etcd");
-    let failure = model.failing_action("etcd/0", &order);
-    assert!(failure.contains("was not migrated: etcd2 is not healthy: "), "{failure}");
-    assert!(failure.contains("or save a snapshot with the package's etcdctl"), "{failure}");
-    model.shell("etcd/2", "systemctl start etcd");
-    // No rename leaves a mount, even of the same disk.
-    model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
-    let failure = model.failing_action("etcd/0", &order);
-    assert!(failure.contains("is on another mount than /var/snap/etcd/current: "), "{failure}");
-    model.shell("etcd/0", "umount /var/lib/etcd");
+mod long {
+    use super::*;
 
-    for unit in UNITS {
-        if unit == "etcd/1" {
-            // Its data has already been moved when the action is killed.
-            let mut moved = model.kill_when(unit, "test -e /var/snap/etcd/current/member");
-            model.action(unit, &order);
-            assert!(moved.wait().unwrap().success(), "the data never moved");
+    #[test]
+    fn a_cluster_of_the_package_is_migrated_one_unit_at_a_time() {
+        let model = with_package_cluster();
+        let before = package_etcdctl(&model, "etcd/0", "member list").unwrap();
+        let order = ["snap-upgrade", "backup=false"];
+        model.shell("etcd/2", "systemctl stop etcd");
+        let failure = model.failing_action("etcd/0", &order);
+        assert!(failure.contains("was not migrated: etcd2 is not healthy: "), "{failure}");
+        assert!(failure.contains("or save a snapshot with the package's etcdctl"), "{failure}");
+        model.shell("etcd/2", "systemctl start etcd");
+        // No rename leaves a mount, even of the same disk.
+        model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
+        let failure = model.failing_action("etcd/0", &order);
+        assert!(failure.contains("is on another mount than /var/snap/etcd/current: "), "{failure}");
+        model.shell("etcd/0", "umount /var/lib/etcd");
+
+        for unit in UNITS {
+            if unit == "etcd/1" {
+                // Its data has already been moved when the action is killed.
+                let mut moved = model.kill_when(unit, "test -e /var/snap/etcd/current/member");
+                model.action(unit, &order);
+                assert!(moved.wait().unwrap().success(), "the data never moved");
+            }
+            model.run_action(unit, &order);
+            assert_eq!(model.shown(unit), "active Healthy with 3 known peers");
+            // The leader does not count units that still run the package as lost.
+            model.check_all();
+            model.wait_for(unit, Active, "Healthy with 3 known peers");
+            assert_eq!(model.get(unit, "kept"), "here", "{unit}");
+            assert_eq!(model.shell(unit, "ls -d /var/lib/etcd/*/member 2>/dev/null || true"), "");
         }
-        model.run_action(unit, &order);
-        assert_eq!(model.shown(unit), "active Healthy with 3 known peers");
-        // The leader does not count units that still run the package as lost.
-        model.check_all();
-        model.wait_for(unit, Active, "Healthy with 3 known peers");
-        assert_eq!(model.get(unit, "kept"), "here", "{unit}");
-        assert_eq!(model.shell(unit, "ls -d /var/lib/etcd/*/member 2>/dev/null || true"), "");
+        model.settle(3);
+        assert_eq!(model.member_ids("etcd/0"), ids_in(&before), "all are the same members");
+        model.assert_no_hook_failed();
     }
-    model.settle(3);
-    assert_eq!(model.member_ids("etcd/0"), ids_in(&before), "all are the same members");
-    model.assert_no_hook_failed();
-}
 
-/// As `apt install etcd` does it, for somebody who wants etcdctl. After a boot the package's empty server may have
-/// the ports.
-#[test]
-fn a_package_beside_a_serving_member_is_removed_and_never_migrated() {
-    let model = Model::new(PRESENT);
-    model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
-    model.settle(1);
-    model.etcdctl("etcd/0", "put kept yes");
-    let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
-    model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
-    model.shell("etcd/0", &format!("systemctl stop snap.etcd.etcd; {INSTALL}"));
-    model.check_all().wait_all_blocked("remove the package: ");
-    let refusal = model.failing_action("etcd/0", &["snap-upgrade"]);
-    assert!(refusal.starts_with("nothing was changed: Debian's etcd is installed beside"), "{refusal}");
+    on_kinds!(the_package_becomes_the_snap: OLD; PRESENT);
 
-    let told = model.shown("etcd/0");
-    let (_, command) = told.split_once("juju exec --unit etcd/0 -- ").unwrap();
-    model.exec("etcd/0", command);
-    model.check_all().settle(1);
-    assert_eq!(model.get("etcd/0", "kept"), "yes");
-    model.assert_no_hook_failed();
+    /// As `apt install etcd` does it, for somebody who wants etcdctl. After a boot the package's empty server may have
+    /// the ports.
+    #[test]
+    fn a_package_beside_a_serving_member_is_removed_and_never_migrated() {
+        let model = Model::new(PRESENT);
+        model.deploy_etcd_with(1, &["--config", "certificate_authority=internal"]);
+        model.settle(1);
+        model.etcdctl("etcd/0", "put kept yes");
+        let packages = given("ETCD_PACKAGES").join("3.4").display().to_string();
+        model.run(&["scp", "-r", &packages, "etcd/0:/srv/"]);
+        model.shell("etcd/0", &format!("systemctl stop snap.etcd.etcd; {INSTALL}"));
+        model.check_all().wait_all_blocked("remove the package: ");
+        let refusal = model.failing_action("etcd/0", &["snap-upgrade"]);
+        assert!(refusal.starts_with("nothing was changed: Debian's etcd is installed beside"), "{refusal}");
+
+        let told = model.shown("etcd/0");
+        let (_, command) = told.split_once("juju exec --unit etcd/0 -- ").unwrap();
+        model.exec("etcd/0", command);
+        model.check_all().settle(1);
+        assert_eq!(model.get("etcd/0", "kept"), "yes");
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn the_packages_data_stays_on_a_mount_of_its_own() {
+        let model = with_package(OLD);
+        model.integrate("etcd", "easyrsa");
+        model.wait(&["easyrsa", "etcd", "--idle"]);
+        model.shell("etcd/0", "mount --bind /var/lib/etcd /var/lib/etcd");
+        let results = model.run_action("etcd/0", &["snap-upgrade", "backup=false"]);
+        assert_eq!(results["data-kept"], "/var/lib/etcd/default");
+        assert!(model.shell("etcd/0", "ls /var/lib/etcd/default/member/snap").contains("db"));
+        model.settle(1);
+        assert_eq!(model.get("etcd/0", "kept"), "here");
+    }
 }

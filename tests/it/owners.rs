@@ -65,59 +65,6 @@ fn data_of_another_application_is_neither_started_nor_touched() {
     model.assert_no_hook_failed();
 }
 
-/// A neighbour keeps the machine while three applications come and go: with a later snap, a release, and the snap.
-#[test]
-fn a_machine_keeps_the_data_of_a_removed_application_but_neither_its_keys_nor_its_etcd() {
-    let model = Model::new(PRESENT);
-    model.deploy_charm("consumer", "neighbour");
-    model.wait_all_idle();
-    let on_machine = |line: &str| model.shell("neighbour/0", line);
-    let folder = tempfile::tempdir().unwrap();
-    let programs = given("ETCD_BINARIES").display().to_string();
-    let pack = "tar -C \"$1\" -c 3.5 | gzip -1 > etcd.tar.gz; sha256sum etcd.tar.gz | cut -c-64";
-    let sum = format!("source-sum={}", run_script(folder.path(), pack, &[&programs]).trim());
-    model.run(&["scp", &folder.path().join("etcd.tar.gz").display().to_string(), "neighbour/0:/srv/"]);
-    let charm = given("ETCD_CHARM").display().to_string();
-    let deploy = |name: &str, options: &[&str]| {
-        let mut words =
-            vec!["deploy", &charm, name, "--to", "0", "--config", "certificate_authority=internal"];
-        words.extend(options.iter().flat_map(|option| ["--config", option]));
-        model.run(&words);
-    };
-    let follow_the_status = |name: &str| {
-        let unit = format!("{name}/0");
-        model.wait_for(name, Blocked, "it is not started");
-        let status = model.status();
-        let message = status["applications"][name]["units"][&unit]["workload-status"]["message"].as_str();
-        let (_, command) = message.unwrap().split_once(&format!("juju exec --unit {unit} '")).unwrap();
-        model.exec(&unit, command.trim_end_matches('\''));
-        model.check(&unit);
-    };
-    let serve_and_leave = |name: &str, minor: &str| {
-        let unit = format!("{name}/0");
-        model.wait_for(name, Active, "Healthy with 1 known peer");
-        let status = model.etcdctl(&unit, "endpoint status");
-        assert!(status.contains(&format!(" {minor}.")), "{status}");
-        model.etcdctl(&unit, &format!("put written-by-{name} yes"));
-        model.run(&["remove-application", name, "--no-prompt"]);
-        model.wait(&[name, "--units", "0"]);
-        let keys = "grep -rls 'PRIVATE KEY' /var/snap /var/lib/etcd-charm /run/etcd-charm.*; ls /var/lib/etcd-charm/sealing-key; true";
-        assert_eq!(on_machine(keys), "", "{name}");
-    };
-    deploy("first", &["channel=3.6/stable"]);
-    serve_and_leave("first", "3.6");
-    deploy("second", &["bin-source=/srv/etcd.tar.gz", &sum]);
-    follow_the_status("second");
-    serve_and_leave("second", "3.5");
-    deploy("third", &["channel=3.4/stable"]);
-    follow_the_status("third");
-    serve_and_leave("third", "3.4");
-    for name in ["first", "second", "third"] {
-        on_machine(&format!("grep -rqa written-by-{name} /var/snap"));
-    }
-    model.assert_no_hook_failed();
-}
-
 /// As after a refresh from a revision that kept no owner record.
 #[test]
 fn a_unit_recognizes_its_data_without_the_owner_file() {
@@ -152,6 +99,59 @@ mod long {
         assert_eq!(model.server_pid("etcd/1"), server, "it was restarted");
         writer.stop(RESTART_MS);
         model.assert_one_cluster();
+        model.assert_no_hook_failed();
+    }
+
+    /// A neighbour keeps the machine while three applications come and go: with a later snap, a release, and the snap.
+    #[test]
+    fn a_machine_keeps_the_data_of_a_removed_application_but_neither_its_keys_nor_its_etcd() {
+        let model = Model::new(PRESENT);
+        model.deploy_charm("consumer", "neighbour");
+        model.wait_all_idle();
+        let on_machine = |line: &str| model.shell("neighbour/0", line);
+        let folder = tempfile::tempdir().unwrap();
+        let programs = given("ETCD_BINARIES").display().to_string();
+        let pack = "tar -C \"$1\" -c 3.5 | gzip -1 > etcd.tar.gz; sha256sum etcd.tar.gz | cut -c-64";
+        let sum = format!("source-sum={}", run_script(folder.path(), pack, &[&programs]).trim());
+        model.run(&["scp", &folder.path().join("etcd.tar.gz").display().to_string(), "neighbour/0:/srv/"]);
+        let charm = given("ETCD_CHARM").display().to_string();
+        let deploy = |name: &str, options: &[&str]| {
+            let mut words =
+                vec!["deploy", &charm, name, "--to", "0", "--config", "certificate_authority=internal"];
+            words.extend(options.iter().flat_map(|option| ["--config", option]));
+            model.run(&words);
+        };
+        let follow_the_status = |name: &str| {
+            let unit = format!("{name}/0");
+            model.wait_for(name, Blocked, "it is not started");
+            let status = model.status();
+            let message = status["applications"][name]["units"][&unit]["workload-status"]["message"].as_str();
+            let (_, command) = message.unwrap().split_once(&format!("juju exec --unit {unit} '")).unwrap();
+            model.exec(&unit, command.trim_end_matches('\''));
+            model.check(&unit);
+        };
+        let serve_and_leave = |name: &str, minor: &str| {
+            let unit = format!("{name}/0");
+            model.wait_for(name, Active, "Healthy with 1 known peer");
+            let status = model.etcdctl(&unit, "endpoint status");
+            assert!(status.contains(&format!(" {minor}.")), "{status}");
+            model.etcdctl(&unit, &format!("put written-by-{name} yes"));
+            model.run(&["remove-application", name, "--no-prompt"]);
+            model.wait(&[name, "--units", "0"]);
+            let keys = "grep -rls 'PRIVATE KEY' /var/snap /var/lib/etcd-charm /run/etcd-charm.*; ls /var/lib/etcd-charm/sealing-key; true";
+            assert_eq!(on_machine(keys), "", "{name}");
+        };
+        deploy("first", &["channel=3.6/stable"]);
+        serve_and_leave("first", "3.6");
+        deploy("second", &["bin-source=/srv/etcd.tar.gz", &sum]);
+        follow_the_status("second");
+        serve_and_leave("second", "3.5");
+        deploy("third", &["channel=3.4/stable"]);
+        follow_the_status("third");
+        serve_and_leave("third", "3.4");
+        for name in ["first", "second", "third"] {
+            on_machine(&format!("grep -rqa written-by-{name} /var/snap"));
+        }
         model.assert_no_hook_failed();
     }
 }

@@ -5,8 +5,6 @@ use serde_json::Value;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(a_lost_quorum_is_rebuilt_from_a_survivor: NEXT; OLD, PRESENT, COMING_ETCD);
-
 const CONFIRMED: [&str; 2] = ["recover-quorum", "confirm=true"];
 /// Run on one of three units; the other two are lost for good.
 const ALONE: [&str; 3] = ["recover-quorum", "confirm=true", "without=etcd/1,etcd/2"];
@@ -94,43 +92,6 @@ fn killed_while_etcd_runs_alone(model: &Model) {
     assert!(killer.wait().unwrap().success(), "etcd was never started alone");
     let listens = model.shell("etcd/0", &format!("grep ^listen- {config}"));
     assert_eq!(listens.matches("https://127.0.0.1:").count(), 2, "nobody else can connect: {listens}");
-}
-
-/// The recovered unit goes down, and both units that were considered lost return: they would have their own
-/// quorum.
-#[test]
-fn the_old_majority_does_not_serve_while_the_recovered_unit_is_down() {
-    let model = Model::with_cluster(PRESENT, 3);
-    write_keys(&model);
-    let back = ["etcd/1", "etcd/2"];
-    let written = Writer::deploy(&model).pause_after(|| model.kill_machines(back));
-    model.run_action("etcd/0", &ALONE);
-    model.etcdctl("etcd/0", "put after recovery");
-    model.wait_idle("etcd/0");
-
-    model.kill_machines(["etcd/0"]);
-    model.start_machines(back);
-    for unit in back {
-        model.check(unit);
-    }
-    for unit in back {
-        let told = model.shown(unit);
-        assert!(told.contains("predates the recovery of the quorum on etcd/0"), "{told}");
-        let runs = model.shell(unit, "systemctl is-active snap.etcd.etcd || true");
-        assert_ne!(runs.trim(), "active", "{unit}");
-        let (_, failure) = refused(&model, unit, &CONFIRMED);
-        assert!(failure.contains("the quorum has already been recovered on etcd/0"), "{failure}");
-    }
-
-    model.start_machines(["etcd/0"]);
-    model.check_all().settle(3);
-    for unit in back {
-        all_keys_are_there(&model, unit);
-        assert_eq!(model.get(unit, "after"), "recovery");
-    }
-    model.note_keys(KEYS + 1);
-    written.verify();
-    model.assert_no_hook_failed();
 }
 
 /// Rebuilds the quorum by hand, as etcd's own guide describes it.
@@ -263,5 +224,44 @@ mod long {
         model.wait(&["etcd", "--units", "1", "--idle"]);
         model.check_all().settle(1);
         written.verify();
+    }
+
+    on_kinds!(a_lost_quorum_is_rebuilt_from_a_survivor: NEXT; OLD, PRESENT, COMING_ETCD);
+
+    /// The recovered unit goes down, and both units that were considered lost return: they would have their own
+    /// quorum.
+    #[test]
+    fn the_old_majority_does_not_serve_while_the_recovered_unit_is_down() {
+        let model = Model::with_cluster(PRESENT, 3);
+        write_keys(&model);
+        let back = ["etcd/1", "etcd/2"];
+        let written = Writer::deploy(&model).pause_after(|| model.kill_machines(back));
+        model.run_action("etcd/0", &ALONE);
+        model.etcdctl("etcd/0", "put after recovery");
+        model.wait_idle("etcd/0");
+
+        model.kill_machines(["etcd/0"]);
+        model.start_machines(back);
+        for unit in back {
+            model.check(unit);
+        }
+        for unit in back {
+            let told = model.shown(unit);
+            assert!(told.contains("predates the recovery of the quorum on etcd/0"), "{told}");
+            let runs = model.shell(unit, "systemctl is-active snap.etcd.etcd || true");
+            assert_ne!(runs.trim(), "active", "{unit}");
+            let (_, failure) = refused(&model, unit, &CONFIRMED);
+            assert!(failure.contains("the quorum has already been recovered on etcd/0"), "{failure}");
+        }
+
+        model.start_machines(["etcd/0"]);
+        model.check_all().settle(3);
+        for unit in back {
+            all_keys_are_there(&model, unit);
+            assert_eq!(model.get(unit, "after"), "recovery");
+        }
+        model.note_keys(KEYS + 1);
+        written.verify();
+        model.assert_no_hook_failed();
     }
 }

@@ -3,9 +3,7 @@
 use crate::sim::{Kind, Model, Writer};
 use crate::{PRESENT, on_kinds};
 
-on_kinds!(a_snapshot_becomes_a_new_cluster: NEXT; OLD, PRESENT, COMING_ETCD);
 on_kinds!(a_restore_takes_the_whole_cluster_along: OLD; PRESENT, NEXT, COMING_ETCD);
-on_kinds!(a_backup_of_v2_keys_comes_back: OLD; PRESENT);
 
 const UNPACKED: &str = "test -e /var/snap/etcd/current/restore.new/snapshot.db";
 /// The two phases of the journal.
@@ -274,4 +272,12 @@ fn a_cluster_that_lost_all_data_starts_from_the_store_or_a_snapshot() {
     }
     written.verify();
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    on_kinds!(a_snapshot_becomes_a_new_cluster: NEXT; OLD, PRESENT, COMING_ETCD);
+
+    on_kinds!(a_backup_of_v2_keys_comes_back: OLD; PRESENT);
 }

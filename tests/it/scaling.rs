@@ -8,8 +8,6 @@ use crate::sim::{Kind, Model, Writer};
 /// The longest interruption that a client may see.
 const GAP_MS: u64 = 2000;
 
-on_kinds!(a_cluster_scales_between_one_three_and_five_units: NEXT; OLD, PRESENT, COMING);
-
 /// Units leave one after the other and two at once; twice the raft leader's unit is among them.
 fn a_cluster_scales_between_one_three_and_five_units(kind: Kind) {
     let model = Model::with_cluster(kind, 3);
@@ -64,4 +62,10 @@ fn raft_leader_and_others(model: &Model) -> (String, Vec<String>) {
     let leader = model.raft_leader(&units);
     units.retain(|unit| *unit != leader);
     (leader, units)
+}
+
+mod long {
+    use super::*;
+
+    on_kinds!(a_cluster_scales_between_one_three_and_five_units: NEXT; OLD, PRESENT, COMING);
 }

@@ -13,32 +13,6 @@ const VALUES: u64 = 256;
 /// Maximum memory of the action in KiB.
 const MEMORY_KIB: u64 = 64 << 10;
 
-#[test]
-fn a_large_snapshot_takes_little_memory() {
-    let model = Model::with_cluster(PRESENT, 1);
-    let begun = Instant::now();
-    fill(&model, 0..VALUES, NOISE);
-    eprintln!("filled in {:.1?}", begun.elapsed());
-
-    // The largest size of any dispatch process so far, checked ten times a second.
-    let watch = "while [ ! -e /tmp/over ]; do \
-                   for p in $(pgrep -x dispatch); do grep VmHWM /proc/$p/status; done; sleep 0.1; \
-                 done 2>/dev/null | sort -n -k 2 | tail -n 1";
-    let watch = model.start(&["ssh", "etcd/0", watch]);
-    let begun = Instant::now();
-    let results = model.run_action("etcd/0", &["snapshot"]);
-    eprintln!("saved in {:.1?}", begun.elapsed());
-    model.shell("etcd/0", "touch /tmp/over");
-    let seen = String::from_utf8(watch.wait_with_output().unwrap().stdout).unwrap();
-    let most: u64 = seen.split_whitespace().nth(1).unwrap_or_else(|| panic!("{seen}")).parse().unwrap();
-    eprintln!("memory: {most} KiB");
-    assert!(most < MEMORY_KIB, "{seen}");
-
-    let bytes = |key: &str| results["snapshot"][key].as_str().unwrap().parse::<u64>().unwrap();
-    assert!(bytes("db-size-bytes") > VALUES << 20, "{results}");
-    assert!(bytes("keys") >= VALUES, "{results}");
-}
-
 /// Values that gzip compresses quickly.
 const NOISE: &str = "os.urandom(1 << 14) * 64";
 
@@ -136,4 +110,34 @@ fn by_default_the_v2_store_stays_while_it_has_keys(model: &Model, etcdctl: &str)
         assert_eq!(file, "enable-v2: false\n", "{unit}");
     }
     assert_ne!(pid(), before);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_large_snapshot_takes_little_memory() {
+        let model = Model::with_cluster(PRESENT, 1);
+        let begun = Instant::now();
+        fill(&model, 0..VALUES, NOISE);
+        eprintln!("filled in {:.1?}", begun.elapsed());
+
+        // The largest size of any dispatch process so far, checked ten times a second.
+        let watch = "while [ ! -e /tmp/over ]; do \
+                   for p in $(pgrep -x dispatch); do grep VmHWM /proc/$p/status; done; sleep 0.1; \
+                 done 2>/dev/null | sort -n -k 2 | tail -n 1";
+        let watch = model.start(&["ssh", "etcd/0", watch]);
+        let begun = Instant::now();
+        let results = model.run_action("etcd/0", &["snapshot"]);
+        eprintln!("saved in {:.1?}", begun.elapsed());
+        model.shell("etcd/0", "touch /tmp/over");
+        let seen = String::from_utf8(watch.wait_with_output().unwrap().stdout).unwrap();
+        let most: u64 = seen.split_whitespace().nth(1).unwrap_or_else(|| panic!("{seen}")).parse().unwrap();
+        eprintln!("memory: {most} KiB");
+        assert!(most < MEMORY_KIB, "{seen}");
+
+        let bytes = |key: &str| results["snapshot"][key].as_str().unwrap().parse::<u64>().unwrap();
+        assert!(bytes("db-size-bytes") > VALUES << 20, "{results}");
+        assert!(bytes("keys") >= VALUES, "{results}");
+    }
 }

@@ -75,103 +75,6 @@ fn running(model: &Model, unit: &str) -> String {
     model.shell(unit, &format!("/proc/{}/exe --version | head -n1", pid(model, unit)))
 }
 
-/// Nothing is installed without the right checksum; another build takes a restart; no downgrades; never half
-/// snap and half release.
-#[test]
-fn a_release_runs_instead_of_the_snap() {
-    let folder = folder();
-    let [first, other, below] = [("3.5", "first"), ("3.5", "other"), ("3.4", "below")]
-        .map(|(track, note)| options("/srv", &release(track, note, folder.path())));
-    let broken = options("/srv", &broken_release(folder.path()));
-    let wrong = [first[0].clone(), format!("source-sum={}", "0".repeat(64))];
-    let model = Model::with_quick_retries(PRESENT);
-    model.deploy_easyrsa();
-    deploy(&model, 1, &first);
-    model.wait_all_blocked("Cannot install etcd: cannot copy /srv/etcd-v3.5-first.tar.gz: No such file");
-    // The checksum first: while the files are missing no hook can get further, whatever it knows.
-    set(&model, &wrong);
-    model.wait_all_blocked("Cannot install etcd: cannot copy /srv/etcd-v3.5-first.tar.gz: No such file");
-    bring(&model, folder.path(), "etcd/0");
-    model.check_all();
-    model.wait_all_blocked("Cannot install etcd: source-sum: the file has SHA-256 ");
-    assert_eq!(model.shell("etcd/0", "ls -A /opt/etcd-releases"), "");
-    set(&model, &first);
-    model.settle(1);
-    assert!(running(&model, "etcd/0").contains("etcd Version: 3.5."));
-    assert_eq!(
-        model.shell("etcd/0", "ls -d /snap/etcd /snap/bin/etcd* 2>/dev/null || echo none").trim(),
-        "none"
-    );
-    assert!(model.etcdctl("etcd/0", "put kept here").contains("OK"));
-    let before = pid(&model, "etcd/0");
-
-    set(&model, &wrong);
-    model.wait_all_blocked("bin-source: source-sum: the file has SHA-256 ");
-    set(&model, &below);
-    model.wait_all_blocked(
-        "is older than the installed 3.5, and etcd cannot be downgraded: set a release of 3.5",
-    );
-    model.reset("bin-source,source-sum");
-    model.wait_all_blocked("from a release, not the snap: set the option again, or replace the unit");
-    assert_eq!(pid(&model, "etcd/0"), before, "etcd was restarted");
-
-    set(&model, &other);
-    wait_until("the other build", || pid(&model, "etcd/0") != before);
-    model.settle(1);
-
-    set(&model, &broken);
-    model.wait_all_blocked(
-        "bin-source: the new etcd did not become healthy and was rolled back: etcd does not start: ",
-    );
-    let before = pid(&model, "etcd/0");
-    model.check_all();
-    model.wait_idle("etcd");
-    assert_eq!(pid(&model, "etcd/0"), before, "a release that failed is not tried again");
-    assert!(running(&model, "etcd/0").contains("etcd Version: 3.5."));
-    set(&model, &other);
-    model.settle(1);
-    assert_eq!(pid(&model, "etcd/0"), before);
-    assert!(model.etcdctl("etcd/0", "get kept").contains("here"));
-    model.assert_no_hook_failed();
-}
-
-/// Over HTTP, one minor version up, one member after the other, while a client writes. Only one member tries a release
-/// that does not start.
-#[test]
-fn releases_are_switched_one_member_at_a_time() {
-    let folder = folder();
-    let made = [("3.4", "old"), ("3.5", "new")].map(|(track, note)| release(track, note, folder.path()));
-    let broken = broken_release(folder.path());
-    let model = Model::with_quick_retries(OLD);
-    model.deploy_easyrsa();
-    model.wait_idle("easyrsa");
-    bring(&model, folder.path(), "easyrsa/0");
-    model.shell("easyrsa/0", "setsid python3 -m http.server 8000 -d /srv >/dev/null 2>&1 </dev/null &");
-    let status = model.status();
-    let address = status["applications"]["easyrsa"]["units"]["easyrsa/0"]["public-address"].as_str().unwrap();
-    let [old, new] = made.map(|one| options(&format!("http://{address}:8000"), &one));
-    let broken = options(&format!("http://{address}:8000"), &broken);
-    deploy(&model, 3, &old);
-    model.settle(3);
-    model.deploy_consumer("consumer");
-    model.wait_all_idle();
-    let writer = Writer::start(&model, "consumer/0");
-    let pids = || model.units("etcd").iter().map(|unit| pid(&model, unit)).collect::<Vec<_>>();
-    let before = pids();
-    set(&model, &broken);
-    model.wait_all_blocked("the new etcd did not become healthy and was rolled back");
-    let tried = pids().iter().zip(&before).filter(|(now, before)| now != before).count();
-    assert_eq!(tried, 1, "the first failure ends the roll-out");
-    set(&model, &new);
-    wait_until("the new release on all units", || {
-        model.units("etcd").iter().all(|unit| running(&model, unit).contains("etcd Version: 3.5."))
-    });
-    model.settle(3);
-    writer.stop(3000);
-    assert!(model.status()["applications"]["etcd"]["version"].as_str().unwrap().starts_with("3.5."));
-    model.assert_no_hook_failed();
-}
-
 /// A tarball whose etcd reports its version and then exits.
 fn broken_release(folder: &Path) -> (String, String) {
     let script = "mkdir broken; cp $1/etcdctl broken; cd broken
@@ -293,4 +196,106 @@ fn a_version_alone_installs_upstreams_release() {
     model.configure(&format!("source-sum={sum}")).settle(1);
     assert_eq!(pid(&model, "etcd/0"), before, "the same release needs neither a download nor a restart");
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    /// Over HTTP, one minor version up, one member after the other, while a client writes. Only one member tries a release
+    /// that does not start.
+    #[test]
+    fn releases_are_switched_one_member_at_a_time() {
+        let folder = folder();
+        let made = [("3.4", "old"), ("3.5", "new")].map(|(track, note)| release(track, note, folder.path()));
+        let broken = broken_release(folder.path());
+        let model = Model::with_quick_retries(OLD);
+        model.deploy_easyrsa();
+        model.wait_idle("easyrsa");
+        bring(&model, folder.path(), "easyrsa/0");
+        model.shell("easyrsa/0", "setsid python3 -m http.server 8000 -d /srv >/dev/null 2>&1 </dev/null &");
+        let status = model.status();
+        let address =
+            status["applications"]["easyrsa"]["units"]["easyrsa/0"]["public-address"].as_str().unwrap();
+        let [old, new] = made.map(|one| options(&format!("http://{address}:8000"), &one));
+        let broken = options(&format!("http://{address}:8000"), &broken);
+        deploy(&model, 3, &old);
+        model.settle(3);
+        model.deploy_consumer("consumer");
+        model.wait_all_idle();
+        let writer = Writer::start(&model, "consumer/0");
+        let pids = || model.units("etcd").iter().map(|unit| pid(&model, unit)).collect::<Vec<_>>();
+        let before = pids();
+        set(&model, &broken);
+        model.wait_all_blocked("the new etcd did not become healthy and was rolled back");
+        let tried = pids().iter().zip(&before).filter(|(now, before)| now != before).count();
+        assert_eq!(tried, 1, "the first failure ends the roll-out");
+        set(&model, &new);
+        wait_until("the new release on all units", || {
+            model.units("etcd").iter().all(|unit| running(&model, unit).contains("etcd Version: 3.5."))
+        });
+        model.settle(3);
+        writer.stop(3000);
+        assert!(model.status()["applications"]["etcd"]["version"].as_str().unwrap().starts_with("3.5."));
+        model.assert_no_hook_failed();
+    }
+
+    /// Nothing is installed without the right checksum; another build takes a restart; no downgrades; never half
+    /// snap and half release.
+    #[test]
+    fn a_release_runs_instead_of_the_snap() {
+        let folder = folder();
+        let [first, other, below] = [("3.5", "first"), ("3.5", "other"), ("3.4", "below")]
+            .map(|(track, note)| options("/srv", &release(track, note, folder.path())));
+        let broken = options("/srv", &broken_release(folder.path()));
+        let wrong = [first[0].clone(), format!("source-sum={}", "0".repeat(64))];
+        let model = Model::with_quick_retries(PRESENT);
+        model.deploy_easyrsa();
+        deploy(&model, 1, &first);
+        model.wait_all_blocked("Cannot install etcd: cannot copy /srv/etcd-v3.5-first.tar.gz: No such file");
+        // The checksum first: while the files are missing no hook can get further, whatever it knows.
+        set(&model, &wrong);
+        model.wait_all_blocked("Cannot install etcd: cannot copy /srv/etcd-v3.5-first.tar.gz: No such file");
+        bring(&model, folder.path(), "etcd/0");
+        model.check_all();
+        model.wait_all_blocked("Cannot install etcd: source-sum: the file has SHA-256 ");
+        assert_eq!(model.shell("etcd/0", "ls -A /opt/etcd-releases"), "");
+        set(&model, &first);
+        model.settle(1);
+        assert!(running(&model, "etcd/0").contains("etcd Version: 3.5."));
+        assert_eq!(
+            model.shell("etcd/0", "ls -d /snap/etcd /snap/bin/etcd* 2>/dev/null || echo none").trim(),
+            "none"
+        );
+        assert!(model.etcdctl("etcd/0", "put kept here").contains("OK"));
+        let before = pid(&model, "etcd/0");
+
+        set(&model, &wrong);
+        model.wait_all_blocked("bin-source: source-sum: the file has SHA-256 ");
+        set(&model, &below);
+        model.wait_all_blocked(
+            "is older than the installed 3.5, and etcd cannot be downgraded: set a release of 3.5",
+        );
+        model.reset("bin-source,source-sum");
+        model.wait_all_blocked("from a release, not the snap: set the option again, or replace the unit");
+        assert_eq!(pid(&model, "etcd/0"), before, "etcd was restarted");
+
+        set(&model, &other);
+        wait_until("the other build", || pid(&model, "etcd/0") != before);
+        model.settle(1);
+
+        set(&model, &broken);
+        model.wait_all_blocked(
+            "bin-source: the new etcd did not become healthy and was rolled back: etcd does not start: ",
+        );
+        let before = pid(&model, "etcd/0");
+        model.check_all();
+        model.wait_idle("etcd");
+        assert_eq!(pid(&model, "etcd/0"), before, "a release that failed is not tried again");
+        assert!(running(&model, "etcd/0").contains("etcd Version: 3.5."));
+        set(&model, &other);
+        model.settle(1);
+        assert_eq!(pid(&model, "etcd/0"), before);
+        assert!(model.etcdctl("etcd/0", "get kept").contains("here"));
+        model.assert_no_hook_failed();
+    }
 }

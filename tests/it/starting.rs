@@ -27,41 +27,6 @@ fn check(model: &Model) -> String {
     model.shown("etcd/0")
 }
 
-/// However it exits, and however late: the status has its message and the next command, no hook fails, and it
-/// recovers without help once it is repaired.
-#[test]
-fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
-    let model = Model::with_cluster(PRESENT, 1);
-    a_server_that_hangs_in_its_start_is_reported(&model);
-    let writer = Writer::deploy(&model);
-    model.etcdctl("etcd/0", "put kept here");
-    replace_program(&model, Some("echo panic: the moon is missing; exit 1"));
-    let told = "blocked etcd does not start: panic: the moon is missing; \
-                see juju exec --unit etcd/0 -- journalctl -u snap.etcd.etcd -n 50";
-    assert_eq!(check(&model), told);
-    assert_eq!(check(&model), told);
-    // A reboot starts the count again.
-    model.reboot("etcd/0");
-    model.wait_all_blocked("panic: the moon is missing");
-
-    replace_program(&model, Some("sleep 4; echo error: the sun is late; exit 1"));
-    wait_for_journal(&model, "error: the sun is late");
-    assert!(check(&model).starts_with("blocked etcd does not start: error: the sun is late; see "));
-    // As the published snap's launcher exits without its configuration.
-    replace_program(&model, Some("exit 0"));
-    wait_until("its end", || {
-        check(&model).contains("etcd does not start: snap.etcd.etcd.service: Deactivated successfully.")
-    });
-
-    replace_program(&model, None);
-    wait_until("etcd", || {
-        model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl get kept 2>&1 || true").contains("here")
-    });
-    assert_eq!(check(&model), "active Healthy with 1 known peer");
-    writer.pause().verify();
-    model.assert_no_hook_failed();
-}
-
 fn a_server_that_hangs_in_its_start_is_reported(model: &Model) {
     replace_program(model, Some("echo error: waiting for the tide; exec sleep 999"));
     wait_for_journal(model, "error: waiting for the tide");
@@ -127,4 +92,43 @@ fn snapd_settings_changed_by_others_are_corrected_and_their_own_stay() {
     a_snap_that_is_mounted_late_is_waited_for(&model);
     writer.pause().verify();
     model.assert_no_hook_failed();
+}
+
+mod long {
+    use super::*;
+
+    /// However it exits, and however late: the status has its message and the next command, no hook fails, and it
+    /// recovers without help once it is repaired.
+    #[test]
+    fn a_server_that_keeps_exiting_is_reported_until_it_runs() {
+        let model = Model::with_cluster(PRESENT, 1);
+        a_server_that_hangs_in_its_start_is_reported(&model);
+        let writer = Writer::deploy(&model);
+        model.etcdctl("etcd/0", "put kept here");
+        replace_program(&model, Some("echo panic: the moon is missing; exit 1"));
+        let told = "blocked etcd does not start: panic: the moon is missing; \
+                see juju exec --unit etcd/0 -- journalctl -u snap.etcd.etcd -n 50";
+        assert_eq!(check(&model), told);
+        assert_eq!(check(&model), told);
+        // A reboot starts the count again.
+        model.reboot("etcd/0");
+        model.wait_all_blocked("panic: the moon is missing");
+
+        replace_program(&model, Some("sleep 4; echo error: the sun is late; exit 1"));
+        wait_for_journal(&model, "error: the sun is late");
+        assert!(check(&model).starts_with("blocked etcd does not start: error: the sun is late; see "));
+        // As the published snap's launcher exits without its configuration.
+        replace_program(&model, Some("exit 0"));
+        wait_until("its end", || {
+            check(&model).contains("etcd does not start: snap.etcd.etcd.service: Deactivated successfully.")
+        });
+
+        replace_program(&model, None);
+        wait_until("etcd", || {
+            model.shell("etcd/0", ". /etc/profile.d/etcd.sh; etcdctl get kept 2>&1 || true").contains("here")
+        });
+        assert_eq!(check(&model), "active Healthy with 1 known peer");
+        writer.pause().verify();
+        model.assert_no_hook_failed();
+    }
 }

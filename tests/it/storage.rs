@@ -303,48 +303,6 @@ fn data_moves_to_storage_under_a_writer_even_if_hooks_are_killed() {
     writer.stop(GAP_MS);
 }
 
-/// As the Python charm leaves it: an unlabelled file system, mounted by an operator's own fstab line.
-#[test]
-fn a_file_system_that_was_mounted_before_is_adopted() {
-    let model = Model::with_cluster(PRESENT, 1);
-    let writer = Writer::deploy(&model);
-    model.etcdctl("etcd/0", "put kept yes");
-    model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
-    settle_there(&model, "etcd/0");
-    let image = on_host(&format!("losetup -n -O BACK-FILE {}", device(&model, "data/0")));
-    model.run(&["detach-storage", "data/0"]);
-    model.wait_idle("etcd");
-    on_host(&format!("truncate -s 0 {image}; truncate -s 1G {image}; mkfs.ext4 -q {image} >&2"));
-    let held = "touch /run/held; until test -e /run/go; do sleep 0.1; done";
-    let mut holder = model.start(&["exec", "--unit", "etcd/0", "--wait=5m", "--", held]);
-    wait_until("a unit that is held", || model.shell("etcd/0", "ls /run").contains("held"));
-    model.run(&["attach-storage", "etcd/0", "data/0"]);
-    let device = device(&model, "data/0");
-    let line = format!("{device} /media/etcd ext4 defaults 0 0");
-    model.shell(
-        "etcd/0",
-        &format!("mkdir -p /media/etcd && mount {device} /media/etcd && printf '{line}' >> /etc/fstab && touch /run/go"),
-    );
-    assert!(holder.wait().unwrap().success());
-    settle_there(&model, "etcd/0");
-    assert_eq!(on_host(&format!("e2label {device}")), "etcd-data");
-    // The charm's own mount unit names the file system by its UUID.
-    assert_eq!(model.shell("etcd/0", "cat /etc/fstab"), "# made by juju-sim\n");
-
-    // No matter who unmounts it, it stays the charm's own.
-    model.shell("etcd/0", "systemctl stop snap.etcd.etcd media-etcd.mount");
-    on_host(&format!("e2label {device} ''"));
-    model.check("etcd/0");
-    settle_there(&model, "etcd/0");
-    model.run(&["detach-storage", "data/0"]);
-    model.wait_idle("etcd");
-    model.run(&["attach-storage", "etcd/0", "data/0"]);
-    settle_there(&model, "etcd/0");
-    assert_eq!(model.get("etcd/0", "kept"), "yes");
-    writer.pause().verify();
-    model.assert_no_hook_failed();
-}
-
 fn storage_of(model: &Model, unit: &str) -> String {
     let listed = model.run(&["storage"]);
     let line = listed.lines().find(|line| line.starts_with(unit)).unwrap();
@@ -369,4 +327,50 @@ fn it_is_taken_away_though_hooks_are_killed_and_it_is_in_use(model: &Model, unit
     model.settle(3);
     assert_eq!(data_dir(model, unit), "data-dir: /var/snap/etcd/current");
     assert_eq!(model.shell(unit, "grep ' /media/etcd ' /proc/mounts || true"), "");
+}
+
+mod long {
+    use super::*;
+
+    /// As the Python charm leaves it: an unlabelled file system, mounted by an operator's own fstab line.
+    #[test]
+    fn a_file_system_that_was_mounted_before_is_adopted() {
+        let model = Model::with_cluster(PRESENT, 1);
+        let writer = Writer::deploy(&model);
+        model.etcdctl("etcd/0", "put kept yes");
+        model.run(&["add-storage", "etcd/0", "data=loop,1G"]);
+        settle_there(&model, "etcd/0");
+        let image = on_host(&format!("losetup -n -O BACK-FILE {}", device(&model, "data/0")));
+        model.run(&["detach-storage", "data/0"]);
+        model.wait_idle("etcd");
+        on_host(&format!("truncate -s 0 {image}; truncate -s 1G {image}; mkfs.ext4 -q {image} >&2"));
+        let held = "touch /run/held; until test -e /run/go; do sleep 0.1; done";
+        let mut holder = model.start(&["exec", "--unit", "etcd/0", "--wait=5m", "--", held]);
+        wait_until("a unit that is held", || model.shell("etcd/0", "ls /run").contains("held"));
+        model.run(&["attach-storage", "etcd/0", "data/0"]);
+        let device = device(&model, "data/0");
+        let line = format!("{device} /media/etcd ext4 defaults 0 0");
+        model.shell(
+        "etcd/0",
+        &format!("mkdir -p /media/etcd && mount {device} /media/etcd && printf '{line}' >> /etc/fstab && touch /run/go"),
+    );
+        assert!(holder.wait().unwrap().success());
+        settle_there(&model, "etcd/0");
+        assert_eq!(on_host(&format!("e2label {device}")), "etcd-data");
+        // The charm's own mount unit names the file system by its UUID.
+        assert_eq!(model.shell("etcd/0", "cat /etc/fstab"), "# made by juju-sim\n");
+
+        // No matter who unmounts it, it stays the charm's own.
+        model.shell("etcd/0", "systemctl stop snap.etcd.etcd media-etcd.mount");
+        on_host(&format!("e2label {device} ''"));
+        model.check("etcd/0");
+        settle_there(&model, "etcd/0");
+        model.run(&["detach-storage", "data/0"]);
+        model.wait_idle("etcd");
+        model.run(&["attach-storage", "etcd/0", "data/0"]);
+        settle_there(&model, "etcd/0");
+        assert_eq!(model.get("etcd/0", "kept"), "yes");
+        writer.pause().verify();
+        model.assert_no_hook_failed();
+    }
 }

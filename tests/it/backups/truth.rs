@@ -60,18 +60,6 @@ fn await_any_health(model: &Model, unit: &str, descriptions: &[&str]) {
     });
 }
 
-#[test]
-fn a_restore_gives_the_true_state_or_an_error() {
-    let model = with_share(&[]);
-    a_missing_revision_is_a_hole(&model);
-    two_histories_are_never_mixed(&model);
-    a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
-    a_full_backup_follows_a_revision_that_is_too_large(&model);
-    a_full_backup_follows_a_change_of_users(&model);
-    a_tier_keeps_the_first_backup_of_its_period(&model);
-    model.assert_no_hook_failed();
-}
-
 fn a_missing_revision_is_a_hole(model: &Model) {
     let (before, lost) = (store(model, "precious old"), store(model, "precious new"));
     let time = now(model);
@@ -175,32 +163,6 @@ fn a_tier_keeps_the_first_backup_of_its_period(model: &Model) {
         model.await_backups(UNIT, "  encrypted").matches("    backup ").count() <= 3
     });
     assert!(checked(model, UNIT, &[&format!("backup-id={first}")]).is_ok());
-}
-
-#[test]
-fn the_service_remembers_and_reports_what_it_cannot_do() {
-    let model = with_share(&[]);
-    the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(&model);
-    a_damaged_segment_is_found(&model);
-    an_unmounted_share_is_critical_until_it_is_accepted(&model);
-    model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null");
-    let other = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
-    store(&model, "plain 5");
-    let last_plain =
-        format!("backup-id={}", text(&model.run_action(UNIT, &["create-backup"])["backup"]["id"]));
-    // The service records this write only when it starts again, and so encrypts it to the new recipient.
-    model.shell(UNIT, "systemctl stop etcd-backup; . /etc/profile.d/etcd.sh; etcdctl put encrypted 6");
-    model.run(&[
-        "config",
-        "etcd",
-        "backup_identity=/root/key",
-        &format!("backup_recipients={}", other.trim()),
-    ]);
-    await_health(&model, UNIT, "backup_identity: it has no key for backup_recipients");
-    assert!(model.await_backups(UNIT, "  encrypted").contains("PLAIN TEXT"));
-    let told = model.failing_action(UNIT, &["verify-backup", &last_plain]);
-    assert!(told.starts_with("the drill could not run") && told.contains("both keys"), "{told}");
-    model.assert_no_hook_failed();
 }
 
 fn the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(model: &Model) {
@@ -334,5 +296,43 @@ mod long {
             told.contains(&format!("revision={before} had happened by then, and revision={after} may have")),
             "{told}"
         );
+    }
+
+    #[test]
+    fn a_restore_gives_the_true_state_or_an_error() {
+        let model = with_share(&[]);
+        a_missing_revision_is_a_hole(&model);
+        two_histories_are_never_mixed(&model);
+        a_drill_passes_after_a_compaction_and_beside_foreign_files(&model);
+        a_full_backup_follows_a_revision_that_is_too_large(&model);
+        a_full_backup_follows_a_change_of_users(&model);
+        a_tier_keeps_the_first_backup_of_its_period(&model);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn the_service_remembers_and_reports_what_it_cannot_do() {
+        let model = with_share(&[]);
+        the_log_waits_through_a_restart_a_compaction_and_the_removal_of_the_store(&model);
+        a_damaged_segment_is_found(&model);
+        an_unmounted_share_is_critical_until_it_is_accepted(&model);
+        model.shell(UNIT, "age-keygen -o /root/key 2>/dev/null");
+        let other = model.shell(UNIT, "age-keygen 2>/dev/null | age-keygen -y");
+        store(&model, "plain 5");
+        let last_plain =
+            format!("backup-id={}", text(&model.run_action(UNIT, &["create-backup"])["backup"]["id"]));
+        // The service records this write only when it starts again, and so encrypts it to the new recipient.
+        model.shell(UNIT, "systemctl stop etcd-backup; . /etc/profile.d/etcd.sh; etcdctl put encrypted 6");
+        model.run(&[
+            "config",
+            "etcd",
+            "backup_identity=/root/key",
+            &format!("backup_recipients={}", other.trim()),
+        ]);
+        await_health(&model, UNIT, "backup_identity: it has no key for backup_recipients");
+        assert!(model.await_backups(UNIT, "  encrypted").contains("PLAIN TEXT"));
+        let told = model.failing_action(UNIT, &["verify-backup", &last_plain]);
+        assert!(told.starts_with("the drill could not run") && told.contains("both keys"), "{told}");
+        model.assert_no_hook_failed();
     }
 }

@@ -1,6 +1,7 @@
 //! Mistakes under Kubernetes' own API server and controller manager, while routine deletions go on.
 
 mod edits;
+mod plain;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
