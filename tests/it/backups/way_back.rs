@@ -62,6 +62,29 @@ mod long {
         model.assert_no_hook_failed();
     }
 
+    /// 0.4.0 always has a client pair of the server CA, and such a cluster has never asked for one.
+    #[test]
+    fn a_new_cluster_with_its_own_client_ca_goes_back_to_0_4_0() {
+        let model = Model::new(PRESENT);
+        model.deploy_easyrsa();
+        model.deploy_etcd_with(3, &["--config", "client_authority=own"]);
+        model.integrate("etcd", "easyrsa").settle(3);
+        let writer = Writer::deploy(&model);
+        let charms = [given("RELEASED_CHARMS").join("daf4e74.charm"), given("ETCD_CHARM")];
+        for (charm, heartbeat_ms) in charms.iter().zip([110, 120]) {
+            model.run(&["refresh", "etcd", "--path", &charm.display().to_string()]);
+            model.settle(3);
+            model.configure(&format!("heartbeat_interval={heartbeat_ms}")).settle(3);
+            writer.wait_for(writer.acknowledged() + 20);
+            // The unit's own pair has all rights, and must not be taken for the one that clients share.
+            let record = model.shell(UNIT, "cat /var/lib/etcd-charm/gates.json");
+            let own = model.shell(UNIT, "sed -n 2p /var/snap/etcd/common/client.key");
+            assert!(!record.contains(own.trim()));
+        }
+        writer.stop(RESTART_MS);
+        model.assert_no_hook_failed();
+    }
+
     #[test]
     fn a_refresh_finishes_the_change_of_configuration_that_0_4_0_has_begun() {
         let model = cluster_of_0_4_0();
