@@ -42,7 +42,10 @@ pub(super) async fn run(call: Call<'_>, world: &World, parameters: &Parameters) 
         None => to_offer(world, tools).await?,
     };
     if only_look && results.contains_key("moves") {
-        results.insert("next".to_owned(), format!("juju run {} upgrade --wait=30m", world.unit));
+        results.insert(
+            "next".to_owned(),
+            format!("juju run {}/leader upgrade --wait=30m", world.unit.application()),
+        );
     } else if results.contains_key("moves") {
         let relation = world.peers.relation.as_ref();
         let relation = relation.context("Juju does not list the peer relation; try again")?;

@@ -144,6 +144,7 @@ mod long {
         assert_eq!(failure, "only the leader can upgrade all units: juju run etcd/leader upgrade");
         let looked = upgrade(&model, follower, &["check=true"]);
         assert_eq!(looked["moves"], "etcd/0 etcd/1 etcd/2", "{looked}");
+        assert_eq!(looked["next"], "juju run etcd/leader upgrade --wait=30m");
         model.settle(3);
         assert_eq!(versions(), before);
 
