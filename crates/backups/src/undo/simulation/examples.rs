@@ -48,7 +48,7 @@ impl Example {
     }
 
     fn write(&mut self, mut thing: Thing) {
-        thing.resource = [DEPLOYMENTS, "configmaps", "secrets", "jobs", "clusterroles"]
+        thing.resource = [DEPLOYMENTS, "configmaps", "secrets", "jobs", "clusterroles", "namespaces"]
             .into_iter()
             .find(|it| thing.key.contains(it))
             .unwrap_or_default();
