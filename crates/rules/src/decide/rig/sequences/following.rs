@@ -156,7 +156,9 @@ impl Model {
     }
 
     fn open_firewall(&mut self, number: Machine) -> bool {
-        let is_closed = matches!(self.units[&number].barrier, Some(Barrier::ClientPort | Barrier::PeerPort));
+        let unit = &self.units[&number];
+        let is_closed =
+            !unit.is_lost && matches!(unit.barrier, Some(Barrier::ClientPort | Barrier::PeerPort));
         if is_closed {
             self.set_barrier(number, None);
         }
