@@ -109,7 +109,20 @@ fn for_peers(w: &World, tells_clients: bool) -> Option<(RelationId, Changes)> {
 
 /// What the leader publishes, until this unit knows the cluster itself. A member's own data may be newer.
 fn while_joining(w: &World, one: &Related) -> Option<Changes> {
-    for_joiners::read(&w.peers.application, &one.relation).filter(|_| !w.own_record().was_member())
+    if w.own_record().was_member() {
+        return None;
+    }
+    let mut copy = for_joiners::read(&w.peers.application, &one.relation)?;
+    // Nobody updates the copy while the leader itself is joining, and the members may change their CA meanwhile.
+    if let Some(Some(pem)) = copy.get_mut("client_ca")
+        && let Ok(known) = tls::Bundle::parse(pem)
+    {
+        let needed = ca_rotation::needed(w);
+        if !known.contains_all(&needed) {
+            *pem = known.union(&needed).sorted().to_pem();
+        }
+    }
+    Some(copy)
 }
 
 /// The copy for joining units has a client's key, so it goes with its relation.

@@ -167,6 +167,22 @@ fn a_successor_that_waits_during_a_notice_is_renewed_in_time() {
     assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
 }
 
+#[test]
+fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
+    use Op::*;
+    let start = Start {
+        kind: Kind::Alternating,
+        stretch: 6,
+        units: 1,
+        client_authority: "relation",
+        version: "3.4.23",
+        seed: 5706590983171602173,
+    };
+    let before = [Rename, Fail(Outage::Denial, 14), AwaitRenewal, Pass(28), Relate, Lead(0)];
+    let after = [ClientAuthority("own"), Pass(25), AddUnit, Lead(3), Rename, Rename];
+    assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
