@@ -43,7 +43,9 @@ pub enum Outcome {
 impl ConfigChange {
     /// The same change, with another outcome. The server has been restarted by then, perhaps for other causes too.
     pub fn with(&self, outcome: Outcome) -> ConfigChange {
-        ConfigChange { outcome, is_only_cause: false, ..self.clone() }
+        // By the time a change is reopened, the member may have served on the earlier file again.
+        let was_failing = self.was_failing && outcome != Outcome::Open;
+        ConfigChange { outcome, is_only_cause: false, was_failing, ..self.clone() }
     }
 
     /// What etcd has rejected, if it has.
@@ -57,6 +59,10 @@ impl ConfigChange {
     /// The same change once the earlier file has failed too.
     pub fn postponed(&self) -> ConfigChange {
         match &self.outcome {
+            // The earlier file may itself be the cause, so the member must not wait on it.
+            Outcome::Rejected { .. } if self.was_failing => {
+                ConfigChange { outcome: Outcome::Open, ..self.clone() }
+            }
             Outcome::Rejected { inputs, .. } => self.with(Outcome::Postponed { inputs: inputs.clone() }),
             Outcome::Open | Outcome::Postponed { .. } => self.clone(),
         }

@@ -181,6 +181,17 @@ fn a_departing_unit_names_the_machines_that_it_waits_for() {
     assert_eq!(play(1, &[AddUnit, RemoveUnit(0), Hook(1), SwitchOff(1), SwitchOff(0)]), Ok(()));
 }
 
+#[test]
+fn a_member_that_serves_again_rolls_the_next_bad_setting_back() {
+    use Op::*;
+    let mut model = deployed(1);
+    let first = [SpoilOption(Some(Flaw::Isolates)), FillDisk(0), Hook(0), FreeDisk(0), Pass(300), Hook(0)];
+    for op in first.into_iter().chain([SpoilOption(Some(Flaw::Exits)), Hook(0)]) {
+        happen(&mut model, op);
+    }
+    assert!(model.servers.all[&0].runs);
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
