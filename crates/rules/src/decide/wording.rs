@@ -34,7 +34,7 @@ pub(super) fn with_joiner(w: &World, waits: Reason) -> Reason {
     if !is_held_up || joiners.is_empty() {
         return waits;
     }
-    Reason::from(MembershipReason::OtherHasNotJoined { remedy: Advice::list(joiners) }).after(Some(waits))
+    MembershipReason::OtherHasNotJoined { waits: waits.to_string(), remedy: Advice::list(joiners) }.into()
 }
 
 /// The status of an upgrade that `waits` for another unit's. That takes an operator while a member is paused.

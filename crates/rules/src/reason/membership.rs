@@ -45,8 +45,8 @@ reasons! {
         Waiting: "Joining: another unit joins first: {who} {why}; {remedy}",
         meaning: "units join one at a time, and that one has stopped half-way",
         remedy: "start that machine, or remove its unit";
-    OtherHasNotJoined { remedy: Advice = "see the status of etcd/2" }
-        Waiting: "another unit has not finished joining: {remedy}",
+    OtherHasNotJoined { waits: String = "Waiting to restart etcd: etcd/2 (10.0.0.3) has not started", remedy: Advice = "see the status of etcd/2" }
+        Waiting: "{waits}; a unit is still joining: {remedy}",
         meaning: "no member restarts or upgrades while one that is joining does not answer",
         remedy: "nothing; if it lasts, start that machine, or remove its unit";
     NoAddressToJoin
