@@ -43,7 +43,10 @@ pub(super) async fn run(world: &World, parameters: &Parameters, tools: &Tools) -
         if only_look {
             return Ok(Report::of(Results::from([
                 ("output".to_owned(), format!("all members can be downgraded to {to}")),
-                ("next".to_owned(), format!("juju run {} downgrade --wait=30m", world.unit)),
+                (
+                    "next".to_owned(),
+                    format!("juju run {}/leader downgrade --wait=30m", world.unit.application()),
+                ),
             ])));
         }
         if is_new {
