@@ -97,6 +97,26 @@ fn unpack(charm: &Path) -> PathBuf {
     folder
 }
 
+/// With a small program in the charm's place, this takes seconds instead of a second release build.
+#[test]
+fn charmcraft_builds_as_make_charm_does() {
+    let scratch = tempfile::tempdir().unwrap();
+    let project = copy_of_the_project(scratch.path());
+    run_script(&project, MINIATURE, &[]);
+    let by_charmcraft = pack_with_charmcraft(&project).with_extension("");
+    run_script(
+        &project,
+        "unset CARGO_TARGET_DIR PROTOC; scripts/pack; mv etcd_*.charm ../by-make.charm",
+        &[],
+    );
+    let by_make = unpack(&scratch.path().join("by-make.charm"));
+    run_script(scratch.path(), "diff by-charmcraft/THIRD-PARTY-NOTICES by-make/THIRD-PARTY-NOTICES >&2", &[]);
+    for charm in [by_charmcraft, by_make] {
+        let built = run_script(&charm, "./dispatch", &[]);
+        assert_eq!(built, "static=true quiet=true own_protoc=true", "{}", charm.display());
+    }
+}
+
 /// Runs protoc as the build script of etcd-client does. The old one is pinned only for x86-64.
 #[cfg(target_arch = "x86_64")]
 #[test]
@@ -135,33 +155,5 @@ mod full {
         assert_eq!(model.get("etcd/0", "packed-by"), "charmcraft");
         model.run_action("etcd/0", &["health"]);
         model.assert_no_hook_failed();
-    }
-}
-
-mod long {
-    use super::*;
-
-    /// With a small program in the charm's place, this takes seconds instead of a second release build.
-    #[test]
-    fn charmcraft_builds_as_make_charm_does() {
-        let scratch = tempfile::tempdir().unwrap();
-        let project = copy_of_the_project(scratch.path());
-        run_script(&project, MINIATURE, &[]);
-        let by_charmcraft = pack_with_charmcraft(&project).with_extension("");
-        run_script(
-            &project,
-            "unset CARGO_TARGET_DIR PROTOC; scripts/pack; mv etcd_*.charm ../by-make.charm",
-            &[],
-        );
-        let by_make = unpack(&scratch.path().join("by-make.charm"));
-        run_script(
-            scratch.path(),
-            "diff by-charmcraft/THIRD-PARTY-NOTICES by-make/THIRD-PARTY-NOTICES >&2",
-            &[],
-        );
-        for charm in [by_charmcraft, by_make] {
-            let built = run_script(&charm, "./dispatch", &[]);
-            assert_eq!(built, "static=true quiet=true own_protoc=true", "{}", charm.display());
-        }
     }
 }

@@ -51,6 +51,43 @@ fn attach_plain_snapshot(model: &Model, unit: &str, login: &str) {
     model.attach(&format!("snapshot={path}"));
 }
 
+#[test]
+fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
+    let home = tempfile::tempdir().unwrap();
+    let model = Model::with_cluster(PRESENT, 3);
+    assert!(keys(&model, "etcd/0", "put", 200, "old-"));
+    model.attach(&format!("snapshot={}", fetched_snapshot(&model, "etcd/0", &home, "v3"))).settle(3);
+    assert!(keys(&model, "etcd/0", "put", 300, "new-"));
+    a_check_changes_nothing(&model);
+
+    let action = held(&model, &["restore"]);
+    for write in ["put key value", "del key/ --prefix"] {
+        assert!(refusal(&model, "etcd/1", write).contains("corrupt cluster"), "{write}");
+    }
+    let told = model.check("etcd/1").shown("etcd/1");
+    assert!(told.starts_with("waiting Waiting for the restore on etcd/0: "), "{told}");
+    // This one has the fence in it, as any alarm would be.
+    attach_plain_snapshot(&model, "etcd/1", "");
+    model.shell("etcd/0", "echo 1 >/run/outcome");
+    let told = said(action);
+    assert!(told.contains("cannot restore; the old data is back and etcd runs on it"), "{told}");
+    model.etcdctl("etcd/1", "put after failing");
+    model.check_all().settle(3);
+    model.run_action("etcd/0", &["remove-old-data", "confirm=true"]);
+
+    let action = held(&model, &["restore"]);
+    model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
+    said(action);
+    assert!(refusal(&model, "etcd/1", "put key value").contains("corrupt cluster"));
+    model.check("etcd/0").check_all().settle(3);
+    assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
+    model.etcdctl("etcd/1", "put after undoing");
+    model.shell("etcd/0", START);
+
+    a_member_out_of_reach_stops_at_once(&model);
+    model.note_keys(300);
+}
+
 fn a_check_changes_nothing(model: &Model) {
     let state = || (model.agreed(), model.server_pid("etcd/0"), revision(model, "etcd/0"));
     let before = state();
@@ -166,42 +203,5 @@ mod long {
         model.check_all().settle(3);
         assert_eq!(model.get("etcd/0", "during"), "recovery");
         model.note_keys(1);
-    }
-
-    #[test]
-    fn the_old_cluster_accepts_no_write_unless_the_restore_is_undone() {
-        let home = tempfile::tempdir().unwrap();
-        let model = Model::with_cluster(PRESENT, 3);
-        assert!(keys(&model, "etcd/0", "put", 200, "old-"));
-        model.attach(&format!("snapshot={}", fetched_snapshot(&model, "etcd/0", &home, "v3"))).settle(3);
-        assert!(keys(&model, "etcd/0", "put", 300, "new-"));
-        a_check_changes_nothing(&model);
-
-        let action = held(&model, &["restore"]);
-        for write in ["put key value", "del key/ --prefix"] {
-            assert!(refusal(&model, "etcd/1", write).contains("corrupt cluster"), "{write}");
-        }
-        let told = model.check("etcd/1").shown("etcd/1");
-        assert!(told.starts_with("waiting Waiting for the restore on etcd/0: "), "{told}");
-        // This one has the fence in it, as any alarm would be.
-        attach_plain_snapshot(&model, "etcd/1", "");
-        model.shell("etcd/0", "echo 1 >/run/outcome");
-        let told = said(action);
-        assert!(told.contains("cannot restore; the old data is back and etcd runs on it"), "{told}");
-        model.etcdctl("etcd/1", "put after failing");
-        model.check_all().settle(3);
-        model.run_action("etcd/0", &["remove-old-data", "confirm=true"]);
-
-        let action = held(&model, &["restore"]);
-        model.harm("etcd/0", "pkill -KILL -x dispatch; systemctl stop snap.etcd.etcd");
-        said(action);
-        assert!(refusal(&model, "etcd/1", "put key value").contains("corrupt cluster"));
-        model.check("etcd/0").check_all().settle(3);
-        assert!(keys(&model, "etcd/0", "compare", 300, "new-"), "the previous data is back");
-        model.etcdctl("etcd/1", "put after undoing");
-        model.shell("etcd/0", START);
-
-        a_member_out_of_reach_stops_at_once(&model);
-        model.note_keys(300);
     }
 }
