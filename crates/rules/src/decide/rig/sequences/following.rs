@@ -97,8 +97,9 @@ impl Model {
                     || (units.iter().all(|unit| self.units[unit].is_lost) && self.follow_any(on, then, stake))
             }
             Remedy::GivingUp { units, then } => {
-                units.iter().all(|unit| self.usable_disk(unit.number()).is_none())
-                    && self.follow_any(on, then, stake)
+                let own = self.usable_disk(on).map(|disk| disk.line);
+                let mut theirs = units.iter().filter_map(|unit| self.usable_disk(unit.number()));
+                theirs.all(|disk| Some(disk.line) < own) && self.follow_any(on, then, stake)
             }
             _ if stake == Stake::Nothing => false,
             Remedy::Remove(unit) => self.remove(unit.number()),
