@@ -56,6 +56,9 @@ pub enum Remedy {
     /// The action `recover-quorum` names a better unit for itself.
     #[display("run recover-quorum on {_0}")]
     RecoverThere(UnitName),
+    /// The other units are not active while a departing member still counts, or while they wait for its data.
+    #[display("once all remaining units are active, juju resolved --no-retry {_0}")]
+    SkipLastHook(UnitName),
     #[display("run this action again")]
     RunAgain,
     #[display("run the action restore on the leader")]

@@ -296,6 +296,10 @@ fn way_on(w: &World) -> Vec<Advice> {
         if !is_running || (w.last_known().is_empty() && w.peers.units.is_empty()) {
             all.extend(stayers(w).into_iter().map(|unit| advice::about_obstacle(w, unit)));
         }
+        // The last hook no longer sees the others, so without a server it cannot learn that they have gone on.
+        if !is_running && w.event == Event::Leaving(LeavingHook::Stop) && w.peers.units.is_empty() {
+            all.push(Remedy::SkipLastHook(w.unit.clone()).into());
+        }
         return all;
     };
     let others = w.peers.expected.iter().flatten().filter(|unit| **unit != w.unit);

@@ -111,6 +111,7 @@ impl Model {
                 is_due
             }
             Remedy::RemoveByForce(units) => self.remove_by_force(units),
+            Remedy::SkipLastHook(unit) => self.skip_last_hook(unit.number()),
             Remedy::RecoverOnBest => self.run_recovery(on, Consent::default()),
             Remedy::Recover(unit) | Remedy::RecoverThere(unit) => {
                 self.run_recovery(unit.number(), Consent::default())
@@ -201,6 +202,15 @@ impl Model {
             self.forget(*unit);
         }
         !units.is_empty()
+    }
+
+    fn skip_last_hook(&mut self, number: Machine) -> bool {
+        let mut others = self.units.values().filter(|unit| unit.life == Life::Stays);
+        let are_active = others.all(|unit| unit.is_up() && matches!(unit.told, Some(Reason::Healthy { .. })));
+        if are_active {
+            self.forget(number);
+        }
+        are_active
     }
 
     fn disarm(&mut self, number: Machine) -> bool {

@@ -192,6 +192,12 @@ fn a_member_that_serves_again_rolls_the_next_bad_setting_back() {
     assert!(model.servers.all[&0].runs);
 }
 
+#[test]
+fn a_unit_whose_last_hook_has_missed_a_restore_says_how_to_end_it() {
+    use Op::*;
+    assert_eq!(play(1, &[AddUnit, Lead(1), RemoveUnit(0), Advance(1), Restore(1)]), Ok(()));
+}
+
 /// What is found if a damaged majority is advised something else than its recovery.
 fn fault_with(misprint: fn(Remedy) -> Remedy) -> String {
     let mut model = deployed(3);
