@@ -296,8 +296,11 @@ fn way_on(w: &World) -> Vec<Advice> {
         if !is_running || (w.last_known().is_empty() && w.peers.units.is_empty()) {
             all.extend(stayers(w).into_iter().map(|unit| advice::about_obstacle(w, unit)));
         }
-        // The last hook no longer sees the others, so without a server it cannot learn that they have gone on.
-        if !is_running && w.event == Event::Leaving(LeavingHook::Stop) && w.peers.units.is_empty() {
+        // The last hook no longer sees the others, and a silent server cannot tell it that they have gone on.
+        if w.own_status().is_none()
+            && w.event == Event::Leaving(LeavingHook::Stop)
+            && w.peers.units.is_empty()
+        {
             all.push(Remedy::SkipLastHook(w.unit.clone()).into());
         }
         return all;

@@ -28,8 +28,14 @@ use crate::world::{Etcd, Host, Membership, OwnServer, Reading, TrackedChannel, W
 pub(crate) fn next(w: &World) -> Next {
     let reason = of(w);
     if let Some(leaver) = w.members().unwrap_or_default().iter().find(|member| w.is_leaving(member)) {
-        let is_well = reason.kind() == StatusKind::Active;
-        return Next::Wait(Waiting::Departure(if is_well { departure(w, leaver) } else { reason }));
+        return Next::Wait(Waiting::Departure(match reason.kind() {
+            StatusKind::Active => departure(w, leaver),
+            // A dead member cannot be removed while the quorum rests on a departing one that does not answer.
+            _ if reason.is_unhealthy() && !w.is_healthy(leaver.id) => {
+                departure(w, leaver).after(Some(reason))
+            }
+            _ => reason,
+        }));
     }
     if reason.is_unhealthy() {
         return Next::Wait(Waiting::Members(reason));

@@ -140,3 +140,12 @@ fn the_status_names_each_barrier() {
         }
     }
 }
+
+#[test]
+fn a_departing_unit_behind_a_barrier_has_a_way_out() {
+    use Op::*;
+    let needed = [LoseMachine(2), Obstruct(1, Some(Barrier::ClientPort)), RemoveUnit(1)];
+    assert_eq!(super::play(3, &needed), Ok(()));
+    let removed = [Obstruct(1, Some(Barrier::PeerPort)), FillDisk(1), LockOut(true), RemoveUnit(1)];
+    assert_eq!(super::play(4, &removed), Ok(()));
+}

@@ -101,6 +101,7 @@ impl Model {
                 let mut theirs = units.iter().filter_map(|unit| self.usable_disk(unit.number()));
                 theirs.all(|disk| Some(disk.line) < own) && self.follow_any(on, then, stake)
             }
+            Remedy::SkipLastHook(unit) => self.skip_last_hook(unit.number()),
             _ if stake == Stake::Nothing => false,
             Remedy::Remove(unit) => self.remove(unit.number()),
             Remedy::ReplaceUnit(unit) | Remedy::HandOver(unit) => {
@@ -111,7 +112,6 @@ impl Model {
                 is_due
             }
             Remedy::RemoveByForce(units) => self.remove_by_force(units),
-            Remedy::SkipLastHook(unit) => self.skip_last_hook(unit.number()),
             Remedy::RecoverOnBest => self.run_recovery(on, Consent::default()),
             Remedy::Recover(unit) | Remedy::RecoverThere(unit) => {
                 self.run_recovery(unit.number(), Consent::default())
