@@ -85,7 +85,8 @@ fn movement(w: &World) -> Option<Next> {
     let all = certificates.trusted.union(&needed).sorted();
     let differs = offer.as_ref().filter(|offer| !same_leaves(old, offer.new));
     if let Some(offer @ Offer { new, authorities }) = differs {
-        let may_follow = is_renewed(certificates, new, authorities) || is_half_written(old);
+        let may_follow = (is_renewed(certificates, new, authorities) && !is_client_ca_unloaded(w, offer))
+            || is_half_written(old);
         if certificates.trusted.contains_all(authorities) && may_follow {
             return write(new, &certificates.trusted);
         }
@@ -271,6 +272,17 @@ fn is_renewed(certificates: &InstalledCertificates, new: &Credentials, authoriti
     let next = issuers.fold(Bundle::default(), |all, more| all.union(&more));
     let current = &certificates.issuers;
     authorities.contains_all(current) && (*current == Bundle::default() || current.contains_all(&next))
+}
+
+/// Whether a member has said that it does not trust the CA of the offered client pair. A server may have taken that CA at
+/// its last chance, before any client port has loaded it.
+fn is_client_ca_unloaded(w: &World, Offer { new, authorities }: &Offer<'_>) -> bool {
+    let Some(pair) = &new.shared else { return false };
+    let issuers = tls::issuers(&pair.certificate, authorities);
+    let is_in_use = w.host.tls.certificates.as_ref().is_some_and(|own| own.issuers.contains_all(&issuers));
+    let members = w.peers.existing().filter(|(_, peer)| peer.record.was_member());
+    let mut published = members.filter_map(|(_, peer)| peer.trust.trusted.as_ref());
+    is_in_use && published.any(|trusted| !trusted.contains_all(&issuers))
 }
 
 /// A run was killed after it had written a key and before it wrote the certificate. It had already waited for

@@ -183,6 +183,22 @@ fn a_leader_that_is_still_joining_tells_its_consumers_of_a_new_ca() {
     assert_eq!(play(start, &[before, after].concat(), DAYS, None), Ok(()));
 }
 
+#[test]
+fn the_client_pair_does_not_follow_a_server_that_has_taken_its_last_chance() {
+    use Op::*;
+    let start = Start {
+        kind: Kind::Alternating,
+        stretch: 6,
+        units: 3,
+        client_authority: "own",
+        version: "3.4.23",
+        seed: 15752739020234905730,
+    };
+    let before = [AddUnit, AwaitRenewal, Relate, ClientAuthority("own"), Rename, ClientAuthority("own")];
+    let after = [ClientAuthority("relation"), SwitchOff(1, 113), Pass(31), Pass(24), AwaitRenewal];
+    assert_eq!(play(start, &[&before[..], &after].concat(), 2300, None), Ok(()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 60, ..super::sequences::config(5) })]
 
