@@ -10,6 +10,8 @@ use strum::IntoEnumIterator as _;
 pub(super) enum Excuse {
     /// A unit got a bad option while it had no working file to return to.
     NoWorkingFile,
+    /// A charm that is locked out gets no answer from a healthy server either, so it cannot judge a change.
+    LockedOutOfTrial,
     /// A restore has warned that it cannot fence the old cluster.
     UnfencedRestore,
     /// Members that a recovery has given up may serve until their next hook.

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::excuses::Excuse;
 use super::model::{Life, Model, Unit};
-use super::raft::Machine;
+use super::raft::{Disk, Machine};
 use super::{Op, explore, play};
 use crate::decide::server::retry;
 use crate::state::config_change::Outcome;
@@ -117,6 +117,12 @@ impl Model {
 
     /// Once hooks have done what they can, no member is down for a bad option, unless it waits for a machine too.
     pub fn watch_spoiled_option(&mut self) {
+        if self.numbers().into_iter().any(|unit| self.servers.disk(unit).is_some_and(Disk::is_locked_out)) {
+            if is_bad(self.heartbeat_ms) {
+                Excuse::LockedOutOfTrial.grant();
+            }
+            return;
+        }
         let are_all_there =
             self.units.values().all(|unit| unit.is_up() && !unit.is_full && !unit.must_stay_down);
         for unit in self.units.values().filter(|unit| unit.life == Life::Stays && are_all_there) {
