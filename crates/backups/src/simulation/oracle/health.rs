@@ -125,10 +125,12 @@ impl Oracle {
     fn check_red(&mut self, stage: &Stage, unit: usize, report: &Report, has_cause: bool) {
         let now = stage.now;
         let says_overdue = matches!(report.trouble, Some(Trouble::Critical(Critical::FullBackupOverdue(_))));
+        let says_none = matches!(report.trouble, Some(Trouble::Critical(Critical::NoFullBackup(_))));
         let is_overdue = says_overdue && !has_recent_full(stage, &stage.shelves[stage.shelf_of(unit)]);
         let verdict = Verdict::of(has_cause || is_overdue || self.troubles.is_loss_open)
             .excuse(Excuse::ClockBelieved, self.clocks.is_believed(now))
             .excuse(Excuse::JustHealed, now < self.troubles.troubled_at[unit] + 2 * MINUTE)
+            .excuse(Excuse::FullBackupRefused, says_none && stage.store_rules.is_full)
             .excuse(Excuse::ClockInDoubt, says_overdue && self.clocks.is_in_doubt(now));
         self.verdicts
             .record(Lie::FalseRed, verdict, || format!("at {now} unit {unit} is critical: {}", report.words));

@@ -48,6 +48,8 @@ pub enum Excuse {
     ReportMisdated,
     /// The cause of a critical report has ended, or a long pause has, within the last two minutes.
     JustHealed,
+    /// The service cannot prove that a stored backup is of this history, and the store has no room for a new one.
+    FullBackupRefused,
     /// A wrong clock that nothing contradicted was believed, and the time is between the true and the shown one.
     ClockBelieved,
     /// A clock was wrong lately, or has shown a time that is still to come. This excuses only alarms and refusals.
