@@ -334,6 +334,11 @@ impl Run {
         self.ticks(MINUTE.div_duration_f32(TICK) as u32);
         self.busy = 0;
         self.ticks(4);
+        // A service that has just found another timeline gives no verdict until it has listed that.
+        let mut reports = self.services.iter().filter_map(|service| service.report(&self.stage));
+        if reports.any(|report| !report.is_well && report.trouble.is_none()) {
+            self.ticks(4);
+        }
         self.oracle.check_calm(&self.stage, &self.services);
         self.oracle.check_some_restores(&self.stage);
     }
