@@ -20,7 +20,7 @@ fn a_cluster_goes_from_3_7_to_3_5_and_back_under_a_writer() {
     model.wait_all_blocked(first);
     let (looked, failure) = downgrade(&["check=true"]);
     assert_eq!((looked["output"].as_str(), failure), (Some("all members can be downgraded to 3.6"), None));
-    assert_eq!(looked["next"], "juju run etcd/leader downgrade --wait=30m");
+    assert_eq!(looked["next"], "juju run etcd/leader downgrade --wait=30m\n");
     let (told, failure) = downgrade(&[]);
     assert_eq!(failure, None, "{told}");
     model.check_all().settle(3);

@@ -65,7 +65,7 @@ fn one_action_installs_a_patch_on_all_units_after_a_failed_one() {
     assert_eq!(failure, "only the leader can upgrade all units: juju run etcd/leader upgrade");
     let looked = upgrade(&model, follower, &["check=true"]);
     assert_eq!(looked["moves"], "etcd/0 etcd/1 etcd/2", "{looked}");
-    assert_eq!(looked["next"], "juju run etcd/leader upgrade --wait=30m");
+    assert_eq!(looked["next"], "juju run etcd/leader upgrade --wait=30m\n");
     model.settle(3);
     assert_eq!(versions(), before);
 
