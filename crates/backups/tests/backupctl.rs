@@ -156,7 +156,7 @@ fn wrong_arguments_are_named_and_leave_nothing() {
     home.fails(&format!("{RESTORE} --revision 8"), 3, "ends at revision 7");
     home.fails(&format!("{RESTORE} --backup {FIRST_BACKUP}1"), 2, "--backup: the store has no backup");
     home.fails(&format!("{RESTORE} --source other"), 2, "--source: the store has no \"other\"");
-    home.fails("etcd-backupctl verify store/*", 2, "a folder for each application");
+    home.fails("etcd-backupctl verify store/*", 2, "the top of the store");
     home.fails("etcd-backupctl list nowhere", 1, "cannot open the directory nowhere");
 
     home.run("echo mine >out/s.db");
@@ -164,8 +164,8 @@ fn wrong_arguments_are_named_and_leave_nothing() {
     assert_eq!(home.run("cat out/s.db && rm out/s.db"), "mine\n");
 
     fs::write(home.0.path().join("key"), age::pq::Identity::generate().to_string().expose_secret()).unwrap();
-    home.fails(RESTORE, 2, "none of the given private keys opens it");
-    home.fails(VERIFY, 2, "none of the given private keys opens it");
+    home.fails(RESTORE, 2, "no private key for it was given");
+    home.fails(VERIFY, 2, "no private key for it was given");
     home.fails(&format!("{RESTORE} --revision 3"), 2, "--identity");
 }
 

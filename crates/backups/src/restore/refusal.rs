@@ -58,7 +58,7 @@ impl BadRequest {
             Self::InvalidBackupId(given) => format!("{backup}: {given:?}; accepted: latest, or an id from {list}"),
             Self::UnknownBackup(id) => format!("{backup}: the store has no backup {id}, or not its manifest {id}.json; {list} shows what it has"),
             Self::UnknownSource(given) => format!("{}: the store has no {given:?}; {list} shows what it has", name(SOURCE, front)),
-            Self::NoSource => "there are no backups here: name the place that has a folder for each application, such as etcd-3911cac5-0".to_owned(),
+            Self::NoSource => "there are no backups here: name the top of the store, one level above the applications' folders, whose names look like etcd-3911cac5-0".to_owned(),
             Self::SeveralSources(all) => format!("the store has several sources ({}): choose one with {source}NAME; {list} shows what each has", all.join(", ")),
             Self::EmptyBackup { own, others } => format!(
                 "that backup of this application has no keys: name another in {} ({}), or confirm with {source}{own}",
@@ -67,7 +67,7 @@ impl BadRequest {
             ),
             Self::NoKeyForLog => format!("the log is encrypted: name {place} with its private key in {identity}"),
             Self::NoKeyForBackup { object, recipients } => format!(
-                "{object} is encrypted, and none of the given private keys opens it: name {place} with the key for {} in {identity}",
+                "{object} is encrypted, and no private key for it was given: name {place} with the key for {} in {identity}",
                 recipients.join(" or ").escape_debug()
             ),
         }
@@ -125,7 +125,7 @@ impl Unavailable {
                 "the log was recorded late around {at}: {revision}{certain} had happened by then, and {revision}{possible} may have; choose one"
             ),
             Self::TimeAfterLog { at, last } => format!(
-                "nothing shows that the data had not changed by {at}: {revision}{} of {} is the last that the store has before then",
+                "the store may lack writes from before {at}: {revision}{} of {} is the last that the store has before then",
                 last.revision, last.at
             ),
             Self::TimeInHole { at, before, after } => {
