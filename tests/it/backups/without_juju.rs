@@ -25,11 +25,11 @@ impl Moment {
 
     /// Restores it on a unit of another model, since only that reaches the model's store.
     pub fn assert_restored(&self, model: &Model, key: &Path, variables: &str, store: &str) {
-        model.run(&["scp", &key.display().to_string(), &format!("{UNIT}:/tmp/key")]);
+        model.run(&["scp", &key.display().to_string(), &format!("{UNIT}:/srv/key")]);
         let path = "PATH=/snap/etcd/current/bin:/usr/local/bin:/usr/bin:/bin";
-        let arguments = format!("{store} --identity /tmp/key --time {}", self.time);
+        let arguments = format!("{store} --identity /srv/key --time {}", self.time);
         let line = format!(
-            "chown 65534 /tmp/key; {AS_NOBODY} {path} {variables} bash -s {arguments} <<'END'\n{SCRIPT}END"
+            "chown 65534 /srv/key; {AS_NOBODY} {path} {variables} bash -s {arguments} <<'END'\n{SCRIPT}END"
         );
         let served = model.shell(UNIT, &line);
         assert!(served.trim() == self.keys.trim(), "{served:.2000}\nin place of\n{:.2000}", self.keys);
