@@ -29,6 +29,10 @@ pub async fn with_contacts(mut world: World) -> World {
 
 /// Whether this unit's server is still reading its data: it opens its peer port first, and answers there afterwards.
 pub(super) async fn is_loading(host: &Host) -> bool {
+    // On a slow disk, a server may not have got as far as its port or its data.
+    if host.disk.runs_in.is_none() {
+        return true;
+    }
     let Some(url) = host.valid_config().and_then(|file| file.initial_advertise_peer_urls.first()) else {
         return false;
     };
