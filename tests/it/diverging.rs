@@ -9,9 +9,9 @@ fn falsify(model: &Model, unit: &str) {
                      printf sum-9999 | dd of=$db bs=1 seek=$at conv=notrunc status=none; done";
     wait_until("the wrong value to be served", || {
         model.shell(unit, overwrite);
-        // etcd serves its last writes from memory.
-        model.etcdctl(unit, "put /later write");
-        model.get(unit, "/account") == "sum-9999"
+        // etcd serves its last writes from memory. Its own check may notice the change first, and refuse the write.
+        let told = model.etcdctl(unit, "put /later write || etcdctl alarm list | grep CORRUPT");
+        told.contains("CORRUPT") || model.get(unit, "/account") == "sum-9999"
     });
 }
 
