@@ -117,19 +117,19 @@ impl Model {
 
     /// Once hooks have done what they can, no member is down for a bad option, unless it waits for a machine too.
     pub fn watch_spoiled_option(&mut self) {
-        if self.numbers().into_iter().any(|unit| self.servers.disk(unit).is_some_and(Disk::is_locked_out)) {
-            if is_bad(self.heartbeat_ms) {
-                Excuse::LockedOutOfTrial.grant();
-            }
-            return;
-        }
+        let is_locked_out =
+            self.numbers().into_iter().any(|unit| self.servers.disk(unit).is_some_and(Disk::is_locked_out));
         let are_all_there =
             self.units.values().all(|unit| unit.is_up() && !unit.is_full && !unit.must_stay_down);
         for unit in self.units.values().filter(|unit| unit.life == Life::Stays && are_all_there) {
             let is_owed =
                 self.usable_disk(unit.number).is_some() && !self.trials.excused.contains(&unit.number);
             if is_owed && unit.heartbeat_ms().is_some_and(is_bad) && !self.servers.all[&unit.number].runs {
-                self.fault = Some(format!("etcd/{} stays down on a bad option", unit.number));
+                if is_locked_out && unit.has_flaw(Flaw::Isolates) {
+                    Excuse::LockedOutOfTrial.grant();
+                } else {
+                    self.fault = Some(format!("etcd/{} stays down on a bad option", unit.number));
+                }
             }
         }
     }
