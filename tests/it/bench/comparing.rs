@@ -8,17 +8,28 @@ use crate::sim::Model;
 use crate::snapshots::fill;
 
 const MIB: u64 = 2048;
+const MIB_AT_A_TIME: u64 = 512;
 const TIMES: usize = 5;
+
+/// etcd keeps its last 5,000 writes in memory until it restarts, and three such copies would not fit on one machine.
+fn filled_cluster() -> Model {
+    let options = ["quota_backend_bytes=4294967296", "snapshot_count=100", "certificate_authority=internal"];
+    let model = Model::new(PRESENT);
+    model.deploy_etcd_with(3, &options.map(|option| ["--config", option]).concat());
+    model.settle(3);
+    for part in 0..MIB / MIB_AT_A_TIME {
+        let first = part * MIB_AT_A_TIME;
+        fill(&model, first..first + MIB_AT_A_TIME, "os.urandom(1 << 20)");
+        for unit in model.units("etcd") {
+            model.run_action(&unit, &["restart"]);
+        }
+    }
+    model
+}
 
 #[test]
 fn the_comparison_of_members_is_timed_beside_etcdctl() {
-    let model = Model::new(PRESENT);
-    model.deploy_etcd_with(
-        3,
-        &["--config", "quota_backend_bytes=4294967296", "--config", "certificate_authority=internal"],
-    );
-    model.settle(3);
-    fill(&model, 0..MIB, "os.urandom(1 << 20)");
+    let model = filled_cluster();
     let mut action = Vec::new();
     let mut by_hand = Vec::new();
     for _ in 0..TIMES {
