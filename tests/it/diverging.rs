@@ -44,8 +44,7 @@ mod long {
     use crate::{OLD, PRESENT};
 
     fn cluster(kind: Kind, units: u32) -> Model {
-        let model = Model::new(kind);
-        model.deploy_etcd_with(units, &["--config", "certificate_authority=internal"]);
+        let model = crate::backups::cluster(kind, units, &[]);
         model.settle(units as usize);
         model
     }

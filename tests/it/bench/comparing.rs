@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::{median, tell};
 use crate::PRESENT;
+use crate::backups::cluster;
 use crate::sim::Model;
 use crate::snapshots::fill;
 
@@ -13,9 +14,7 @@ const TIMES: usize = 5;
 
 /// etcd keeps its last 5,000 writes in memory until it restarts, and three such copies would not fit on one machine.
 fn filled_cluster() -> Model {
-    let options = ["quota_backend_bytes=4294967296", "snapshot_count=100", "certificate_authority=internal"];
-    let model = Model::new(PRESENT);
-    model.deploy_etcd_with(3, &options.map(|option| ["--config", option]).concat());
+    let model = cluster(PRESENT, 3, &["quota_backend_bytes=4294967296", "snapshot_count=100"]);
     model.settle(3);
     for part in 0..MIB / MIB_AT_A_TIME {
         let first = part * MIB_AT_A_TIME;
