@@ -91,6 +91,9 @@ impl Voter {
         let status = client.status().await?;
         ensure!(status.member == member.id, "a different member responds at its address");
         let client = client.with_timeout(CATCHING_UP);
+        // A member with a hung disk fails this read, long before the next call would time out.
+        client.confirm_quorum().await?;
+        client.clone().with_timeout(etcd::patience(status.db_size_bytes)).preload_database().await?;
         let first = client.confirm_quorum().await?;
         Ok(Voter { client, status, first, second: first })
     }

@@ -16,6 +16,15 @@ pub struct Hash {
 }
 
 impl Client {
+    /// Makes this member read its whole database into the page cache, while it keeps serving.
+    ///
+    /// `HashKV` blocks the member's writes until it has read every page, which takes minutes if they come from the
+    /// disk. `Hash` reads the same pages without that lock. Its result is of no use here, because it covers data that
+    /// differs between members.
+    pub async fn preload_database(&self) -> Result<()> {
+        self.call("hash", async |mut client| client.hash().await).await.map(drop)
+    }
+
     /// This member's hash at a revision, or at its present one. Only the latter is always computed: for the revision of
     /// a compaction some versions refuse, and others give the hash from before it.
     pub async fn hash_at(&self, revision: Option<i64>) -> Result<Hash> {
