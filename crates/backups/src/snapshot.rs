@@ -22,6 +22,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::digest::{self, SHA256};
 use etcd_charm_ports::etcd::{Client, SnapshotSummary};
 use etcd_charm_ports::host::{directory, disk, files};
+use etcd_charm_ports::paced::{Cache, PacedFile};
 use etcd_charm_ports::retry::time_to_copy;
 use etcd_charm_ports::times;
 use etcd_charm_rules::world::room::SPARE_BYTES;
@@ -172,18 +173,18 @@ pub(crate) async fn receive<W: Write>(
 }
 
 /// Completes an archive whose one entry has this many bytes.
-async fn end(mut gzip: Compressor<File>, bytes: u64) -> Result<()> {
+async fn end(mut gzip: Compressor<PacedFile>, bytes: u64) -> Result<()> {
     let zeros = bytes.next_multiple_of(BLOCK) - bytes + 2 * BLOCK;
     io::copy(&mut io::repeat(0).take(zeros), &mut gzip)?;
-    Ok(tokio::task::spawn_blocking(move || gzip.finish()?.sync_all()).await??)
+    Ok(tokio::task::spawn_blocking(move || gzip.finish()?.into_inner().sync_all()).await??)
 }
 
-fn create(path: &Path) -> Result<Compressor<File>> {
+fn create(path: &Path) -> Result<Compressor<PacedFile>> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     files::give_open_file_to("ubuntu", &file)?;
     // The server keeps old pages for as long as it streams, so speed matters more than size. Level 1 would
     // make encrypted values 5% larger, which `check_space` does not allow for.
-    Ok(Compressor::new(file, |block| {
+    Ok(Compressor::new(PacedFile::new(file, Cache::Evict), |block| {
         let mut gzip = GzEncoder::new(Vec::with_capacity(block.len() / 2), Compression::new(2));
         gzip.write_all(block).and_then(|()| gzip.finish())
     }))
@@ -217,7 +218,8 @@ async fn read_again(path: &Path, snapshot: &SnapshotSummary, progress: &Progress
 
 /// What an archive contains, and its own size and SHA-256.
 fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
-    let file = BufReader::with_capacity(BUFFER, File::open(path)?);
+    let open = || File::open(path).map(|file| PacedFile::new(file, Cache::Evict));
+    let file = BufReader::with_capacity(BUFFER, open()?);
     let mut archive = tar::Archive::new(MultiGzDecoder::new(file));
     let mut found = Content::new();
     for entry in archive.entries()? {
@@ -229,7 +231,7 @@ fn check(path: &Path, progress: &Progress) -> Result<(Content, (u64, String))> {
     }
     // The end of the gzip stream, with its checksum, comes after what tar reads.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
-    Ok((found, digest::of_all(&SHA256, File::open(path)?, drop)?))
+    Ok((found, digest::of_all(&SHA256, open()?, drop)?))
 }
 
 #[cfg(feature = "against-etcd")]

@@ -27,6 +27,7 @@ pub mod json;
 pub mod juju;
 pub mod lists;
 pub mod network;
+pub mod paced;
 pub mod paths;
 pub mod plural;
 pub mod process;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Error, Result, ensure};
 use etcd_charm_ports::etcd::{self, Client, Purpose, Revision, Survey, Version};
 use etcd_charm_ports::host::files;
+use etcd_charm_ports::paced::{Cache, PacedFile};
 use tokio::task::spawn_blocking;
 
 use super::log_reader::{Reader, STEP, Unsound, blame, parts};
@@ -120,20 +121,22 @@ pub(crate) async fn unpack(reader: Reader<'_>, source: &str, full: Full) -> Resu
     let manifest = open_manifest(reader, source, full).await?;
     let bytes = full.bytes.with_context(|| Unsound(format!("{name} is missing")))?;
     room::check(reader.scratch_dir, bytes.saturating_add(manifest.bytes.saturating_mul(2)))?;
-    let mut object = BufWriter::with_capacity(1 << 18, tempfile::tempfile_in(reader.scratch_dir)?);
+    let object = PacedFile::new(tempfile::tempfile_in(reader.scratch_dir)?, Cache::Evict);
+    let mut object = BufWriter::with_capacity(1 << 18, object);
     let downloading = |done| reader.progress.bytes("downloading the full backup", done, bytes);
     let sum = reader.store.download(&name, &mut object, bytes, downloading).await?;
     let has_changed = manifest.crc32c.is_some_and(|written| written != sum);
 
     reader.progress.say(format!("unpacking and checking {} MiB", manifest.bytes >> 20));
-    let mut object = object.into_inner()?;
+    let mut object = object.into_inner()?.into_inner();
     let keys = reader.keys.clone();
     let path = reader.scratch_dir.join(DATABASE);
     let unpacked = spawn_blocking(move || {
         io::Seek::rewind(&mut object)?;
-        let from = BufReader::with_capacity(1 << 18, object);
+        let from = BufReader::with_capacity(1 << 18, PacedFile::new(object, Cache::Evict));
         let from = keys.open(from, full.is_encrypted, manifest.bytes.saturating_add(1))?;
-        let found = etcd::check_snapshot(Copying { from, to: File::create(&path)? })?;
+        let to = PacedFile::new(File::create(&path)?, Cache::Keep);
+        let found = etcd::check_snapshot(Copying { from, to })?;
         ensure!(found == (manifest.bytes, manifest.sha256), "it does not match its manifest");
         ensure!(etcd::describe(&path)?.revision == full.id.revision, "its revision does not match its name");
         Ok(())
@@ -220,7 +223,7 @@ fn is_out_of_resources(error: &Error) -> bool {
 /// A reader that also writes what it reads into a file.
 struct Copying<R> {
     from: R,
-    to: File,
+    to: PacedFile,
 }
 
 impl<R: Read> Read for Copying<R> {

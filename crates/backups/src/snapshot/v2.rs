@@ -107,6 +107,6 @@ fn pack(from: &Path, to: &Path, now_s: u64) -> Result<Content> {
         }
     }
     ensure!(packed.keys().any(|name| name.ends_with(".wal")), "etcdctl did not write a WAL");
-    tar.into_inner()?.finish()?.sync_all()?;
+    tar.into_inner()?.finish()?.into_inner().sync_all()?;
     Ok(packed)
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::etcd::{self, Client, UserChange, Users};
 use etcd_charm_ports::host::directory::{self, ScratchDir};
+use etcd_charm_ports::paced;
 use etcd_charm_ports::process::{ProcessError, Run};
 use etcd_charm_rules::options::OWN_KEYS;
 
@@ -95,6 +96,10 @@ pub async fn on_scratch<T>(
     work: impl AsyncFnOnce(&Client) -> Result<T>,
 ) -> Result<T> {
     let home = ScratchDir::open(data).with_context(|| format!("cannot create {}", data.display()))?;
+    // etcd's tool would sync its copy of the database all at once. Only a restore is too urgent to yield to etcd.
+    if matches!(purpose, etcd::Purpose::Check) {
+        paced::sync_writes_below(home.path())?;
+    }
     let data = &home.path().join("data");
     let scratch_dir = &home.path().join("private");
     let peer_url = &etcd::loopback(1);
@@ -106,7 +111,8 @@ pub async fn on_scratch<T>(
         user: None,
         users: None,
         revision: 0,
-        patience,
+        // Synchronous writes make the copy several times slower.
+        patience: 4 * patience,
     };
     run_tool(&member, database, data, 0).await?;
     Private { programs, data, scratch_dir, patience }.during(purpose, work).await

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use super::order::{ByteOrder, MAGIC};
 use super::pages::{BRANCH, ELEMENT, HEADER, LEAF, checksum, damaged};
+use crate::paced::{Cache, PacedFile};
 
 const PAGE: usize = 4096;
 /// The children of a branch; with etcd's revisions as keys they fill most of a page.
@@ -47,7 +48,7 @@ type Child = (Vec<u8>, u64);
 
 #[derive(Debug)]
 pub(super) struct Writer {
-    file: BufWriter<File>,
+    file: BufWriter<PacedFile>,
     order: ByteOrder,
     /// The first page that has not been written.
     next: u64,
@@ -60,7 +61,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub fn create(path: &Path, order: ByteOrder) -> io::Result<Writer> {
-        let mut file = BufWriter::with_capacity(1 << 18, File::create(path)?);
+        let mut file = BufWriter::with_capacity(1 << 18, PacedFile::new(File::create(path)?, Cache::Keep));
         file.write_all(&[0; 2 * PAGE])?;
         Ok(Writer {
             file,
@@ -109,7 +110,7 @@ impl Writer {
             list.push(IS_BUCKET.into(), name, [order.u64(*top), order.u64(0)].as_flattened());
         }
         let (_, root) = self.write(&list, LEAF)?;
-        let file = self.file.into_inner()?;
+        let file = self.file.into_inner()?.into_inner();
         for number in 0..2 {
             // The format's version is 2. Like etcd's own files, this one has no list of free pages.
             let format = [MAGIC, 2, PAGE as u32, 0].map(|it| order.u32(it));
