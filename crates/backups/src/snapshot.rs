@@ -2,10 +2,12 @@
 //! before they get their final name. Memory use is constant, and a file under its final name is complete.
 //!
 //! The modules below also work on one file or directory, without a store: they restore data ([`restoring`]), make a
-//! survivor's the only copy ([`recovering`]), and pack files for an operator ([`archive`]).
+//! survivor's the only copy ([`recovering`]), shrink a stopped member's database ([`offline_defrag`]), and pack
+//! files for an operator ([`archive`]).
 
 pub mod archive;
 pub(crate) mod compressor;
+pub mod offline_defrag;
 mod private;
 pub mod recovering;
 pub mod restoring;
@@ -134,6 +136,12 @@ async fn name(partial: &Path, directory: &Path, now_s: u64) -> Result<PathBuf> {
         }
     }
     bail!("cannot name the archive: {} already exists; run the action again", named(now_s).display())
+}
+
+/// The program that works on etcd's files: `etcdutl`, or `etcdctl` before 3.5.
+fn file_tool(programs: &Path) -> PathBuf {
+    let utility = programs.join("etcdutl");
+    if utility.exists() { utility } else { programs.join("etcdctl") }
 }
 
 fn cannot_write(directory: &Path) -> String {

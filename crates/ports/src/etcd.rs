@@ -56,8 +56,8 @@ pub use damage::{Exit, damage, failed_startup_check, last_exit, was_removed};
 pub use database::fixtures;
 pub use database::{
     Accounts, ByteOrder, Contents, Prefixes, Rebuilt, Roster, Share, Survey, accounts, byte_order,
-    consistent_index, count_keys, describe, each_batch, has_users, has_v3_store, largest_prefixes,
-    raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
+    consistent_index, content_digest, count_keys, describe, each_batch, has_users, has_v3_store,
+    largest_prefixes, raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
 };
 pub use error::Error;
 pub use hash::Hash;

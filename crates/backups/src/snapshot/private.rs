@@ -62,10 +62,7 @@ impl Private<'_> {
         let (client_port, _client) = reserve_port()?;
         let (peer_port, _peer) = reserve_port()?;
         let (config, client) = self.set_up(scratch_dir.path(), [client_port, peer_port], purpose)?;
-        // It ends with this process, however that ends.
-        let server = Run::new("setpriv")
-            .args(["--pdeathsig", "KILL", "--"])
-            .arg(self.programs.join("etcd"))
+        let server = dependent_process(&self.programs.join("etcd"))
             .arg("--config-file")
             .arg(config)
             .env(etcd::UNSUPPORTED_ARCH, etcd::architecture())
@@ -122,6 +119,11 @@ impl Private<'_> {
         insist(self.patience, is_saved).await.context("etcd did not create a raft snapshot")?;
         Ok(done)
     }
+}
+
+/// Runs a program that is killed when this process ends, however that happens.
+pub(super) fn dependent_process(program: &Path) -> Run {
+    Run::new("setpriv").args(["--pdeathsig", "KILL", "--"]).arg(program)
 }
 
 /// The database in a data directory.

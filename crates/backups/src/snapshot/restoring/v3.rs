@@ -18,6 +18,7 @@ use etcd_charm_ports::paced;
 use etcd_charm_ports::process::{ProcessError, Run};
 use etcd_charm_rules::options::OWN_KEYS;
 
+use crate::snapshot::file_tool;
 use crate::snapshot::private::{self, Private};
 
 /// The changes that a database with these users needs.
@@ -120,9 +121,7 @@ pub async fn on_scratch<T>(
 
 /// Returns whether the revision was raised by `bump`, which the tool can do from 3.4.27 and 3.5.10 on.
 async fn run_tool(member: &Member<'_>, database: &Path, data: &Path, bump: i64) -> Result<bool> {
-    let utility = member.programs.join("etcdutl");
-    let tool = if utility.exists() { utility } else { member.programs.join("etcdctl") };
-    let restore = Run::new(&tool).env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
+    let restore = Run::new(file_tool(member.programs)).env("ETCDCTL_API", "3").args(["snapshot", "restore"]);
     let can_bump =
         bump > 0 && restore.clone().arg("--help").status().await?.text().contains("--bump-revision");
     let mut run = restore
