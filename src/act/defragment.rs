@@ -1,18 +1,22 @@
-//! Defragments one member, which serves nothing meanwhile.
+//! Defragments one member, online or while its server is stopped. Either way it serves nothing meanwhile.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use etcd_charm_backups::snapshot::offline_defrag;
 use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
-use etcd_charm_ports::host::{disk, files, record};
+use etcd_charm_ports::host::{self, disk, files, record};
+use etcd_charm_ports::juju::Tools;
 use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::reason::Reason;
+use etcd_charm_rules::step::{Defragmentation, Step};
 use etcd_charm_rules::world::restart_safety::{may_hold_lock, why_not_restart};
 use etcd_charm_rules::world::{World, room};
 
-use super::StepError;
 use super::membership::{another, own};
-use super::restart::under_restart_lock;
+use super::restart::{serve_again, under_restart_lock};
+use super::{StepError, snap};
 use crate::servers::ClusterLock;
 
 /// Time for a member to catch up with the writes that it missed.
@@ -21,9 +25,11 @@ pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all m
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
-pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
+pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
-    if let Some(why) = why_no_room_to_defragment(Path::new(&world.host.disk.place.data), status) {
+    let data = Path::new(&world.host.disk.place.data);
+    offline_defrag::remove_leftovers(data)?;
+    if let Some(why) = why_no_room_to_defragment(mode, data, status) {
         return Err(StepError::Failed(why));
     }
     let client = another(world).await?;
@@ -35,7 +41,8 @@ pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
     let outcome = async {
         let saving = || StepError::Retry("a snapshot of this member is being saved".to_owned());
         let database = client.lock_database(status).await?.ok_or_else(saving)?;
-        let outcome = under_restart_lock(world, async || unless_joined(world, status).await).await;
+        let outcome =
+            under_restart_lock(world, async || unless_joined(mode, world, status, tools).await).await;
         database.release().await;
         outcome
     }
@@ -49,7 +56,7 @@ pub(super) async fn own_member(world: &World) -> Result<(), StepError> {
 pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     let place = &world.host.disk.place;
-    if let Some(why) = why_no_room_to_defragment(Path::new(&place.data), status) {
+    if let Some(why) = why_no_room_to_defragment(Defragmentation::Online, Path::new(&place.data), status) {
         return Err(StepError::Failed(why));
     }
     // Many versions of etcd crash if they cannot create the new file.
@@ -78,20 +85,68 @@ pub(super) async fn rewrite_database(world: &World) -> Result<(), StepError> {
 }
 
 /// A member may have been added while this unit waited for the locks.
-async fn unless_joined(world: &World, status: &MemberStatus) -> Result<(), StepError> {
+async fn unless_joined(
+    mode: Defragmentation,
+    world: &World,
+    status: &MemberStatus,
+    tools: &Tools,
+) -> Result<(), StepError> {
     let client = own(world).await?;
     client.confirm_quorum().await?;
     if Some(client.members().await?.len()) != world.members().map(<[_]>::len) {
         return Err(StepError::Retry("the members have changed".to_owned()));
     }
-    let after = defragment(&world.member_name(), &client, status.db_size_bytes).await?;
+    let progress = Reason::in_progress(Step::Defragment(mode).to_string());
+    tools.status_set(&progress.status()).await.context("cannot set the status")?;
+    let after = match mode {
+        Defragmentation::Online => defragment(&world.member_name(), &client, status.db_size_bytes).await?,
+        Defragmentation::Offline => while_stopped(world, status).await?,
+    };
     tracing::info!(before_bytes = status.db_size_bytes, after_bytes = after, "defragmented");
     Ok(())
 }
 
+/// Returns the new size. The service stays enabled and the database is whole at all times, so after an interruption
+/// the next boot or hook simply starts the server.
+async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, StepError> {
+    let data = Path::new(&world.host.disk.place.data);
+    let stop = async || host::etcd_service().stop().await.context("cannot stop etcd's service");
+    stop().await?;
+    let replaced = async {
+        let old_file =
+            offline_defrag::run(&host::etcd_programs(), data, patience(before.db_size_bytes)).await?;
+        // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
+        stop().await?;
+        drop(old_file);
+        anyhow::Ok(())
+    };
+    let replaced = replaced.await;
+    snap::start_service(world).await?;
+    serve_again(world).await?;
+    replaced?;
+    let after = own(world).await?.status().await?;
+    if after.is_fragmented() {
+        return Err(StepError::Failed(
+            "the database is fragmented again, probably because the member missed so many writes that it \
+             received the raft leader's file; choose a quieter time, or raise snapshot_count"
+                .to_owned(),
+        ));
+    }
+    Ok(after.db_size_bytes)
+}
+
 /// etcd writes a second database with the data in use, and it stops if the disk is full.
-pub(crate) fn why_no_room_to_defragment(data: &Path, status: &MemberStatus) -> Option<String> {
-    let needed = status.db_in_use_bytes.unsigned_abs() + room::DEFRAGMENTATION_SPARE_BYTES;
+pub(crate) fn why_no_room_to_defragment(
+    mode: Defragmentation,
+    data: &Path,
+    status: &MemberStatus,
+) -> Option<String> {
+    let spare_bytes = match mode {
+        Defragmentation::Online => room::DEFRAGMENTATION_SPARE_BYTES,
+        // The server must be able to start beside the copy that an interrupted run has left.
+        Defragmentation::Offline => room::SPARE_BYTES,
+    };
+    let needed = status.db_in_use_bytes.unsigned_abs() + spare_bytes;
     let exists = data.metadata().with_context(|| format!("cannot read {}; check the disk", data.display()));
     let checked =
         exists.and_then(|_| disk::check(data, needed, "free some disk space on this unit and retry"));

@@ -6,11 +6,15 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use etcd_charm_backups::snapshot::offline_defrag;
 use etcd_charm_backups::snapshot::restoring::swap::SCRATCH_DIR;
 use etcd_charm_ports::host::{directory, disk, files};
 use etcd_charm_ports::paths;
 use etcd_charm_rules::state;
 use etcd_charm_rules::world::{DataPlace, Kept, KeptCopy, Place, SetAside};
+
+/// The directories that a killed restore, move or defragmentation leaves in the data directory.
+const UNFINISHED: [&str; 3] = [SCRATCH_DIR, paths::PARTIAL_COPY, offline_defrag::SCRATCH_DIR];
 
 /// Anything unreadable is not reported: nothing depends on it. `place`: the data in use, which is not a copy
 /// even if an earlier charm has named it like one.
@@ -31,9 +35,9 @@ pub(super) fn kept(place: &Place) -> Kept {
         let (Some(disk), Ok(bytes)) = (device(&path), directory::size(&path)) else { continue };
         let total = disk::free(&path).map_or(u64::MAX, |free| free.total_bytes);
         disks.entry(disk).or_insert((0, total)).0 += bytes;
-        // The next restore or move looks for what a killed one has left, and operators look for the snapshots, so
+        // The next attempt looks for what a killed one has left, and operators look for the snapshots, so
         // these stay in their places.
-        let stays = path.ends_with(SCRATCH_DIR) || path.ends_with(paths::PARTIAL_COPY) || path == snapshots;
+        let stays = UNFINISHED.iter().any(|name| path.ends_with(name)) || path == snapshots;
         let is_near = near == Some(disk) && !stays;
         copies.push(KeptCopy { path: path.display().to_string(), bytes, is_near });
     }
@@ -55,7 +59,7 @@ fn is_set_aside(name: &str) -> bool {
 /// By the names that this charm and earlier ones use beside the member's data.
 fn is_copy(name: &str) -> bool {
     let is_beside = name.starts_with("member.") || name.starts_with("wal.moved-");
-    let is_unfinished = [SCRATCH_DIR, paths::PARTIAL_COPY].contains(&name);
+    let is_unfinished = UNFINISHED.contains(&name);
     is_beside || is_unfinished || name.ends_with(".etcd") || name.contains(".etcd.moved-")
 }
 

@@ -230,7 +230,7 @@ pub enum Step {
     RemoveMonitor,
     /// Return the unused space in this member's database to the disk.
     #[display("Defragmenting this member's database")]
-    Defragment,
+    Defragment(Defragmentation),
     /// Create the directories of log and database if they were deleted: etcd exits when it cannot list them.
     #[display("Making sure that the running etcd has its directories")]
     MakeDataDirectories,
@@ -394,6 +394,15 @@ fn client_requests(make: &BTreeMap<Client, String>) -> String {
     format!("Creating keys and requests for client certificates: {}", names.join(", "))
 }
 
+/// How a member is defragmented.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defragmentation {
+    /// The server keeps its vote and its connections, on which requests wait until it has finished.
+    Online,
+    /// The server is stopped, so clients switch to the other members.
+    Offline,
+}
+
 /// Why a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Removal {
@@ -436,6 +445,7 @@ impl Step {
                 | Step::SwitchRelease(_)
                 | Step::RemoveSnap
                 | Step::MoveData { .. }
+                | Step::Defragment(Defragmentation::Offline)
         )
     }
 }

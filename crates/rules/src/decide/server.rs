@@ -2,7 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod blame;
-pub(crate) mod defragmentation;
+pub mod defragmentation;
 pub(crate) mod fallback;
 pub(crate) mod metrics;
 pub(crate) mod new_peer_port;

@@ -20,7 +20,7 @@ use self::verdict::{Verdict, demand};
 use crate::decide::{Next, Waiting};
 use crate::relations::Endpoint;
 use crate::relations::access::AccessList;
-use crate::step::{LastStep, Removal, Step};
+use crate::step::{Defragmentation, LastStep, Removal, Step};
 use crate::world::{Data, Leadership, World};
 
 /// No hook waits longer than this, in milliseconds.
@@ -159,10 +159,18 @@ fn check_step(w: &World, step: &Step) -> Verdict {
             w.host.daemons.waiting_log_s.is_some_and(|since_s| w.now_s >= since_s + 7 * 86_400),
             "it may be the only copy of recent revisions",
         ),
-        Step::Defragment => {
+        Step::Defragment(mode) => {
             let members = w.members().unwrap_or_default();
             let are_well = members.iter().all(|one| !one.learner && w.is_healthy(one.id));
             demand(members.len() > 1 && are_well, "the other members cannot stand in for this one")?;
+            match mode {
+                Defragmentation::Online => demand(members.len() == 2, "clients would wait needlessly")?,
+                Defragmentation::Offline => {
+                    demand(members.len() > 2, "the others have no quorum without this member")?;
+                    demand(w.host.disk.deleted.is_none(), "only the running server has the data")?;
+                    demand(w.etcd.divergence.is_none(), "etcd's startup check would fail")?;
+                }
+            }
             demand(w.host.half_done().is_none() && !w.event.is_leaving(), "something else is under way")
         }
         Step::MakeDataDirectories | Step::RewriteDatabase => {

@@ -1,17 +1,57 @@
-//! Defragmentation without an operator. In the window that `defrag_window` sets, each unit defragments its own
-//! member if that needs it, the raft leader last. Only in a healthy cluster of several members, in which nobody
-//! joins, leaves or is upgraded; locks make it one at a time.
+//! When a unit defragments its own member: in the window that `defrag_window` sets, if the member needs it and with the
+//! raft leader last, or for `restart defrag=true`. Only in a healthy cluster of several members, in which nobody joins,
+//! leaves or is upgraded; locks make it one at a time.
+//!
+//! etcd's clients keep sending requests to a member that is busy, but not to one that is stopped. So the member is
+//! stopped whenever the others have a quorum without it.
 
 use crate::decide::Next;
+use crate::decide::members::pause_plan;
 use crate::reason::Warning;
-use crate::step::{Step, StepKind};
+use crate::step::{Defragmentation, Step, StepKind};
 use crate::world::World;
 
 pub(crate) fn next(w: &World) -> Option<Next> {
     let own = w.own_voter().filter(|own| w.etcd.fragmented.contains(&own.member))?;
     let is_turn = own.raft_leader != Some(own.member) || w.etcd.fragmented.len() == 1;
     let is_due = opens_s(w)? <= w.now_s && is_turn && is_calm(w) && !w.attempts.done(StepKind::Defragment);
-    if is_due { Next::unless_failed(w, Step::Defragment) } else { None }
+    if is_due { Next::unless_failed(w, Step::Defragment(mode(w))) } else { None }
+}
+
+fn mode(w: &World) -> Defragmentation {
+    if w.last_known().len() >= 3 { Defragmentation::Offline } else { Defragmentation::Online }
+}
+
+/// Why `restart defrag=true` is refused at once. Members that are down are no reason: they may be restarting too.
+pub fn why_refused(w: &World) -> Option<String> {
+    let unit = &w.unit;
+    if let Err(why) = pause_plan::restart(w) {
+        return Some(why);
+    }
+    if w.members().is_some() && mode(w) == Defragmentation::Online {
+        return Some(format!(
+            "a cluster of one or two members has no quorum while a member is stopped; to defragment it online: \
+             juju run {unit} defrag --wait=30m"
+        ));
+    }
+    let has_alarm = w.etcd.alarms.known().is_some_and(|alarms| !alarms.is_empty());
+    has_alarm.then(|| {
+        format!("etcd has raised an alarm; if the database is full: juju run {unit} maintain --wait=30m")
+    })
+}
+
+/// The step for `restart defrag=true`, or why the action has to wait.
+pub fn on_request(w: &World) -> Result<Step, String> {
+    if let Some(why) = why_refused(w) {
+        return Err(why);
+    }
+    if !is_calm(w) || w.event.is_leaving() || w.is_outdated() {
+        return Err("a member is unhealthy, joining, leaving or being upgraded".to_owned());
+    }
+    let step = Step::Defragment(Defragmentation::Offline);
+    #[cfg(any(test, feature = "testing"))]
+    crate::decide::rig::check::enforce(w, &Next::Do(step.clone()));
+    Ok(step)
 }
 
 fn is_calm(w: &World) -> bool {
@@ -42,12 +82,14 @@ pub(crate) fn note(w: &World) -> Option<Warning> {
 
 #[cfg(test)]
 mod tests {
-    use etcd_charm_ports::etcd::MemberId;
+    use etcd_charm_ports::etcd::{Alarm, AlarmKind, MemberId};
 
     use super::*;
     use crate::decide::rig::worlds::{member, settled, three};
     use crate::options::Calendar;
     use crate::world::{Health, Reading};
+
+    const OFFLINE: Step = Step::Defragment(Defragmentation::Offline);
 
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
@@ -60,12 +102,31 @@ mod tests {
 
     #[test]
     fn members_that_need_it_are_defragmented_and_the_raft_leader_last() {
-        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(Step::Defragment));
+        assert_eq!(crate::decide::next(&fragmented(1, &three())), Next::Do(OFFLINE));
         let mut leader = fragmented(0, &three());
         assert_eq!(next(&leader), None);
         leader.etcd.fragmented = [MemberId(100)].into();
-        assert_eq!(crate::decide::next(&leader), Next::Do(Step::Defragment));
+        assert_eq!(crate::decide::next(&leader), Next::Do(OFFLINE));
         assert_eq!(next(&fragmented(0, &[member(0, false)])), None);
+    }
+
+    #[test]
+    fn a_member_that_the_quorum_needs_is_not_stopped() {
+        let w = fragmented(1, &three()[..2]);
+        assert_eq!(crate::decide::next(&w), Next::Do(Step::Defragment(Defragmentation::Online)));
+        assert!(why_refused(&w).unwrap().ends_with("juju run etcd/1 defrag --wait=30m"));
+    }
+
+    #[test]
+    fn a_request_waits_for_other_members_but_not_for_an_alarm() {
+        let mut w = fragmented(0, &three());
+        w.etcd.fragmented.clear();
+        assert_eq!(on_request(&w), Ok(OFFLINE));
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        assert!(on_request(&w).is_err());
+        assert_eq!(why_refused(&w), None);
+        w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
+        assert!(why_refused(&w).unwrap().ends_with("juju run etcd/0 maintain --wait=30m"));
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub(super) fn check(w: &World, step: &Step) -> Verdict {
         | Step::WriteTrusted { .. }
         | Step::WritePortTrust(_)
         | Step::ChangeUsers(_)
-        | Step::Defragment
+        | Step::Defragment(_)
         | Step::StartBackupService(_) => Err("an outdated cluster is left as it is".into()),
         _ => Ok(()),
     }
