@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use super::output::{Cell, Colour, Table};
 use crate::status::{Status, StatusInfo, StorageStatus, UnitStatus};
 
+/// The longest message that Juju's tables show in full, in bytes.
+const MESSAGE_BYTES_MAX: usize = 120;
+const ELLIPSIS: &str = "...";
+
 /// Which optional tables to show.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Sections {
@@ -64,7 +68,7 @@ fn applications(status: &Status) -> Table {
             "".into(),
             Cell::from(application.charm_rev.to_string()).right(),
             if application.exposed { "yes" } else { "no" }.into(),
-            one_line(&application.application_status.message).into(),
+            truncated(&one_line(&application.application_status.message)).into(),
         ]);
     }
     table
@@ -110,7 +114,7 @@ fn unit_row(table: &mut Table, indent: &str, name: &str, unit: &UnitStatus) {
         unit.machine.as_str().into(),
         unit.public_address.as_str().into(),
         ports(&unit.open_ports).into(),
-        message(unit).into(),
+        truncated(&message(unit)).into(),
     ]);
 }
 
@@ -157,7 +161,7 @@ fn machines(status: &Status) -> Table {
             machine.instance_id.as_str().into(),
             format!("{}@{}", machine.base.name, machine.base.channel).into(),
             crate::model::zone(id).into(),
-            one_line(&machine.machine_status.message).into(),
+            truncated(&one_line(&machine.machine_status.message)).into(),
         ]);
     }
     table
@@ -216,6 +220,15 @@ fn word(status: &StatusInfo) -> Cell {
 /// A table row is one line, whatever a charm writes.
 fn one_line(text: &str) -> String {
     text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// Juju counts bytes, so it may split a character.
+fn truncated(message: &str) -> String {
+    if message.len() <= MESSAGE_BYTES_MAX {
+        return message.to_owned();
+    }
+    let kept = &message.as_bytes()[..MESSAGE_BYTES_MAX - ELLIPSIS.len()];
+    format!("{}{ELLIPSIS}", String::from_utf8_lossy(kept))
 }
 
 #[cfg(test)]
@@ -281,5 +294,21 @@ etcd  3.4.36   active      2  etcd              0  no       Healthy
     fn colours_are_used_only_when_asked_for() {
         assert!(!render(&example(), Sections::default(), false).contains('\x1b'));
         assert!(render(&example(), Sections::default(), true).contains("\x1b[31merror\x1b[0m"));
+    }
+
+    #[test]
+    fn a_message_is_cut_after_120_bytes_including_the_running_hook() {
+        let table = |message: String| {
+            let mut status = example();
+            let application = status.applications.get_mut("etcd").unwrap();
+            application.application_status.message = message.clone();
+            application.units.get_mut("etcd/2").unwrap().workload_status.message = message;
+            render(&status, Sections::default(), false)
+        };
+        let longest = table("x".repeat(120));
+        assert!(longest.contains(&format!(" {}\n", "x".repeat(120))), "{longest}");
+        assert!(longest.contains(&format!("(config-changed) {}...\n", "x".repeat(100))), "{longest}");
+        assert!(table("x".repeat(121)).contains(&format!(" {}...\n", "x".repeat(117))));
+        assert!(table("é".repeat(61)).contains(&format!(" {}\u{fffd}...\n", "é".repeat(58))));
     }
 }
