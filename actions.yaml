@@ -1,6 +1,7 @@
 health:
   description: |
-    Show the health of the cluster. The action fails if the cluster is unhealthy.
+    Show the health of the cluster. The action fails if the cluster is unhealthy. Even if etcd is down, `status` has
+    this unit's full status, which the table of `juju status` may only summarize.
 
     For each member, it shows the ID, name and URLs, whether the member is healthy (and if not, why), whether it is the
     raft leader or a learner, and its database size and version. It also shows alarms, known problems in the etcd

@@ -234,8 +234,13 @@ pub async fn run(name: &str, context: &Context, tools: &Tools) -> Result<()> {
     let call = Call { name, context, tools };
     let action = name.parse::<Action>().ok().with_context(|| format!("there is no action {name}"));
     let follows = action.as_ref().map_or(Follows::Nothing, Action::follows);
+    let is_health = matches!(action, Ok(Action::Health));
     let outcome = async { action?.perform(call).await }.await;
-    let report = outcome.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    let report = match outcome {
+        Ok(report) => report,
+        Err(error) if is_health => Report::ended(health::status_only(tools).await, Err(error)),
+        Err(error) => Report::ended(Results::new(), Err(error)),
+    };
     tools.action_set(&report.results).await.context("cannot set the action's results")?;
     match report.failure {
         Some(failure) => tools.action_fail(&failure).await.context("cannot report that the action failed")?,

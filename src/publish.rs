@@ -56,7 +56,8 @@ pub async fn publish(mut world: World, mut reason: Reason, tools: &Tools) -> Res
     }
     databags(&world, &publication, tools).await?;
     if let (Ok(Some(Some(trouble))), Reason::Healthy { warnings, .. }) = (&recorded, &mut reason) {
-        warnings.insert(0, Warning::Access { trouble: trouble.clone() });
+        let position = warnings.iter().take_while(|warning| warning.threatens_cluster()).count();
+        warnings.insert(position, Warning::Access { trouble: trouble.clone() });
     }
     let unrecorded = recorded.err().map(|error| CertificateReason::NotShared { error: format!("{error:#}") });
     let reason = match issued.err().or(unrecorded) {

@@ -1,16 +1,16 @@
 //! `health`: how every member answers when asked directly, and whether there is a quorum.
 
 mod syncs;
+mod unit_status;
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use etcd_charm_ports::etcd::{self, Member, MemberId};
-use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::{clock, host};
 use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::status;
-use etcd_charm_rules::reason::{HealthReason, Reason};
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::backups::BackupReport;
 use etcd_charm_rules::world::{Etcd, Health, Membership, OwnServer, World};
@@ -20,13 +20,9 @@ use super::call::Call;
 use super::report::{Report, Results, grouped};
 use super::{alarms, cluster};
 use crate::observe::{self, Local};
-use crate::reconcile::{fast_path, remembered};
 
 /// Time for a member to catch up after a restart or a network cut, when it serves no reads either.
 const CATCH_UP: Duration = Duration::from_secs(10);
-
-/// This file exists from a failure that has changed the status until the next success.
-const FAILED: &str = "/run/etcd-charm.health-failed";
 
 /// Only the `world` says which members are paused; there is none while Juju does not answer.
 pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> {
@@ -55,15 +51,17 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     for (_, warning) in report.results.iter().filter(|(key, _)| key.ends_with(".warning")) {
         tools.progress(&format!("warning: {warning}")).await;
     }
-    let is_expected = world.is_some_and(|world| lacks_only_paused(&look.etcd, &world));
+    let is_expected = world.as_ref().is_some_and(|world| lacks_only_paused(&look.etcd, world));
     let news = report.failure.as_deref().filter(|_| !is_expected);
-    if let Err(error) = follow(news, call).await {
-        tracing::warn!(
-            error = format!("{error:#}"),
-            "could not update the status; the next check will update it"
-        );
-    }
+    let stored = unit_status::update(news, call).await;
+    let warnings = world.as_ref().map(status::warnings).unwrap_or_default();
+    report.results.extend(unit_status::results(stored, &warnings));
     Ok(report)
+}
+
+/// The results if etcd cannot be checked at all. A summary in `juju status` refers to this action in any state.
+pub(super) async fn status_only(tools: &Tools) -> Results {
+    unit_status::results(tools.status_get().await.map_err(Into::into), &[])
 }
 
 fn paused_unit(world: &World) -> Option<&UnitName> {
@@ -77,28 +75,6 @@ fn lacks_only_paused(etcd: &Etcd, world: &World) -> bool {
     world.awaited_pause().is_some()
         && etcd.has_no_alarms()
         && sick.all(|member| world.is_member_paused(member))
-}
-
-/// A unit does not go on saying that all is well, nor that it is not. A failure changes nothing but the status, which
-/// the next hook sets anew.
-async fn follow(failure: Option<&str>, call: Call<'_>) -> Result<()> {
-    let is_active = call.tools.is_active().await?;
-    match failure {
-        Some(why) if is_active => {
-            remembered::forget()?;
-            fast_path::forget()?;
-            let reason = Reason::from(HealthReason::HealthActionFailed { why: why.to_owned() });
-            call.tools.status_set(&reason.status()).await?;
-            host::record::write_file(FAILED, "", 0o600)
-        }
-        None if host::record::exists(FAILED)? => {
-            if !is_active {
-                call.reconcile().await?;
-            }
-            host::record::remove(FAILED)
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Whether each voter that looks healthy by its status serves a read. Hooks do not ask this: it takes long, and the

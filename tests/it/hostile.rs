@@ -235,6 +235,9 @@ fn every_action_answers_where_nothing_could_be_installed() {
     model.wait_all_blocked("");
     let before = files(&model);
     all_end(&model, "etcd/0", NOTHING_INSTALLED);
+    let (health, _) = model.action("etcd/0", &["health"]);
+    let message = health["status"]["message"].as_str().unwrap().trim_end();
+    assert_eq!(format!("blocked {message}"), model.shown("etcd/0"));
     assert_eq!(files(&model), before);
     model.assert_no_hook_failed();
 }

@@ -70,7 +70,7 @@ fn a_cluster_upgrades_under_load_after_a_version_that_does_not_start() {
     let told = |unit: &str| units[unit]["workload-status"]["message"].as_str().unwrap_or_default().to_owned();
     let refused =
         "channel 3.5/stable: the new etcd did not become healthy and was rolled back: etcd does not start";
-    assert!(told("etcd/0").starts_with(refused), "{units}");
+    assert!(told("etcd/0").contains(refused), "{units}");
     for unit in ["etcd/1", "etcd/2"] {
         assert_eq!(told(unit), "channel 3.5/stable: waiting until etcd/0 runs 3.5");
         assert_eq!(model.shell(unit, "ls /var/lib/etcd-charm/before-upgrade 2>/dev/null || true"), "");

@@ -19,7 +19,7 @@ pub use names::{RelationId, UnitName};
 pub use network::{Bound, Host, Network};
 pub use proxies::Proxies;
 pub use shown::line as one_line;
-pub use status::{Status, StatusKind};
+pub use status::{Status, StatusKind, StoredStatus};
 #[cfg(any(test, feature = "testing"))]
 pub use tools::fake::FakeTools;
 pub use tools::{Changes, Databag, GoalState, ToolError, Tools};

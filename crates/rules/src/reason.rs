@@ -16,6 +16,7 @@ mod pauses;
 mod phrases;
 mod start;
 mod steps;
+mod summary;
 mod table;
 mod versions;
 mod warnings;
@@ -117,7 +118,7 @@ impl Reason {
 
     /// What Juju is told.
     pub fn status(&self) -> Status {
-        Status { kind: self.kind(), message: self.to_string() }
+        Status { kind: self.kind(), message: self.to_string(), summary: summary::of(self) }
     }
 
     /// This reason, preceded by a more serious one if there is any.

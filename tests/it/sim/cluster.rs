@@ -187,12 +187,14 @@ impl Model {
         names
     }
 
-    /// Workload status and message of an etcd unit.
+    /// Workload status and full message of an etcd unit, without the summary that precedes a long message.
     pub fn shown(&self, unit: &str) -> String {
         let status = self.status();
         let shown = &status["applications"]["etcd"]["units"][unit]["workload-status"];
         let text = |key: &str| shown[key].as_str().unwrap_or_default().to_owned();
-        format!("{} {}", text("current"), text("message"))
+        let message = text("message");
+        let full = message.split_once(" Full status: ").map_or(message.as_str(), |(_, full)| full);
+        format!("{} {full}", text("current"))
     }
 
     /// The etcd unit that is Juju's leader.

@@ -26,47 +26,105 @@ pub struct Status {
     pub kind: StatusKind,
     /// The message; an empty one clears the previous one.
     pub message: String,
+    /// What the table of `juju status` shows in place of a message that it would cut. The summary has at most
+    /// [`Status::SUMMARY_BYTES`].
+    pub summary: Option<String>,
 }
 
-/// Maximum length of the message, in bytes: `juju status` shows it on one line.
-const MESSAGE_BYTES: usize = 1000;
+/// Maximum length of the message, in bytes. All warnings of a unit must fit.
+const MESSAGE_BYTES: usize = 4000;
+/// Separates the summary from the full message.
+const FULL_MESSAGE: &str = " Full status: ";
 
 impl Status {
-    /// The message in a form that can be shown to operators, whatever it contains.
-    pub fn shown(&self) -> String {
+    /// The table of `juju status` cuts a message that has more bytes than this.
+    pub const TABLE_BYTES: usize = 120;
+    /// How many bytes of such a message the table keeps.
+    pub const SUMMARY_BYTES: usize = 117;
+
+    /// The full message on one line, whatever it contains.
+    pub fn line(&self) -> String {
         shown::line(&self.message, MESSAGE_BYTES)
+    }
+
+    /// The text that Juju stores. A summary is padded so that the table shows nothing of the full message that follows
+    /// it, while scripts still find that message in the JSON and YAML output.
+    pub fn shown(&self) -> String {
+        let Some(summary) = &self.summary else { return self.line() };
+        let padding = " ".repeat(Status::SUMMARY_BYTES.saturating_sub(summary.len()));
+        format!("{summary}{padding}{FULL_MESSAGE}{}", self.line())
+    }
+
+    /// The full message in a text that [`Status::shown`] has returned.
+    pub fn full_message(shown: &str) -> &str {
+        let rest = shown.get(Status::SUMMARY_BYTES..).unwrap_or_default();
+        rest.strip_prefix(FULL_MESSAGE).unwrap_or(shown)
+    }
+
+    /// What the table of `juju status` shows for an idle unit.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn in_table(&self) -> String {
+        let shown = self.shown();
+        if shown.len() <= Status::TABLE_BYTES {
+            return shown;
+        }
+        format!("{}...", String::from_utf8_lossy(&shown.as_bytes()[..Status::SUMMARY_BYTES]))
     }
 
     /// `active`.
     #[cfg(any(test, feature = "testing"))]
     pub fn active(message: impl Into<String>) -> Status {
-        Status { kind: StatusKind::Active, message: message.into() }
+        Status { kind: StatusKind::Active, message: message.into(), summary: None }
     }
 
     /// `waiting`.
     #[cfg(any(test, feature = "testing"))]
     pub fn waiting(message: impl Into<String>) -> Status {
-        Status { kind: StatusKind::Waiting, message: message.into() }
+        Status { kind: StatusKind::Waiting, message: message.into(), summary: None }
     }
 
     /// `blocked`.
     #[cfg(any(test, feature = "testing"))]
     pub fn blocked(message: impl Into<String>) -> Status {
-        Status { kind: StatusKind::Blocked, message: message.into() }
+        Status { kind: StatusKind::Blocked, message: message.into(), summary: None }
     }
 
     /// `maintenance`.
     #[cfg(any(test, feature = "testing"))]
     pub fn maintenance(message: impl Into<String>) -> Status {
-        Status { kind: StatusKind::Maintenance, message: message.into() }
+        Status { kind: StatusKind::Maintenance, message: message.into(), summary: None }
     }
 }
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind.into())?;
-        let shown = self.shown();
-        if shown.is_empty() { Ok(()) } else { write!(f, " {shown}") }
+        let line = self.line();
+        if line.is_empty() { Ok(()) } else { write!(f, " {line}") }
+    }
+}
+
+/// A unit's status as Juju has stored it.
+#[derive(Debug, Clone, serde::Deserialize)]
+pub struct StoredStatus {
+    /// The state, which may be one of those that are reserved for Juju.
+    #[serde(rename = "status")]
+    pub state: String,
+    /// The text from [`Status::shown`].
+    #[serde(default)]
+    pub message: String,
+}
+
+impl StoredStatus {
+    /// Whether the state is `active`.
+    pub fn is_active(&self) -> bool {
+        self.state == "active"
+    }
+}
+
+impl From<&Status> for StoredStatus {
+    fn from(status: &Status) -> StoredStatus {
+        StoredStatus { state: status.kind.to_string(), message: status.shown() }
     }
 }
 

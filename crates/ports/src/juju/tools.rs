@@ -22,7 +22,7 @@ use tracing::Level;
 
 use super::memory::Memory;
 use super::names::{NameError, UnitName};
-use super::status::Status;
+use super::status::{Status, StoredStatus};
 use super::{parse, shown};
 use crate::process::{Output, ProcessError, Run};
 
@@ -196,11 +196,10 @@ impl Tools {
         Ok(goal["relations"][endpoint][application]["status"] == "broken")
     }
 
-    /// Whether this unit's status is `active`.
+    /// This unit's status. Juju caches the response, so a second call in one run may miss a change.
     /// <https://documentation.ubuntu.com/juju/3.6/reference/hook-command/list-of-hook-commands/status-get/>
-    pub async fn is_active(&self) -> Result<bool, ToolError> {
-        let shown: Value = self.ask("status-get", ["--include-data"], parse::typed).await?;
-        Ok(shown["status"] == "active")
+    pub async fn status_get(&self) -> Result<StoredStatus, ToolError> {
+        self.ask("status-get", ["--include-data"], parse::typed).await
     }
 
     /// Sets this unit's status immediately.

@@ -20,7 +20,7 @@ fn framed(before: &str, rows: Vec<Row>, after: &str) -> String {
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn page() -> String {
+pub(super) fn page() -> String {
     let lines = |rows| framed("", rows, "");
     let healthy = Reason::Healthy { voters: 3, warnings: vec![] };
     format!(

@@ -142,3 +142,18 @@ reasons! {
             stopped.",
         remedy: "Run the command in the status, or remove etcd from that service's unit file.";
 }
+
+impl Warning {
+    /// Whether the warning concerns the availability or the data of the whole cluster.
+    pub fn threatens_cluster(&self) -> bool {
+        matches!(
+            self,
+            Warning::DiskFilling { .. }
+                | Warning::Filling { .. }
+                | Warning::NoAutoCompaction
+                | Warning::Crashing { .. }
+                | Warning::Paused { .. }
+                | Warning::Backups { .. }
+        )
+    }
+}

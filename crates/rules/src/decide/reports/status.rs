@@ -182,33 +182,44 @@ fn spent_window(w: &World) -> Option<Warning> {
 }
 
 fn healthy(w: &World) -> Reason {
+    Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings: warnings(w) }
+}
+
+/// All warnings in order of urgency, because the table of `juju status` may show only the first.
+pub fn warnings(w: &World) -> Vec<Warning> {
     let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
+    let filling = filling(&w.host, &w.etcd);
     let notes = [
-        paused::note(w),
-        crashing(&w.host),
+        // etcd may soon stop serving.
         disk_filling(&w.host),
-        plain_http.then_some(Warning::PlainHttp),
-        access::note(w),
+        filling.map(|percent| Warning::Filling { percent }),
+        (filling.is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
+        crashing(&w.host),
+        paused::note(w),
+        // Data or clients are at risk.
         backups::note(w),
-        spent_window(w),
-        monitor::note(w),
-        defragmentation::note(w),
-        healing::note(w),
-        kept::note(w),
-        storage::growth::note(w),
-        storage::stays_note(w),
-        inherited::note(w),
+        access::note(w),
         certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
         certificates::related_authority::note(w),
-        ca_schedule::note(w),
-        filling(&w.host, &w.etcd).map(|percent| Warning::Filling { percent }),
-        (filling(&w.host, &w.etcd).is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
-        monitoring::refused(w),
+        healing::note(w),
+        // Something does not work as configured.
         client_certificates::refused(w),
+        monitor::note(w),
+        monitoring::refused(w),
+        defragmentation::note(w),
+        spent_window(w),
+        storage::growth::note(w),
+        inherited::note(w),
     ];
     let unread = w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() });
-    let warnings = notes.into_iter().flatten().chain(unread).collect();
-    Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings }
+    // These warnings can last for months, and must not hide a new one.
+    let lasting = [
+        ca_schedule::note(w),
+        kept::note(w),
+        plain_http.then_some(Warning::PlainHttp),
+        storage::stays_note(w),
+    ];
+    notes.into_iter().flatten().chain(unread).chain(lasting.into_iter().flatten()).collect()
 }
 
 /// What the operator has set but a running member cannot follow.
@@ -385,5 +396,17 @@ mod tests {
         let serde_json::Value::Object(values) = serde_json::json!({"port": 0}) else { panic!() };
         w.options = crate::options::Options::parse(&values);
         assert!(told(&w).starts_with("blocked port: 0 is not a port"), "{}", told(&w));
+    }
+
+    #[test]
+    fn the_table_shows_the_most_urgent_warning_and_counts_the_others() {
+        let mut w = settled(0, &three());
+        w.options.as_mut().unwrap().bind_with_insecure_http = true;
+        let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
+        own.db_size_bytes = 1800 << 20;
+        assert_eq!(
+            healthy(&w).status().summary.unwrap(),
+            "Healthy with 3 known peers (database at 87% of its quota) (+2 more); run the health action here"
+        );
     }
 }

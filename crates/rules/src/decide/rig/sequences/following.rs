@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use etcd_charm_ports::juju::UnitName;
+use etcd_charm_ports::juju::{Status, UnitName};
 
 use super::barriers::Barrier;
 use super::deed::{Deed, Pausing, Recover, Restore};
@@ -58,12 +58,24 @@ fn is_costly(remedy: &Remedy) -> bool {
     )
 }
 
+/// The advice that the table of `juju status` shows in full, or that `health` prints if the table says to run it.
+fn readable_advice(reason: &Reason) -> Vec<&Advice> {
+    let status = reason.status();
+    let mut text = status.in_table();
+    if text.contains("run the health action") {
+        text = Status::full_message(&status.shown()).to_owned();
+    }
+    let mut all = reason.advice();
+    all.retain(|advice| advice.remedies().iter().all(|remedy| text.contains(&remedy.to_string())));
+    all
+}
+
 impl Model {
     /// The remedies in the last answer, and in the statuses of the units whose agents run.
     pub fn printed(&self) -> Vec<Printed> {
         let mut all = Vec::from_iter(self.answer.iter().map(|answer| (answer.unit, &answer.advice)));
         for unit in self.units.values().filter(|unit| unit.is_up()) {
-            all.extend(unit.told.iter().flat_map(Reason::advice).map(|advice| (unit.number, advice)));
+            all.extend(unit.told.iter().flat_map(readable_advice).map(|advice| (unit.number, advice)));
         }
         let mut printed = Vec::new();
         for (on, advice) in all {
