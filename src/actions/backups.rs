@@ -53,12 +53,21 @@ pub(super) struct Opened<'a> {
 
 impl Opened<'_> {
     pub fn of(host: &Host) -> Result<Opened<'_>> {
-        let settings = settings(host).with_context(|| {
-            format!("this unit has no backup store; {NO_STORE}, and check the unit's status")
-        })?;
         let retries = Retries::for_command(Front::Charm, |notice| {
             tokio::spawn(async move { Tools::default().progress(&notice).await });
         });
+        Opened::with_retries(host, retries)
+    }
+
+    /// Opens the store for an action that must report an unreachable store before `juju run` stops waiting.
+    pub fn for_report(host: &Host) -> Result<Opened<'_>> {
+        Opened::with_retries(host, Retries::Report)
+    }
+
+    fn with_retries(host: &Host, retries: Retries) -> Result<Opened<'_>> {
+        let settings = settings(host).with_context(|| {
+            format!("this unit has no backup store; {NO_STORE}, and check the unit's status")
+        })?;
         Ok(Opened { settings, store: Store::with_retries(&settings.location, &settings.proxies, retries)? })
     }
 

@@ -34,12 +34,17 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
         Some(Location::Bucket(_) | Location::Container(_)) | None => Ok(false),
     };
+    // The disk is timed before the comparison loads it.
+    let members = async { (measure(move || sync_time(&data)).await, compare(call, world).await) };
+    // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
+    let ((sync, data), is_store_shared, stored, kubernetes) =
+        tokio::join!(Box::pin(members), measure(is_shared), stored(world, tools), kubernetes_compacts(world));
     let measured = Measured {
-        sync: measure(move || sync_time(&data)).await,
-        is_store_shared: measure(is_shared).await,
-        stored: stored(world, tools).await.into(),
-        kubernetes_compacts: kubernetes_compacts(world).await.into(),
-        data: compare(call, world).await,
+        sync,
+        is_store_shared,
+        stored: stored.into(),
+        kubernetes_compacts: kubernetes.into(),
+        data,
     };
     let checks = checkup::all(world, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
@@ -69,7 +74,7 @@ async fn compare(call: Call<'_>, world: &World) -> Verdict {
 
 /// Counts all of this application's objects that hold data. Damaged and unfinished ones give it away too.
 async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
-    let Opened { settings, store } = Opened::of(&world.host)?;
+    let Opened { settings, store } = Opened::for_report(&world.host)?;
     ensure!(!settings.recipients.is_empty(), "backups are not encrypted");
     tools.progress("looking for unencrypted objects in the backup store").await;
     let listing = tokio::time::timeout(LISTING, listing::source(&store, &settings.source, Depth::All));

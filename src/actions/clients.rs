@@ -36,6 +36,10 @@ pub(super) async fn list(world: &World) -> Report {
         lines.push("and anyone with a certificate from the server CA".to_owned());
     }
     results.insert("output".to_owned(), lines.join("\n"));
+    if let Reading::Unknown(why) = users {
+        let warning = format!("etcd's users cannot be read: {why}; run the health action");
+        results.insert("warning".to_owned(), warning);
+    }
     if !commands.is_empty() {
         results.insert("to-give-full-access".to_owned(), Vec::from_iter(commands).join("\n"));
     }

@@ -117,13 +117,11 @@ async fn report(look: &Local) -> Result<Report> {
             None => bail!("etcd on this unit responded without identifying a member; run the action again"),
         },
     };
-    let mut results = Results::new();
-    let mut lines = Vec::new();
-    for member in members {
-        let health = look.etcd.health.get(&member.id);
-        lines.push(old_form(member, health));
-        results.extend(describe(member, health, look).await);
-    }
+    let health = |member: &Member| look.etcd.health.get(&member.id);
+    let mut lines = Vec::from_iter(members.iter().map(|member| old_form(member, health(member))));
+    let described = join_all(members.iter().map(|member| describe(member, health(member), look)));
+    let (described, mut results) = tokio::join!(described, syncs::results(look));
+    results.extend(described.into_iter().flatten());
     if let Some(certificates) = &look.host.tls.certificates {
         let days = certificates.days_left(clock::now_s()).to_string();
         results.insert("certificates.days-left".to_owned(), days);
@@ -134,7 +132,6 @@ async fn report(look: &Local) -> Result<Report> {
     }
     results.extend(offer(look).map(|advice| ("offered".to_owned(), advice)));
     results.extend(reduced_sandbox(look).map(|words| ("sandbox".to_owned(), words)));
-    results.extend(syncs::results(look).await);
     results.extend(grouped("exits", exits(look).await));
     results.extend(room(look));
     results.extend(grouped("backups", backups(look)));

@@ -21,20 +21,23 @@ pub(crate) struct Parameters {
 }
 
 pub(in crate::actions) async fn run(host: &Host, given: &Parameters, tools: &Tools) -> Result<Report> {
-    let opened = Opened::of(host)?;
-    let settings = opened.settings;
-    let mut lines =
-        telling(Box::pin(describe(&opened, &given.source)), opened.store.progress(), tools).await?;
+    let opened = Opened::for_report(host)?;
+    let mut results = Results::from([
+        ("store".to_owned(), opened.settings.location.to_string()),
+        ("source".to_owned(), opened.settings.source.clone()),
+    ]);
+    let listed = telling(Box::pin(describe(&opened, &given.source)), opened.store.progress(), tools).await;
+    let mut lines = match listed {
+        Ok(lines) => lines,
+        Err(error) => return Ok(Report::ended(results, Err(error))),
+    };
     if lines.len() > LINES_MAX {
         lines.truncate(LINES_MAX);
         lines.push("… and more".to_owned());
     }
     let output = if lines.is_empty() { "there are no backups".to_owned() } else { lines.join("\n") };
-    Ok(Report::of(Results::from([
-        ("store".to_owned(), settings.location.to_string()),
-        ("source".to_owned(), settings.source.clone()),
-        ("output".to_owned(), output),
-    ])))
+    results.insert("output".to_owned(), output);
+    Ok(Report::of(results))
 }
 
 /// The lines for the `named` source, or for all if that is empty.

@@ -14,6 +14,8 @@ use crate::front::Front;
 const COMMAND_PERIOD: Duration = Duration::from_secs(180);
 /// How long a request is retried when nobody should wait for it.
 const SHORT_PERIOD: Duration = Duration::from_secs(10);
+/// The timeout for a request of an action that only reports: half of the default wait of `juju run`.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// The minimum time between two notices. Many requests can fail at the same time.
@@ -24,6 +26,8 @@ const NOTICE_INTERVAL: Duration = Duration::from_secs(15);
 pub enum Retries {
     /// Two quick retries, for a caller that reports the error and tries again later, as the backup service does.
     Few,
+    /// Two quick retries and a shorter timeout, for an action that only reports.
+    Report,
     /// Minutes of retries, for a command that a person would otherwise have to start from the beginning.
     Command(#[debug(skip)] CommandRetries),
 }
@@ -52,7 +56,7 @@ impl Retries {
 
     pub(super) fn config(&self) -> RetryConfig {
         match self {
-            Retries::Few => {
+            Retries::Few | Retries::Report => {
                 RetryConfig { max_retries: 2, retry_timeout: SHORT_PERIOD, ..RetryConfig::default() }
             }
             // The library's default of ten retries can be used up within seconds, so only the time counts.
@@ -69,6 +73,7 @@ impl Retries {
     pub(super) fn timeout(&self) -> Duration {
         match self {
             Retries::Few => PATIENCE,
+            Retries::Report => REPORT_TIMEOUT,
             Retries::Command(command) if command.is_exhausted.load(Ordering::Relaxed) => SHORT_PERIOD,
             Retries::Command(command) => command.period + PATIENCE,
         }

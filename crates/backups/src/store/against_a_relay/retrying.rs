@@ -97,3 +97,12 @@ async fn wrong_credentials_and_settings_are_not_retried() {
         assert_eq!(asked.lock().unwrap().len(), 1, "{status}");
     }
 }
+
+#[tokio::test]
+async fn a_report_gives_up_on_a_busy_store_after_two_retries() {
+    let (address, asked) = serve(|_| ("503 Busy".to_owned(), BUSY)).await;
+    let location = location(&format!("http://{address}"), "b");
+    let store = Store::with_retries(&location, &Proxies::default(), Retries::Report).unwrap();
+    assert!(format!("{:#}", store.children("").await.unwrap_err()).contains("SlowDown"));
+    assert_eq!(asked.lock().unwrap().len(), 3);
+}
