@@ -36,7 +36,8 @@ use super::report::{Report, expanded, grouped};
 use super::snapshot::target::telling;
 
 /// The remedy for a unit that has no store.
-pub(super) const NO_STORE: &str = "relate s3-credentials or set backup_directory";
+pub(super) const NO_STORE: &str =
+    "relate s3-credentials or azure-storage-credentials, or set backup_directory";
 
 /// How long a compaction waits for the log. A unit that does not see the store begins to record after 30 s.
 const RECORDING: Duration = Duration::from_secs(40);

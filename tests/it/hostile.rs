@@ -38,7 +38,9 @@ const NOT_ATTACHED: End =
 const NO_PACKAGE: End = Failed("the Debian etcd package is not installed on this unit; ");
 const NO_SNAPSHOT: End =
     Failed("no snapshot is attached, or the file is empty: run juju attach-resource etcd snapshot=FILE.gz, ");
-const NO_STORE: End = Failed("this unit has no backup store; relate s3-credentials or set backup_directory");
+const NO_STORE: End = Failed(
+    "this unit has no backup store; relate s3-credentials or azure-storage-credentials, or set backup_directory",
+);
 const NO_CLIENT: End = Failed("name: there is no client \"nobody\"; ");
 const NOT_LOST: End =
     Failed("a quorum of the 3 members is responding, so there is nothing to recover; run the health action");
