@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use etcd_charm_backups::catalog::listing::{self, Depth};
 use etcd_charm_ports::juju::Tools;
-use etcd_charm_rules::decide::reports::checkup::{self, Check, Measured, Stored};
+use etcd_charm_rules::decide::reports::checkup::{self, Check, Kubernetes, Measured, Stored};
 use etcd_charm_rules::world::backups::Location;
 use etcd_charm_rules::world::comparison::Verdict;
 use etcd_charm_rules::world::{Reading, World};
@@ -38,14 +38,9 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
     let members = async { (measure(move || sync_time(&data)).await, compare(call, world).await) };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
     let ((sync, data), is_store_shared, stored, kubernetes) =
-        tokio::join!(Box::pin(members), measure(is_shared), stored(world, tools), kubernetes_compacts(world));
-    let measured = Measured {
-        sync,
-        is_store_shared,
-        stored: stored.into(),
-        kubernetes_compacts: kubernetes.into(),
-        data,
-    };
+        tokio::join!(Box::pin(members), measure(is_shared), stored(world, tools), kubernetes(world));
+    let measured =
+        Measured { sync, is_store_shared, stored: stored.into(), kubernetes: kubernetes.into(), data };
     let checks = checkup::all(world, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
     let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
@@ -89,9 +84,14 @@ async fn stored(world: &World, tools: &Tools) -> Result<Stored> {
     Ok(Stored { encrypted, plain: are_encrypted.len() - encrypted })
 }
 
-async fn kubernetes_compacts(world: &World) -> Result<bool> {
+async fn kubernetes(world: &World) -> Result<Kubernetes> {
     ensure!(world.own_voter().is_some(), "this unit's member is not serving requests");
-    compact::is_done_by_kubernetes(&own_client(&world.host, world.cluster()).await?).await
+    let client = own_client(&world.host, world.cluster()).await?;
+    if compact::is_done_by_kubernetes(&client).await? {
+        return Ok(Kubernetes::Compacting);
+    }
+    let has_objects = client.has_key("/registry/namespaces/kube-system").await?;
+    Ok(if has_objects { Kubernetes::NotCompacting } else { Kubernetes::Absent })
 }
 
 /// Runs a measurement on a thread of its own and with a time limit, since a disk that hangs, or a share that has gone

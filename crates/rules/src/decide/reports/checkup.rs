@@ -24,10 +24,21 @@ pub struct Measured {
     pub is_store_shared: Reading<bool>,
     /// This application's full backups and segments in the backup store.
     pub stored: Reading<Stored>,
-    /// An API server of Kubernetes has begun to compact the database.
-    pub kubernetes_compacts: Reading<bool>,
+    /// Whether Kubernetes uses and compacts the database.
+    pub kubernetes: Reading<Kubernetes>,
     /// Whether all voters have the same data.
     pub data: Verdict,
+}
+
+/// What the database shows of a Kubernetes API server.
+#[derive(Debug, Clone, Copy)]
+pub enum Kubernetes {
+    /// The database has none of its keys.
+    Absent,
+    /// The database has its objects, but it has never compacted.
+    NotCompacting,
+    /// It has compacted at least once.
+    Compacting,
 }
 
 /// Counts of objects in the backup store.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_charm_ports::etcd::quota_bytes;
 
-use super::{Finding, Measured, cluster};
+use super::{Finding, Kubernetes, Measured, cluster};
 use crate::decide::reports::status;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
@@ -76,9 +76,13 @@ pub(super) fn compaction(w: &World, measured: &Measured) -> Option<Finding> {
     }
     let problem = "old revisions will fill the database unless a client compacts them, as Kubernetes starts \
         to do after a few minutes";
-    match &measured.kubernetes_compacts {
-        Reading::Known(true) => None,
-        Reading::Known(false) => Some(
+    match &measured.kubernetes {
+        Reading::Known(Kubernetes::Compacting) => None,
+        Reading::Known(Kubernetes::NotCompacting) => Some(Finding::new(
+            "Kubernetes has not compacted yet; leave automatic compaction off, and if this persists ten minutes \
+             after the API server has started, check that its etcd user has the root role",
+        )),
+        Reading::Known(Kubernetes::Absent) => Some(
             Finding::new(problem).config(w, "auto_compaction_mode=periodic auto_compaction_retention=1h"),
         ),
         Reading::Unknown(_) => Some(Finding::unanswered(w)),

@@ -31,7 +31,7 @@ impl Scene {
             sync: Reading::Known(Duration::from_millis(10)),
             is_store_shared: Reading::Known(true),
             stored: Reading::Known(Stored { encrypted: 3, plain: 0 }),
-            kubernetes_compacts: Reading::Known(true),
+            kubernetes: Reading::Known(Kubernetes::Compacting),
             data: Verdict::Same,
         };
         Scene { w, measured }
@@ -118,7 +118,7 @@ fn unknown_is_never_ok() {
     assert_eq!(not_ok(|it| it.measured.sync = unknown()), ["disk"]);
     assert_eq!(not_ok(|it| it.measured.stored = unknown()), ["backups-encrypted"]);
     assert_eq!(not_ok(|it| it.measured.is_store_shared = unknown()), ["backups-off-the-machines"]);
-    assert_eq!(not_ok(|it| it.measured.kubernetes_compacts = unknown()), ["compaction"]);
+    assert_eq!(not_ok(|it| it.measured.kubernetes = unknown()), ["compaction"]);
     assert_eq!(not_ok(|it| it.w.etcd.alarms = unknown()), ["alarms"]);
     assert_eq!(not_ok(|it| it.w.host.disk.room.free = unknown()), ["room"]);
     assert_eq!(not_ok(|it| it.w.host.server.config = None), ["room", "client-port"]);
@@ -193,7 +193,9 @@ fn a_slow_disk_is_told_to_get_storage() {
 #[test]
 fn without_kubernetes_etcd_has_to_compact_by_itself() {
     let mut scene = Scene::in_zones(&["a"]);
-    scene.measured.kubernetes_compacts = Reading::Known(false);
+    scene.measured.kubernetes = Reading::Known(Kubernetes::NotCompacting);
+    assert!(scene.told("compaction").ends_with("has the root role"), "no command enables compaction");
+    scene.measured.kubernetes = Reading::Known(Kubernetes::Absent);
     scene.set(json!({"auto_compaction_retention": "1h", "snapd_refresh": ""}));
     assert!(scene.told("compaction").ends_with("auto_compaction_retention=1h"));
     converge_files(&mut scene.w);
