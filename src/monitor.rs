@@ -8,6 +8,7 @@
 //! - `backups` says that the operator has asked for backups.
 //! - `ca-change=SECONDS` says when the charm will next switch to another CA, in Unix time.
 //! - `shared=BEGIN..END` is the lifetime of the server CA's shared client certificate, which this service cannot read.
+//! - `client=NAME:BEGIN..END` is the lifetime of a named client's certificate.
 //! - `diverged` says that a comparison has found this member's data wrong, or no majority for any.
 //! - `log` copies etcd's log from the journal to a file.
 
@@ -30,9 +31,10 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
     for argument in arguments {
         match argument.split_once('=') {
             Some(("ca-change", at_s)) => settings.ca_change_s = Some(at_s.parse()?),
-            Some(("shared", life)) => {
-                let (begin, end) = life.split_once("..").context("shared= needs BEGIN..END")?;
-                settings.shared = Some(Validity { not_before_s: begin.parse()?, not_after_s: end.parse()? });
+            Some(("shared", life)) => settings.shared = Some(validity(life)?),
+            Some(("client", client)) => {
+                let (name, life) = client.split_once(':').context("client= needs NAME:BEGIN..END")?;
+                settings.clients.insert(name.to_owned(), validity(life)?);
             }
             None if argument == "diverged" => settings.has_diverged = true,
             None if argument == "backups" => settings.has_store = true,
@@ -40,11 +42,16 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<()> {
         }
     }
     let task = async |argument: String| match argument.split_once('=') {
-        Some(("local", address)) => server::serve(address.parse()?, false, settings).await,
-        Some(("remote", address)) => server::serve(address.parse()?, true, settings).await,
+        Some(("local", address)) => server::serve(address.parse()?, false, settings.clone()).await,
+        Some(("remote", address)) => server::serve(address.parse()?, true, settings.clone()).await,
         Some(("etcd", url)) => health::follow(url).await,
         None if argument == "log" => log::copy().await,
         _ => bail!("cannot use the argument {argument:?}"),
     };
     try_join_all(tasks.into_iter().map(task)).await.map(drop)
+}
+
+fn validity(text: &str) -> Result<Validity> {
+    let (begin, end) = text.split_once("..").context("a certificate's lifetime must be BEGIN..END")?;
+    Ok(Validity { not_before_s: begin.parse()?, not_after_s: end.parse()? })
 }

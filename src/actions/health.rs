@@ -9,8 +9,9 @@ use anyhow::{Result, bail};
 use etcd_charm_ports::etcd::{self, Member, MemberId};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::{clock, host};
+use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::disasters::manual_restore;
-use etcd_charm_rules::decide::reports::status;
+use etcd_charm_rules::decide::reports::{checkup, status};
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::backups::BackupReport;
 use etcd_charm_rules::world::{Etcd, Health, Membership, OwnServer, World};
@@ -45,6 +46,9 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     }
     if let Some(reason) = world.as_ref().and_then(manual_restore::status) {
         report.failure = Some(reason.to_string());
+    }
+    if let Some(world) = &world {
+        report.results.extend(grouped("certificates", named_certificates(world)));
     }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
@@ -161,6 +165,19 @@ async fn report(look: &Local) -> Result<Report> {
     results.insert("alarms".to_owned(), alarms);
     results.insert("output".to_owned(), lines.join("\n"));
     Ok(Report { results, failure })
+}
+
+/// When the named clients' certificates expire, and a warning about those that need renewal.
+fn named_certificates(world: &World) -> Vec<(&'static str, String)> {
+    let mut certificates = expiry::all(world);
+    certificates.retain(|certificate| !expiry::is_abandoned(&certificate.validity, world.now_s));
+    if certificates.is_empty() {
+        return Vec::new();
+    }
+    let lines = Vec::from_iter(certificates.iter().map(|certificate| certificate.describe(world.now_s)));
+    let mut all = vec![("clients", lines.join("\n"))];
+    all.extend(checkup::client_certificates(world).map(|finding| ("warning", finding.to_string())));
+    all
 }
 
 /// How often systemd has restarted this unit's server since it was last started on purpose.

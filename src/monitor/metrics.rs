@@ -1,11 +1,14 @@
 //! The charm's own metrics, in Prometheus' text format. Ages are computed for each request, so they keep growing
 //! when the backup service has stopped reporting. What is unknown has no series.
 
+use std::collections::BTreeMap;
+
 use etcd_charm_ports::clock;
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::paths::COMMON;
 use etcd_charm_ports::paths::backups::{REPORT, REPORTS};
 use etcd_charm_ports::tls::{self, Certificate, Validity};
+use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::world::InstalledCertificates;
 use etcd_charm_rules::world::backups::BackupReport;
 use etcd_charm_rules::world::reserve::MemberDisk;
@@ -18,11 +21,11 @@ struct Facts {
     has_store: bool,
     report: Option<BackupReport>,
     /// The certificates in use, each with its label.
-    certificates: Vec<(&'static str, Validity)>,
+    certificates: Vec<(String, Validity)>,
 }
 
 /// What only hooks know, and pass to the service in its arguments.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Settings {
     /// The operator has asked for backups, whether or not their service could be set up.
     pub has_store: bool,
@@ -30,12 +33,14 @@ pub(super) struct Settings {
     pub ca_change_s: Option<u64>,
     /// The lifetime of the shared client certificate, while a port accepts it.
     pub shared: Option<Validity>,
+    /// The lifetimes of the named clients' certificates, by name.
+    pub clients: BTreeMap<String, Validity>,
     /// No majority has confirmed this member's data in the last comparison.
     pub has_diverged: bool,
 }
 
 /// The text of all metrics at this moment.
-pub(super) fn now(Settings { has_store, ca_change_s, shared, has_diverged }: Settings) -> String {
+pub(super) fn now(Settings { has_store, ca_change_s, shared, clients, has_diverged }: Settings) -> String {
     let text = |name| record::text(format!("{COMMON}/{name}.crt")).ok().flatten().unwrap_or_default();
     let (server, client) = (text("server"), text("client"));
     // Of the CAs only those in use count: an earlier one stays in the file for a while.
@@ -45,12 +50,15 @@ pub(super) fn now(Settings { has_store, ca_change_s, shared, has_diverged }: Set
     let all = [("ca", ca), ("server", Certificate::leaf(&server)), ("client", Certificate::leaf(&client))];
     let all = all.into_iter().filter_map(|(name, one)| {
         let Certificate { not_before_s, not_after_s, .. } = one?;
-        Some((name, Validity { not_before_s, not_after_s }))
+        Some((name.to_owned(), Validity { not_before_s, not_after_s }))
     });
+    let shared = shared.map(|life| ("shared".to_owned(), life));
+    let clients = clients.into_iter().filter(|(_, life)| !expiry::is_abandoned(life, clock::now_s()));
+    let clients = clients.map(|(name, life)| (format!("client:{name}"), life));
     let facts = Facts {
         has_store,
         report: record::read(&format!("{REPORTS}/{REPORT}")).ok().flatten(),
-        certificates: all.chain(shared.map(|life| ("shared", life))).collect(),
+        certificates: all.chain(shared).chain(clients).collect(),
     };
     let healthy = gauge(
         "member_healthy",
@@ -188,7 +196,7 @@ mod tests {
     #[test]
     fn what_is_left_of_a_certificate_is_told_in_days_and_as_a_part() {
         let one = Validity { not_before_s: 0, not_after_s: 10 * 86_400 };
-        let facts = Facts { has_store: false, report: None, certificates: vec![("server", one)] };
+        let facts = Facts { has_store: false, report: None, certificates: vec![("server".into(), one)] };
         let expected = [
             "certificate_days_left{certificate=\"server\"} 2.0000",
             "certificate_life_left_ratio{certificate=\"server\"} 0.2000",

@@ -41,6 +41,7 @@ pub(super) async fn serve(address: SocketAddr, has_tls: bool, settings: Settings
             sleep(PATIENCE / 50).await;
             continue;
         };
+        let settings = settings.clone();
         tokio::spawn(async move {
             if let Ok(Err(error)) = timeout(PATIENCE, converse(stream, has_tls, settings)).await {
                 tracing::debug!("cannot respond to a metrics request: {error:#}");

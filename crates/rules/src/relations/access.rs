@@ -131,6 +131,10 @@ pub struct Grant {
     /// person.
     #[serde(default)]
     pub longest: BTreeMap<String, String>,
+    /// Of a person's grant: when `certificate` was issued (Unix time, in seconds). The certificate does not say,
+    /// because it is backdated to the start of its CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issued_s: Option<u64>,
 }
 
 shows_only!(Grant, name);
@@ -167,6 +171,7 @@ impl Grant {
             confined: None,
             told_s: None,
             longest: BTreeMap::new(),
+            issued_s: None,
         }
     }
 

@@ -10,7 +10,7 @@ use crate::world::World;
 
 /// The longest lifetime of a person's certificate, in days: three years. A CA has more than that left when its
 /// successor is created.
-const DAYS_MAX: i64 = 1095;
+pub(super) const DAYS_MAX: i64 = 1095;
 
 const NOT_YET: &str =
     "the members do not trust the client CA yet; see juju status, and run this action again afterwards";
@@ -86,6 +86,9 @@ pub fn with_certificate(w: &World, name: &str, certificate: &str) -> AccessList 
         let issuer = Certificate::leaf(&pem).and_then(|leaf| generation(&leaf).map(str::to_owned));
         grant.longest.insert(issuer.unwrap_or_default(), pem.clone());
         grant.renew(pem, None);
+    }
+    if grant.certificate.as_deref() == Some(certificate) {
+        grant.issued_s = Some(w.now_s);
     }
     if grant.uses_password() {
         grant.confined = None;

@@ -12,6 +12,7 @@ mod tests;
 use std::fmt;
 use std::time::Duration;
 
+pub use self::exposure::client_certificates;
 use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
 
@@ -121,6 +122,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("options", cluster::options(w)),
         check("same-data", cluster::same_data(w, measured)),
         check("alarms", cluster::alarms(w, measured)),
+        check("client-certificates", client_certificates(w)),
         check("voters", cluster::voters(w)),
         check("zones", cluster::zones(w)),
         check("disk", database::disk(w, measured)),

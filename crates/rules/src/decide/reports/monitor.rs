@@ -5,6 +5,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 
 use etcd_charm_ports::tls::Certificate;
 
+use crate::decide::access::expiry;
 use crate::decide::certificates::notice;
 use crate::decide::daemon::Wanted;
 use crate::decide::server::{addresses, metrics};
@@ -76,6 +77,10 @@ pub(crate) fn unit(w: &World) -> Option<String> {
     }
     if let Some(shared) = w.host.shared_pair().and_then(|pair| Certificate::leaf(&pair.certificate)) {
         arguments += &format!(" shared={}..{}", shared.not_before_s, shared.not_after_s);
+    }
+    for client in expiry::all(w).iter().filter(|client| !client.is_temporary()) {
+        let validity = client.validity;
+        arguments += &format!(" client={}:{}..{}", client.name, validity.not_before_s, validity.not_after_s);
     }
     if is_related(w, Endpoint::Prometheus) {
         arguments += &format!(" remote={}", listener(w, remote)?);

@@ -1,9 +1,10 @@
 //! The checks of who gets in, and of who watches.
 
 use super::Finding;
-use crate::decide::access::listing;
+use crate::decide::access::{expiry, listing};
 use crate::decide::reports::monitoring;
 use crate::relations::Endpoint;
+use crate::remedy::joined;
 use crate::world::World;
 
 pub(super) fn client_port(w: &World) -> Option<Finding> {
@@ -27,6 +28,19 @@ pub(super) fn client_port(w: &World) -> Option<Finding> {
         }
         false => Finding::new(problem).config(w, "client_authority=own"),
     })
+}
+
+/// A finding if a named client's certificate needs renewal. Each renewal overwrites the previous archive, so the
+/// finding has the command for only the most urgent one.
+pub fn client_certificates(w: &World) -> Option<Finding> {
+    let due = expiry::due(w);
+    let command = due.first()?.renewal_command(w.unit.application());
+    let dates = due.iter().map(|it| format!("the client certificate of {}", it.describe(w.now_s)));
+    let problem = format!(
+        "{}; run revoke-client for a client that is no longer in use, or else give it new credentials",
+        joined(dates, ", ")
+    );
+    Some(Finding::new(problem).command(command))
 }
 
 pub(super) fn monitoring(w: &World) -> Option<Finding> {
