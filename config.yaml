@@ -19,8 +19,8 @@ options:
       The schedule for installing patch releases of the etcd snap automatically, as a cron expression or a systemd
       calendar expression in UTC, such as `Sat 02:00`. Within an hour after each scheduled time, the leader upgrades all
       units to the newest patch release in `channel`. As with the `upgrade` action, the units upgrade one at a time, and
-      only if all members are healthy. Requires a `channel` other than `auto`. If empty, there are no automatic
-      upgrades.
+      only if all members are healthy. Requires a `channel` other than `auto`, and has no effect with `bin-source` or an
+      attached snap. If empty, there are no automatic upgrades.
   port:
     type: int
     default: 2379

@@ -70,7 +70,7 @@ pub use own::own_urls;
 pub use probe::{PortAnswer, probe};
 pub use reach::reach;
 pub use snapshot::{SnapshotStream, SnapshotSummary, check_snapshot, has_digest};
-pub use support::{concern, leaks_prefixes, successor};
+pub use support::{NEWEST_TESTED, concern, leaks_prefixes, successor};
 pub use syncs::SyncTime;
 pub use transport::{PortSecurity, Transport};
 pub use url::{host_of, port_of, tls_listener, url};

@@ -156,9 +156,10 @@ impl Reader<'_> {
         );
         let etcd_settings = self.etcd_settings(&ports, tls_min_version.as_deref());
         let channel = self.channel();
+        let release = self.release();
         Options {
-            release: self.release(),
-            upgrade_window: self.upgrade_window(&channel),
+            upgrade_window: self.upgrade_window(&channel, release.as_ref()),
+            release,
             defrag_window: self.window("defrag_window"),
             channel,
             port,
@@ -311,10 +312,15 @@ impl Reader<'_> {
         calendar
     }
 
-    /// Without a channel there is nothing to install automatically.
-    fn upgrade_window(&mut self, channel: &WantedChannel) -> Option<Calendar> {
+    /// Without a channel there is nothing to install automatically. With a release a channel would not help, and the
+    /// status says so.
+    fn upgrade_window(
+        &mut self,
+        channel: &WantedChannel,
+        release: Option<&WantedRelease>,
+    ) -> Option<Calendar> {
         let calendar = self.window("upgrade_window")?;
-        if *channel == WantedChannel::Auto {
+        if *channel == WantedChannel::Auto && release.is_none() {
             self.refuse("upgrade_window", "it needs a channel, such as channel=3.5/stable");
         }
         Some(calendar)

@@ -1,6 +1,9 @@
 //! Known problems of etcd versions. Source: etcd's changelogs and release announcements.
 
-use super::Version;
+use super::{Minor, Version};
+
+/// The newest minor version that the charm is tested with.
+pub const NEWEST_TESTED: Minor = Minor { major: 3, minor: 7 };
 
 /// The first patches without the security holes that all earlier ones of their minor versions have.
 const MENDED: [Version; 3] = [

@@ -1,5 +1,7 @@
 //! Warnings for a unit that is serving.
 
+use etcd_charm_ports::etcd::Minor;
+
 use super::table::reasons;
 use super::{AccessTrouble, BackupTrouble};
 use crate::world::Unread;
@@ -119,6 +121,17 @@ reasons! {
         meaning: "etcd is healthy, but every time in the option's schedule is in the past, so the scheduled \
             task will never run.",
         remedy: "Set a recurring schedule, or reset the option.";
+    WindowIgnored { source: &'static str = "bin-source" }
+        Active: "upgrade_window has no effect with {source}: reset upgrade_window",
+        meaning: "etcd is healthy, but is not patched automatically. `upgrade_window` applies only to a snap \
+            from the snap store.",
+        remedy: "Reset the option, and [install patch releases yourself](../how-to/upgrade-etcd.md).";
+    Untested { minor: Minor = "3.8" }
+        Active: "this charm is not tested with etcd {minor}: refresh the charm",
+        meaning: "etcd is healthy, but its minor version is newer than any that this charm is tested with. The \
+            charm reads etcd's files for backups and repairs, and their format may have changed.",
+        remedy: "[Refresh the charm](../how-to/refresh.md). Until then, confirm your backups with the \
+            `verify-backup` action.";
     Access { trouble: AccessTrouble }
         Active: "access: {trouble}",
         meaning: "etcd is serving, but a change to [client access](../how-to/control-access.md) is not \

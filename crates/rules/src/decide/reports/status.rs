@@ -2,7 +2,7 @@
 //!
 //! An alarm is reported first, whatever a run has decided; then a lost quorum.
 
-use etcd_charm_ports::etcd::{AlarmKind, Member, Permission, quota_bytes};
+use etcd_charm_ports::etcd::{AlarmKind, Member, NEWEST_TESTED, Permission, quota_bytes};
 use etcd_charm_ports::juju::StatusKind;
 
 use super::{monitor, monitoring};
@@ -181,6 +181,20 @@ fn spent_window(w: &World) -> Option<Warning> {
     Some(Warning::WindowSpent { option: option.to_owned() })
 }
 
+/// Rejecting this combination would block clusters that already have it.
+pub(super) fn ignored_window(w: &World) -> Option<Warning> {
+    let options = w.options.as_ref().ok().filter(|options| options.upgrade_window.is_some())?;
+    if options.release.is_some() {
+        return Some(Warning::WindowIgnored { source: "bin-source" });
+    }
+    w.host.installed_snap()?.is_from_file().then_some(Warning::WindowIgnored { source: "an attached snap" })
+}
+
+pub(super) fn untested_version(w: &World) -> Option<Warning> {
+    let minor = w.own_status()?.version.minor_version();
+    (minor > NEWEST_TESTED).then_some(Warning::Untested { minor })
+}
+
 fn healthy(w: &World) -> Reason {
     Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings: warnings(w) }
 }
@@ -208,6 +222,7 @@ pub fn warnings(w: &World) -> Vec<Warning> {
         monitoring::refused(w),
         defragmentation::note(w),
         spent_window(w),
+        ignored_window(w),
         storage::growth::note(w),
         inherited::note(w),
     ];
@@ -215,6 +230,7 @@ pub fn warnings(w: &World) -> Vec<Warning> {
     // These warnings can last for months, and must not hide a new one.
     let lasting = [
         ca_schedule::note(w),
+        untested_version(w),
         kept::note(w),
         plain_http.then_some(Warning::PlainHttp),
         storage::stays_note(w),
@@ -408,5 +424,36 @@ mod tests {
             healthy(&w).status().summary.unwrap(),
             "Healthy with 3 known peers (database at 87% of its quota) (+2 more); run the health action here"
         );
+    }
+
+    #[test]
+    fn an_upgrade_window_gets_a_warning_only_where_it_has_no_effect() {
+        let with = |revision: &str, option: &str, value: &str| {
+            let mut w = settled(0, &three());
+            let Reading::Known(Some(snap)) = &mut w.host.software.snap else { panic!() };
+            snap.revision = revision.into();
+            let values = serde_json::json!({"upgrade_window": "Sat 02:00", option: value});
+            w.options = crate::options::Options::parse(values.as_object().unwrap());
+            warnings(&w)
+        };
+        assert_eq!(with("231", "channel", "3.5/stable"), []);
+        assert_eq!(
+            with("x1", "channel", "3.5/stable"),
+            [Warning::WindowIgnored { source: "an attached snap" }]
+        );
+        assert_eq!(with("231", "bin-source", "3.6.16"), [Warning::WindowIgnored { source: "bin-source" }]);
+    }
+
+    #[test]
+    fn only_a_newer_minor_version_than_the_tested_ones_gets_a_warning() {
+        let running = |minor| {
+            let mut w = settled(0, &three());
+            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
+            own.version = format!("{minor}.99").parse().unwrap();
+            warnings(&w)
+        };
+        let minor = NEWEST_TESTED.next();
+        assert_eq!(running(NEWEST_TESTED), []);
+        assert_eq!(running(minor), [Warning::Untested { minor }]);
     }
 }

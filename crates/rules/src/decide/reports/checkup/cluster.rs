@@ -21,10 +21,13 @@ pub(super) fn all_answer(w: &World) -> bool {
 
 pub(super) fn options(w: &World) -> Option<Finding> {
     let reason = match &w.options {
-        Err(errors) => wording::wrong_options(errors),
-        Ok(_) => status::why_option_waits(w)?,
+        Err(errors) => Some(wording::wrong_options(errors)),
+        Ok(_) => status::why_option_waits(w),
     };
-    Some(Finding::new(reason.to_string()))
+    if let Some(reason) = reason {
+        return Some(Finding::new(reason.to_string()));
+    }
+    Some(Finding::new(status::ignored_window(w)?.to_string()).config(w, "--reset upgrade_window"))
 }
 
 pub(super) fn same_data(w: &World, measured: &Measured) -> Option<Finding> {
@@ -125,6 +128,9 @@ fn zone_of<'a>(w: &'a World, member: &Member) -> Option<&'a String> {
 pub(super) fn version(w: &World) -> Option<Finding> {
     if !all_answer(w) {
         return Some(Finding::unanswered(w));
+    }
+    if let Some(warning) = status::untested_version(w) {
+        return Some(Finding::new(warning.to_string()));
     }
     let oldest =
         w.etcd.versions.values().filter(|version| etcd::concern(version, w.now_s).is_some()).min()?;
