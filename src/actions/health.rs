@@ -49,6 +49,7 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     }
     if let Some(world) = &world {
         report.results.extend(grouped("certificates", named_certificates(world)));
+        report.results.extend(grouped("wal", wal(world)));
     }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
@@ -205,6 +206,12 @@ fn room(look: &Local) -> Results {
         results.insert("room.warning".to_owned(), warning.to_string());
     }
     results
+}
+
+fn wal(world: &World) -> Vec<(&'static str, String)> {
+    let mut all = vec![("mib", (world.host.disk.room.log_bytes >> 20).to_string())];
+    all.extend(checkup::large_wal(world).map(|finding| ("warning", finding.to_string())));
+    all
 }
 
 /// Their trouble does not fail the action, which is about the cluster.

@@ -51,6 +51,7 @@ impl LastCheck {
                 Warning::Filling { .. }
                     | Warning::Crashing { .. }
                     | Warning::DiskFilling { .. }
+                    | Warning::WalFillsDisk { .. }
                     | Warning::RelationUnread { .. }
                     | Warning::DataStays { .. }
                     | Warning::Backups { .. }

@@ -66,8 +66,9 @@ mod tests {
     fn a_disk_that_runs_out_of_bytes_or_inodes_ends_the_fast_path_and_is_reported() {
         let assert_warns = |w: &World, words: &str| {
             assert_eq!(super::voters(&w.host, &w.etcd, w.now_s), None);
-            let expected =
-                format!("active Healthy with 3 known peers ({words}: delete files there, or enlarge it)");
+            let expected = format!(
+                "active Healthy with 3 known peers ({words}: delete files that are not etcd's, or enlarge it)"
+            );
             assert_eq!(done(next(w)).to_string(), expected);
         };
         let mut w = settled(0, &three());

@@ -35,11 +35,17 @@ reasons! {
         remedy: "Run the `checkup` action to see whether Kubernetes compacts the database. If it does not, \
             set the option.";
     DiskFilling { left: String = "310 MiB", role: &'static str = "data" }
-        Active: "only {left} free on etcd's {role} disk: delete files there, or enlarge it",
+        Active: "only {left} free on etcd's {role} disk: delete files that are not etcd's, or enlarge it",
         meaning: "etcd is healthy, but the disk's free space or free inodes are below [the \
             reserve](alerts.md#etcddiskfilling). etcd will exit if it cannot create its next write-ahead log \
             file.",
         remedy: "Delete other files from the disk, run the `remove-old-data` action, or enlarge the disk.";
+    WalFillsDisk { left: String = "220 MiB", role: &'static str = "data", mib: u64 = "673" }
+        Active: "only {left} free on etcd's {role} disk: lower snapshot_count to shrink the {mib} MiB WAL",
+        meaning: "etcd is healthy, but its disk is filling, and its write-ahead log (WAL) is unusually large. \
+            etcd keeps every write in the log until its next raft snapshot.",
+        remedy: "[Lower `snapshot_count`](../how-to/slow-cluster.md#memory-and-the-write-ahead-log), or enlarge \
+            the disk. Never delete the log's files.";
     NotGrown { id: String = "data/0", why: String = "cannot grow the file system: …" }
         Active: "the added space of {id} is unused: {why}",
         meaning: "etcd is healthy. The storage was enlarged, but `resize2fs` failed, as it does in most \
@@ -162,6 +168,7 @@ impl Warning {
         matches!(
             self,
             Warning::DiskFilling { .. }
+                | Warning::WalFillsDisk { .. }
                 | Warning::Filling { .. }
                 | Warning::NoAutoCompaction
                 | Warning::Crashing { .. }

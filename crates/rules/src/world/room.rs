@@ -29,6 +29,14 @@ pub struct Room {
     pub database_bytes: u64,
 }
 
+impl Room {
+    /// Whether the log waits for a raft snapshot. Otherwise etcd has at most two files beyond the five that it keeps:
+    /// one that it has allocated in advance, and one that it is about to purge.
+    pub fn has_long_log(&self) -> bool {
+        self.log_bytes > LOG_BYTES + SPARE_BYTES
+    }
+}
+
 /// What a member needs with a database and a log of these sizes.
 pub fn for_member(database_bytes: u64, log_bytes: u64) -> u64 {
     database_bytes.saturating_add(log_bytes.max(LOG_BYTES)).saturating_add(SPARE_BYTES)

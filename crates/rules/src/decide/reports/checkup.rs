@@ -12,6 +12,7 @@ mod tests;
 use std::fmt;
 use std::time::Duration;
 
+pub use self::database::large_wal;
 pub use self::exposure::client_certificates;
 use crate::world::comparison::Verdict;
 use crate::world::{Reading, World};
@@ -126,6 +127,7 @@ pub fn all(w: &World, measured: &Measured) -> Vec<Check> {
         check("voters", cluster::voters(w)),
         check("zones", cluster::zones(w)),
         check("disk", database::disk(w, measured)),
+        check("wal", large_wal(w)),
         check("room", database::room(w)),
         // The key comes before the store, which gets its first backup at once.
         check("backups-encrypted", backups::encrypted(w, measured)),

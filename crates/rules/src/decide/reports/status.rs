@@ -267,8 +267,13 @@ pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
 
 /// The warning about the first of the member's disks that has less than its reserve.
 pub fn disk_filling(host: &Host) -> Option<Warning> {
-    let disks = host.disk.room.disks();
-    disks.iter().find_map(|disk| Some(Warning::DiskFilling { left: disk.remainder()?, role: disk.role }))
+    let room = &host.disk.room;
+    let (disk, left) = room.disks().into_iter().find_map(|disk| Some((disk, disk.remainder()?)))?;
+    let holds_log = room.log_free.is_none() || disk.role == "wal";
+    if holds_log && room.has_long_log() && disk.free.bytes < disk.reserve_bytes() {
+        return Some(Warning::WalFillsDisk { left, role: disk.role, mib: room.log_bytes >> 20 });
+    }
+    Some(Warning::DiskFilling { left, role: disk.role })
 }
 
 /// The warning about a server that keeps exiting between hooks.

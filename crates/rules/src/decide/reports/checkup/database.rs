@@ -6,6 +6,7 @@ use etcd_charm_ports::etcd::quota_bytes;
 
 use super::{Finding, Kubernetes, Measured, cluster};
 use crate::decide::reports::status;
+use crate::reason::Warning;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
 
@@ -13,6 +14,10 @@ use crate::world::{Reading, World, room};
 const SYNC_MAX: Duration = Duration::from_millis(10);
 /// The quotas that are offered to a cluster whose disk is too small for its own, largest first.
 const SMALLER_QUOTAS: [u64; 4] = [4 << 30, 2 << 30, 1 << 30, 512 << 20];
+/// A write-ahead log of this size is reported even on a large disk, because etcd also keeps its entries in memory.
+const LARGE_WAL_BYTES: u64 = 2 << 30;
+/// The `snapshot_count` that is offered for a large write-ahead log.
+const LOW_SNAPSHOT_COUNT: u64 = 1000;
 
 pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
     let time_ms = match &measured.sync {
@@ -31,6 +36,26 @@ pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
             .command(format!("juju add-storage {unit} data=POOL")),
         Some(_) => Finding::new(format!("{slow}; replace that unit with one that has a faster disk")),
     })
+}
+
+/// A finding if this unit's write-ahead log is filling its disk, or is very large.
+pub fn large_wal(w: &World) -> Option<Finding> {
+    let bytes = w.host.disk.room.log_bytes;
+    let fills_disk = matches!(status::disk_filling(&w.host), Some(Warning::WalFillsDisk { .. }));
+    if !fills_disk && bytes < LARGE_WAL_BYTES {
+        return None;
+    }
+    let current = w.host.valid_config().map_or(u64::MAX, |file| file.snapshot_count);
+    let problem = format!(
+        "the write-ahead log of {} takes {} MiB, because etcd keeps all writes since its last raft \
+         snapshot; never delete its files, but lower snapshot_count",
+        w.unit,
+        bytes >> 20
+    );
+    Some(
+        Finding::new(problem)
+            .config(w, &format!("snapshot_count={}", (current / 2).clamp(1, LOW_SNAPSHOT_COUNT))),
+    )
 }
 
 /// A finding if a database is near its quota, or this unit's disk has no room for a database at its quota.

@@ -210,3 +210,16 @@ fn a_directory_is_given_up_only_once_a_bucket_is_related() {
     let switch = "juju integrate etcd s3-integrator && juju config etcd --reset backup_directory";
     assert!(steps.lines().any(|line| line.trim() == switch), "{steps}");
 }
+
+#[test]
+fn a_large_write_ahead_log_gets_a_lower_snapshot_count() {
+    assert_eq!(not_ok(|it| it.w.host.disk.room.log_bytes = 2 << 30), ["wal"]);
+    let mut scene = Scene::in_zones(&["a"]);
+    scene.w.host.disk.room.log_bytes = 673 << 20;
+    assert_eq!(scene.told("wal"), "ok", "the disk is large");
+    scene.w.host.disk.room.free = free(200 << 20);
+    assert!(scene.told("wal").ends_with("juju config etcd snapshot_count=1000"));
+    assert!(scene.told("room").ends_with("lower snapshot_count to shrink the 673 MiB WAL"));
+    scene.w.host.disk.room.log_free = Some(free(50 << 30));
+    assert_eq!(scene.told("wal"), "ok", "the log is not on the disk that is filling");
+}
