@@ -7,9 +7,10 @@ health:
     raft leader or a learner, and its database size and version. It also shows alarms, known problems in the etcd
     version (`advice`), and the number of days until the first certificate or CA in use expires.
 
-    It reports each member's disk sync latency and this unit's free disk space, and warns if syncs are slow or space is
-    low. For this unit, it also lists the copies of old data and, with `bin-source`, any systemd sandbox settings that
-    the machine does not support.
+    It reports each member's disk sync latency, memory, watchers and uptime, and its leader changes and slow syncs since
+    it started. For this unit, it reports the free disk space, the size of the write-ahead log, the copies of old data
+    and, with `bin-source`, any systemd sandbox settings that the machine does not support. It warns about slow disks,
+    frequent elections, low disk space, and named client certificates that expire soon.
   params: {}
   additionalProperties: false
 snapshot:

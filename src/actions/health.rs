@@ -1,6 +1,6 @@
 //! `health`: how every member answers when asked directly, and whether there is a quorum.
 
-mod syncs;
+mod performance;
 mod unit_status;
 
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
         look = observe::local().await?;
     }
     weigh(&mut look.etcd, &reads);
-    let mut report = report(&look).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    let mut report = report(&look, call.context.unit.application()).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
     if let (Some(failure), Some(world)) = (&mut report.failure, &world)
         && let Some(unit) = paused_unit(world)
     {
@@ -108,7 +108,7 @@ fn weigh(etcd: &mut Etcd, reads: &[(MemberId, bool)]) {
     }
 }
 
-async fn report(look: &Local) -> Result<Report> {
+async fn report(look: &Local, application: &str) -> Result<Report> {
     let own_server = &look.etcd.own_server;
     // A joining member answers so few requests that the cluster seems to have no quorum.
     if let (OwnServer::Answering(_), Some(why)) = (own_server, cluster::why_silent(own_server)) {
@@ -125,7 +125,7 @@ async fn report(look: &Local) -> Result<Report> {
     let health = |member: &Member| look.etcd.health.get(&member.id);
     let mut lines = Vec::from_iter(members.iter().map(|member| old_form(member, health(member))));
     let described = join_all(members.iter().map(|member| describe(member, health(member), look)));
-    let (described, mut results) = tokio::join!(described, syncs::results(look));
+    let (described, mut results) = tokio::join!(described, performance::results(look, application));
     results.extend(described.into_iter().flatten());
     if let Some(certificates) = &look.host.tls.certificates {
         let days = certificates.days_left(clock::now_s()).to_string();
@@ -360,12 +360,12 @@ mod tests {
         let w = settled(1, &[member(0, false), member(1, true)]);
         let mut look = Local { host: w.host, etcd: w.etcd };
         look.etcd.membership = Membership::Unconfirmed { cause: String::new(), last_known: vec![] };
-        let told = report(&look).await.unwrap_err().to_string();
+        let told = report(&look, "etcd").await.unwrap_err().to_string();
         assert_eq!(told, "this unit's member is still joining; run the action on another unit");
         look.etcd = settled(0, &three()).etcd;
         look.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: vec![] };
         assert!(
-            report(&look).await.unwrap().failure.unwrap().starts_with("the cluster has no quorum: timed out")
+            report(&look, "etcd").await.unwrap().failure.unwrap().starts_with("the cluster has no quorum: timed out")
         );
     }
 }

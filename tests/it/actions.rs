@@ -15,6 +15,10 @@ pub fn health_tells_the_truth(model: &Model, kind: Kind) {
     let days = results["certificates"]["days-left"].as_str().and_then(|days| days.parse::<u32>().ok());
     assert!(days.is_some_and(|days| days > 30), "{results}");
     assert_eq!(output.matches(" is healthy: got healthy result from https://").count(), 4, "{output}");
+    for key in ["leader-changes", "slow-syncs", "memory-mib", "watchers"] {
+        let figure = results["members"]["etcd2"][key].as_str();
+        assert!(figure.is_some_and(|figure| figure.parse::<u64>().is_ok()), "{key}: {results}");
+    }
     model.kill_machines(["etcd/2"]);
     let (results, failure) = model.action("etcd/1", &["health"]);
     let output = results["output"].as_str().unwrap();

@@ -206,6 +206,18 @@ async fn a_rejected_read_proves_a_quorum() {
 }
 
 #[test]
+fn every_version_has_the_metrics_that_explain_a_slow_server() {
+    on_every_version(async |binaries| {
+        let pki = Pki::new();
+        let Server { client, .. } = &Server::alone(&binaries, &pki).await;
+        client.put(b"key", b"value").await.unwrap();
+        let metrics = client.server_metrics().await.unwrap();
+        assert_eq!((metrics.leader_changes, metrics.watchers), (1, 0));
+        assert!(metrics.memory_bytes > 1 << 20 && metrics.started_s > 0, "{metrics:?}");
+    });
+}
+
+#[test]
 fn the_syncs_of_an_idle_server_are_timed_without_a_write() {
     on_every_version(async |binaries| {
         let pki = Pki::new();

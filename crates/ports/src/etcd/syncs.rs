@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 
 use super::client::Client;
+use super::metrics::{SYNC_COUNT, value};
 use crate::retry::poll;
 
 /// This many syncs are caused, so that a single slow one weighs less.
@@ -32,10 +33,9 @@ struct Totals {
 
 impl Totals {
     fn parse(metrics: &str) -> Option<Totals> {
-        let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
         Some(Totals {
-            count: value("etcd_disk_wal_fsync_duration_seconds_count ")?,
-            seconds: value("etcd_disk_wal_fsync_duration_seconds_sum ")?,
+            count: value(metrics, SYNC_COUNT)?,
+            seconds: value(metrics, "etcd_disk_wal_fsync_duration_seconds_sum")?,
         })
     }
 
