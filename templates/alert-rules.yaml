@@ -136,6 +136,7 @@ groups:
         expr: |-
           predict_linear(etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"}[4h], 14400)
           > etcd_server_quota_backend_bytes{juju_application="etcd"}
+          and etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} / etcd_server_quota_backend_bytes{juju_application="etcd"} > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -144,7 +145,7 @@ groups:
         expr: |-
           etcd_mvcc_db_total_size_in_use_in_bytes{juju_application="etcd"}
           / etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} < 0.5
-          and etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} > 104857600
+          and etcd_mvcc_db_total_size_in_bytes{juju_application="etcd"} / etcd_server_quota_backend_bytes{juju_application="etcd"} > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:

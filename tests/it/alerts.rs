@@ -53,8 +53,11 @@ const COMMITS: &[&str] = &[
 ];
 const SIZE: &[&str] =
     &["etcd_mvcc_db_total_size_in_bytes{} ?x20", "etcd_server_quota_backend_bytes{} 1000x20"];
-const UNUSED: &[&str] =
-    &["etcd_mvcc_db_total_size_in_bytes{} ?x20", "etcd_mvcc_db_total_size_in_use_in_bytes{} 40000000x20"];
+const UNUSED: &[&str] = &[
+    "etcd_mvcc_db_total_size_in_bytes{} ?x20",
+    "etcd_mvcc_db_total_size_in_use_in_bytes{} 400000000x20",
+    "etcd_server_quota_backend_bytes{} 2000000000x20",
+];
 const HISTORY: &[&str] =
     &["etcd_debugging_mvcc_current_revision{} 0+9000x60", "etcd_debugging_mvcc_compact_revision{} ?"];
 const ALARM: &[&str] = &["etcd_debugging_server_alarms{alarm_type='NOSPACE'} 1x9", "etcd_mvcc_put_total{} ?"];
@@ -93,8 +96,9 @@ const CASES: &[Case] = &[
     ("EtcdSlowCommits", 20, COMMITS, "0.256", "0.25"),
     ("EtcdDatabaseFilling", 20, SIZE, "810", "790"),
     ("EtcdDatabaseNearlyFull", 20, SIZE, "960", "940"),
-    ("EtcdDatabaseFullSoon", 20, SIZE, "100+4", "100+3"),
-    ("EtcdDatabaseFragmented", 20, UNUSED, "110000000", "100000000"),
+    ("EtcdDatabaseFullSoon", 20, SIZE, "500+2", "500+1"),
+    ("EtcdDatabaseFullSoon", 20, SIZE, "0 510", "0 490"),
+    ("EtcdDatabaseFragmented", 20, UNUSED, "1010000000", "990000000"),
     ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
     ("EtcdAlarm", 9, ALARM, "7x9", "7+1x9"),
     ("EtcdDiskFilling", 11, BYTES, "499999999", "500000000"),
