@@ -38,7 +38,9 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
         look = observe::local().await?;
     }
     weigh(&mut look.etcd, &reads);
-    let mut report = report(&look, call.context.unit.application()).await.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    let mut report = report(&look, call.context.unit.application())
+        .await
+        .unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
     if let (Some(failure), Some(world)) = (&mut report.failure, &world)
         && let Some(unit) = paused_unit(world)
     {
@@ -50,6 +52,7 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     if let Some(world) = &world {
         report.results.extend(grouped("certificates", named_certificates(world)));
         report.results.extend(grouped("wal", wal(world)));
+        report.results.extend(status::crash_advice(world).map(|advice| ("status.advice".to_owned(), advice)));
     }
     // Juju sorts the results by name, and shows the log before them.
     tools.progress(report.failure.as_deref().unwrap_or("the cluster is healthy")).await;
@@ -365,7 +368,12 @@ mod tests {
         look.etcd = settled(0, &three()).etcd;
         look.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: vec![] };
         assert!(
-            report(&look, "etcd").await.unwrap().failure.unwrap().starts_with("the cluster has no quorum: timed out")
+            report(&look, "etcd")
+                .await
+                .unwrap()
+                .failure
+                .unwrap()
+                .starts_with("the cluster has no quorum: timed out")
         );
     }
 }

@@ -111,7 +111,8 @@ impl Measured {
     fn slow_disk(&self) -> Option<String> {
         let sync = self.sync.as_ref()?.as_ref().ok()?;
         let (SyncTime::Mean(time) | SyncTime::NoneWithin(time)) = sync;
-        let problem = format!("takes {} ms to sync to disk, but etcd recommends under 10 ms", milliseconds(sync));
+        let problem =
+            format!("takes {} ms to sync to disk, but etcd recommends under 10 ms", milliseconds(sync));
         (time.as_millis() >= SLOW_SYNC_MS).then_some(problem)
     }
 

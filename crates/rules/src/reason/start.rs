@@ -75,7 +75,9 @@ reasons! {
         Blocked: "etcd does not start: {words}; {remedy}",
         meaning: "etcd keeps exiting, or systemd does not start it. The status includes etcd's last log \
             message. systemd keeps retrying, so etcd will start once the cause is fixed.",
-        remedy: "Fix the cause given in the status. The command in the status shows more of the log.";
+        remedy: "Fix the cause given in the status. The command in the status shows more of the log. If the \
+            log shows damaged data and the other members have a quorum, run the `replace-data` action on this \
+            unit.";
     FailingAfterUpgrade {
         words: String,
         why: String = "channel 3.5/stable: the new etcd is not healthy, and rolling back is unsafe: …",

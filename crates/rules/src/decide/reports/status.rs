@@ -20,7 +20,7 @@ use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartRea
 use crate::remedy::Remedy;
 use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::naming::name_and_address;
-use crate::world::{Etcd, Host, Membership, OwnServer, Reading, TrackedChannel, World};
+use crate::world::{Etcd, Host, Membership, OwnServer, Reading, Service, TrackedChannel, World, quorum};
 
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
 /// So do members of departing units: the hook that announces a departure is the last one, and may come before
@@ -286,6 +286,19 @@ pub fn crashing(host: &Host) -> Option<Warning> {
     Some(Warning::Crashing { count: lifetime.restarts, how, service: host.service_name() })
 }
 
+/// Advice for a server that keeps exiting. The charm repairs only the kinds of damage that it recognizes in etcd's log.
+pub fn crash_advice(w: &World) -> Option<String> {
+    let own = divergence::replaceable(w).ok()?;
+    let can_be_spared = quorum::why_not_remove(own.id, w.last_known(), &w.etcd.health).is_none();
+    if !matches!(w.host.server.service, Service::Failing(_)) || !can_be_spared {
+        return None;
+    }
+    let replace = Remedy::ReplaceData(w.unit.to_string());
+    Some(format!(
+        "if etcd's log shows that its data is damaged, copy the data from the other members: {replace}"
+    ))
+}
+
 /// An early warning: certificates that are being renewed never get this close.
 fn ending(host: &Host, now_s: u64) -> Option<Warning> {
     let own = host.tls.certificates.as_ref()?;
@@ -460,5 +473,17 @@ mod tests {
         let minor = NEWEST_TESTED.next();
         assert_eq!(running(NEWEST_TESTED), []);
         assert_eq!(running(minor), [Warning::Untested { minor }]);
+    }
+
+    #[test]
+    fn a_crashing_member_is_offered_new_data_only_if_the_others_have_a_quorum() {
+        let mut w = settled(0, &three());
+        assert_eq!(crash_advice(&w), None);
+        w.etcd.own_server = OwnServer::Down;
+        w.etcd.health.insert(MemberId(100), Health::Unhealthy("unreachable".into()));
+        w.host.server.service = Service::Failing("panic: index out of range".into());
+        assert!(crash_advice(&w).unwrap().ends_with("juju run etcd/0 replace-data --wait=30m"));
+        w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
+        assert_eq!(crash_advice(&w), None);
     }
 }
