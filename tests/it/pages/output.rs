@@ -24,8 +24,7 @@ const VARYING: &[(&str, &str)] = &[
     (r"-db-\d+", "-db-<number>"),
     // A unit's row in the status: whether it leads, and its machine.
     (r"^(\S+/\d+)\*? (\w+ \w+) \d+ ", "$1 $2 "),
-    // The members are in the order of their random ids.
-    (r"no quorum; [^;]*unreachable[^;]*;", "no quorum; <members>;"),
+    (r"^(leader-changes|memory-mib|slow-syncs|sync-ms): [\d.]+$", "$1: <number>"),
     (r"^raft-leader: (true|false)$", "raft-leader: <either>"),
 ];
 

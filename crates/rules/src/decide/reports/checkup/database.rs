@@ -14,7 +14,7 @@ use crate::world::{Reading, World, room};
 const SYNC_MAX: Duration = Duration::from_millis(10);
 /// The quotas that are offered to a cluster whose disk is too small for its own, largest first.
 const SMALLER_QUOTAS: [u64; 4] = [4 << 30, 2 << 30, 1 << 30, 512 << 20];
-/// A write-ahead log of this size is reported even on a large disk, because etcd also keeps its entries in memory.
+/// A write-ahead log of this size is reported even on a large disk, because etcd reads it into memory at startup.
 const LARGE_WAL_BYTES: u64 = 2 << 30;
 /// The `snapshot_count` that is offered for a large write-ahead log.
 const LOW_SNAPSHOT_COUNT: u64 = 1000;
