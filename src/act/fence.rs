@@ -3,7 +3,7 @@
 use etcd_charm_ports::etcd::{Alarm, Error, Permission};
 use etcd_charm_rules::world::World;
 
-use super::error::StepError;
+use super::StepError;
 use super::membership::cluster;
 
 /// Sets this unit's fence in the cluster that this world has confirmed. Newer patches of etcd deny that to a user

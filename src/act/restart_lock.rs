@@ -11,7 +11,7 @@ use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::world::restart_safety::may_hold_lock;
 use etcd_charm_rules::world::{Service, World};
 
-use super::error::StepError;
+use super::StepError;
 use crate::servers::{ClusterLock, Servers};
 
 /// The lease while snapd changes the snap, in seconds: longer than a hook waits for snapd, and than the time

@@ -24,6 +24,7 @@
 
 pub mod decide;
 pub mod event;
+pub mod hook_loop;
 pub mod issuing;
 pub mod options;
 pub mod reason;

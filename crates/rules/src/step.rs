@@ -2,11 +2,13 @@
 //! continues from what it observes. Its [`Display`](std::fmt::Display) is the line that operators see in the
 //! log.
 
+mod error;
 mod last;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+pub use error::StepError;
 use etcd_charm_ports::etcd::{Channel, ClusterId, MemberId, Minor, Settings, UserChange, Version};
 use etcd_charm_ports::host::Release;
 use etcd_charm_ports::juju::Proxies;

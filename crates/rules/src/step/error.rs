@@ -1,8 +1,9 @@
 //! How a step can go wrong: try again soon, or tell the operator.
 
 use etcd_charm_ports::host::SnapError;
-use etcd_charm_rules::world::comparison::Divergence;
-use etcd_charm_rules::world::consistency::DATA_DIFFERS;
+
+use crate::world::comparison::Divergence;
+use crate::world::consistency::DATA_DIFFERS;
 
 /// Why a step was not done.
 #[derive(Debug, thiserror::Error)]
