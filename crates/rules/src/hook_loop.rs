@@ -227,4 +227,6 @@ impl HookLoop {
 }
 
 #[cfg(test)]
+pub(crate) mod bugs;
+#[cfg(test)]
 mod tests;

@@ -12,9 +12,8 @@ use crate::state::healed::Healed;
 use crate::state::installation::Installation;
 use crate::state::restore::{Journal, Phase};
 use crate::state::upgrade::{PendingUpgrade, RefusedUpgrade};
-use crate::step::{Removal, Step};
+use crate::step::{Removal, Step, StepError};
 use crate::world::changes::{begun_by, tries_config};
-use crate::world::comparison::Divergence;
 use crate::world::consistency::Planned;
 use crate::world::orphans::may_retire;
 use crate::world::restart_safety::{
@@ -22,15 +21,6 @@ use crate::world::restart_safety::{
 };
 use crate::world::trial::{Start, Trial, Tried, Verdict};
 use crate::world::{ConfigFile, Host, OwnServer, Reading, RestartDue, World};
-
-/// Why a step was not done.
-#[derive(Debug)]
-pub(super) enum StepError {
-    /// It may work in a moment.
-    Retry(String),
-    Failed(String),
-    Diverged(Divergence),
-}
 
 pub(super) type Outcome = Result<(), StepError>;
 

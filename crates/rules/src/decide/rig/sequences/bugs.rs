@@ -5,6 +5,7 @@ use super::deed::Pausing;
 use super::disk::Difference;
 use super::model::Model;
 use super::{deployed, play, play_on};
+use crate::hook_loop::bugs::LoopBug;
 use crate::remedy::Remedy;
 use crate::step::StepKind;
 use crate::world::World;
@@ -13,6 +14,7 @@ use crate::world::consistency::Planned;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bug {
     SkipsComparison(Planned),
+    InLoop(LoopBug),
     ForgetsStartupCheck,
     IgnoresRejoiningUnit,
     OverlooksProgress,
@@ -23,7 +25,7 @@ impl Bug {
     /// Hides from the rules what they need in order to decide correctly.
     pub fn distort(self, w: &mut World) {
         match self {
-            Bug::SkipsComparison(_) => {}
+            Bug::SkipsComparison(_) | Bug::InLoop(_) => {}
             Bug::OverlooksProgress => w.host.server.lifetime.is_catching_up = false,
             Bug::OverlooksDeletedFiles => w.host.disk.deleted = None,
             Bug::ForgetsStartupCheck => {
@@ -117,5 +119,12 @@ fn a_rejection_of_a_member_that_is_catching_up_is_caught() {
     for change in [ChangeOption, RollOut] {
         let ops = [FallBehind(0), change, Hook(0), Pass(3600), Hook(0)];
         assert_caught(bug(Bug::OverlooksProgress), &ops, "while it is catching up");
+    }
+}
+
+#[test]
+fn a_hook_loop_that_never_gives_up_is_caught() {
+    for broken in [LoopBug::ResetsTimeouts, LoopBug::ForgetsFailures] {
+        assert_caught(bug(Bug::InLoop(broken)), &[SwitchOff(2), ChangeOption, Hook(0)], "does not end");
     }
 }

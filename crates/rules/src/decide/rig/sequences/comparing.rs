@@ -2,7 +2,7 @@
 
 use etcd_charm_ports::etcd::{Hash, Member};
 
-use super::acting::{Outcome, StepError, cluster, perform};
+use super::acting::{Outcome, cluster, perform};
 use super::bugs::Bug;
 use super::deed::{Deed, Pausing};
 use super::following;
@@ -10,6 +10,7 @@ use super::model::Model;
 use super::observing::machine_at;
 use super::raft::{Entry, Machine};
 use crate::decide::members::divergence;
+use crate::step::StepError;
 use crate::world::World;
 use crate::world::comparison::{Answer, Comparison, Contents, Record, Verdict};
 use crate::world::consistency::{Planned, StartupCheck};

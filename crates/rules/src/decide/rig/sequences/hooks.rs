@@ -1,7 +1,10 @@
 //! Hooks as the charm runs them: one decision after the other, each in the world as it is at that moment.
 //! What Juju says is read once, when the hook begins.
 
-use super::acting::{StepError, perform};
+use std::time::Duration;
+
+use super::acting::perform;
+use super::bugs::Bug;
 use super::model::{Life, Model, Run};
 use super::observing::{peers, world};
 use super::raft::Machine;
@@ -9,15 +12,12 @@ use crate::decide::reports::publication::publication;
 use crate::decide::reports::status::alarm_first;
 use crate::decide::{Next, next, why_hook_fails};
 use crate::event::Event;
-use crate::reason::{Reason, StepReason};
-use crate::step::{Step, StepKind};
-use crate::world::consistency::DATA_DIFFERS;
+use crate::hook_loop::{Directive, HookLoop};
+use crate::reason::Reason;
 use crate::world::{Attempts, World};
 
-/// More steps than this in one hook mean that they undo each other.
-const STEPS_MAX: usize = 40;
-/// The limit for all waits of one hook together, in seconds.
-const WAITING_MAX_S: u64 = 75;
+/// A decision takes at least a second here, so no hook needs more than this for its steps and its waits.
+const DECISIONS_MAX: usize = 160;
 
 /// What a hook does after one decision: it continues, waits or is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,9 +46,8 @@ impl Model {
             attempts: Attempts::default(),
             begun_s: self.now_s,
             is_of_action,
-            steps: 0,
-            waited_s: 0,
-            waiting: None,
+            hook: HookLoop::default(),
+            decisions: 0,
         })
     }
 
@@ -71,63 +70,50 @@ impl Model {
         }
         let Some(mut run) = under_way.or_else(|| self.begin(number, false)) else { return Pace::Over };
         self.now_s += 1;
-        run.attempts.run_age_s = self.now_s - run.begun_s;
-        let w = world(self, number, &run);
-        if let Some(members) = w.members() {
-            run.attempts.listen(members);
+        if let Some(Bug::InLoop(bug)) = self.bug {
+            bug.corrupt(&mut run.hook);
         }
+        let age = self.age_of(&run);
+        run.attempts = run.hook.begin_observation(age).clone();
+        let w = world(self, number, &run);
         let decided = next(&w);
         self.is_divergence_reported |=
             self.servers.all.get(&number).is_some_and(|server| server.failed_check);
         if !matches!(decided, Next::Do(_)) && w.members().is_some() {
             self.left_lock.take_if(|holder| *holder == number);
         }
-        let pace = match decided {
-            Next::Done(status) => self.end(&w, &run, status),
-            Next::Wait(waiting)
-                if run.has_waited(self.now_s, &waiting.to_string(), waiting.patience_ms() / 1000) =>
-            {
-                self.end(&w, &run, waiting.reason())
-            }
-            Next::Wait(_) => Pace::Waits,
-            Next::Do(step) => match run.attempts.failed(step.kind()) {
-                Some(error) => self.end(
-                    &w,
-                    &run,
-                    StepReason::GivenUp { step: step.to_string(), why: error.to_owned() }.into(),
-                ),
-                None => self.carry_out(number, &mut run, &step, &w),
-            },
-        };
+        let directive =
+            run.hook.follow(decided, &w, age).unwrap_or_else(|error| panic!("{}: {error}", w.unit));
+        let pace = self.carry_out(directive, &mut run, &w);
         if let Some(unit) = self.units.get_mut(&number) {
             unit.run = (pace != Pace::Over).then_some(run);
         }
         pace
     }
 
-    fn carry_out(&mut self, number: Machine, run: &mut Run, step: &Step, w: &World) -> Pace {
-        run.steps += 1;
-        assert!(
-            run.steps < STEPS_MAX,
-            "the hook of {} takes more and more steps, the last one: {step}",
-            w.unit
-        );
-        let outcome = perform(self, number, step, w);
-        if let Err(StepError::Diverged(finding)) = &outcome {
-            run.attempts.finding = Some(finding.clone());
+    fn age_of(&self, run: &Run) -> Duration {
+        Duration::from_secs(self.now_s - run.begun_s)
+    }
+
+    fn carry_out(&mut self, directive: Directive, run: &mut Run, w: &World) -> Pace {
+        run.decisions += 1;
+        if run.decisions > DECISIONS_MAX {
+            self.fault.get_or_insert(format!("a hook of {} does not end", w.unit));
+            return Pace::Over;
         }
-        match outcome {
-            Ok(()) => {
-                run.attempts.done.insert(step.kind());
-                run.waiting = None;
+        match directive {
+            Directive::Finish(status) => self.end(w, run, status),
+            Directive::Observe => Pace::Goes,
+            Directive::Sleep(_) => Pace::Waits,
+            Directive::ReadLog(step) => {
+                run.hook.abandon(&step, "it exits".into());
                 Pace::Goes
             }
-            Err(StepError::Retry(why)) => run.retry(step.kind(), why, self.now_s),
-            Err(StepError::Diverged(_)) if step.kind() == StepKind::RemoveMember => {
-                run.retry(step.kind(), DATA_DIFFERS.into(), self.now_s)
+            Directive::Perform(step) => {
+                let outcome = perform(self, w.unit.number(), &step, w);
+                let age = self.age_of(run);
+                run.hook.record(&step, outcome, age).map_or(Pace::Goes, |_| Pace::Waits)
             }
-            Err(StepError::Diverged(_)) => run.fail(step.kind(), DATA_DIFFERS.into()),
-            Err(StepError::Failed(why)) => run.fail(step.kind(), why),
         }
     }
 
@@ -169,37 +155,5 @@ impl Model {
             Life::Stays | Life::Departs | Life::Stops => {}
         }
         Pace::Over
-    }
-}
-
-impl Run {
-    /// Whether the hook has waited for this long enough.
-    fn has_waited(&mut self, now_s: u64, why: &str, patience_s: u64) -> bool {
-        let since = match &self.waiting {
-            Some((since, same)) if same == why => *since,
-            _ => now_s,
-        };
-        self.waited_s += 1;
-        self.waiting = Some((since, why.to_owned()));
-        now_s - since >= patience_s || now_s - self.begun_s > WAITING_MAX_S || self.waited_s > WAITING_MAX_S
-    }
-
-    fn retry(&mut self, kind: StepKind, why: String, now_s: u64) -> Pace {
-        self.attempts.refused.insert(kind);
-        if self.has_waited(now_s, &why, 45) {
-            self.give_up(kind, why);
-        }
-        Pace::Waits
-    }
-
-    fn fail(&mut self, kind: StepKind, why: String) -> Pace {
-        self.attempts.refused.remove(&kind);
-        self.give_up(kind, why);
-        Pace::Goes
-    }
-
-    fn give_up(&mut self, step: StepKind, why: String) {
-        self.attempts.failed.insert(step, why);
-        self.waiting = None;
     }
 }

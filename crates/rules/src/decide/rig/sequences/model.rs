@@ -17,6 +17,7 @@ use crate::decide::disasters::recovery_plan::Consent;
 use crate::decide::reports::publication::Publication;
 use crate::decide::rig::worlds::{HEARTBEAT_MS, ready};
 use crate::event::Event;
+use crate::hook_loop::HookLoop;
 use crate::reason::Reason;
 use crate::relations::Changes;
 use crate::remedy::Remedy;
@@ -428,13 +429,13 @@ pub(super) struct Run {
     pub binds_to_all: bool,
     /// The machine's address when the hook began.
     pub address: String,
+    /// The attempts as of the latest observation.
     pub attempts: Attempts,
     pub begun_s: u64,
     /// Whether an action observes the world here, in the same way as a hook.
     pub is_of_action: bool,
-    pub steps: usize,
-    pub waited_s: u64,
-    pub waiting: Option<(u64, String)>,
+    pub hook: HookLoop,
+    pub decisions: usize,
 }
 
 /// A copy of a machine.

@@ -13,6 +13,7 @@ use crate::decide::rig::access::steps::{record_access, write, write_files};
 use crate::decide::rig::worlds::{consumer, member, status, unstarted};
 use crate::decide::versions::upgrade_window::daily_check_s;
 use crate::decide::{Next, TIMED, next, steady};
+use crate::hook_loop::STEPS_MAX;
 use crate::issuing;
 use crate::options::Options;
 use crate::reason::Reason;
@@ -24,8 +25,6 @@ use crate::state::store_check::StoreCheck;
 use crate::step::Step;
 use crate::world::restart_safety::{Dependents, RestartKind, dependents, why_not_restart};
 use crate::world::*;
-
-const STEPS_MAX: usize = 40;
 
 impl Cluster {
     fn unit(&mut self, number: u32) -> &mut Unit {
