@@ -3,7 +3,9 @@
 //! The other members must be healthy and have the same data, and raft leadership is handed over first. The lock
 //! expires with its lease, and is held through another member's server, which stays up.
 
-use etcd_charm_ports::etcd::{self, Taken};
+use std::time::Duration;
+
+use etcd_charm_ports::etcd::{self, Member, Taken};
 use etcd_charm_ports::host;
 use etcd_charm_rules::relations::refusal::Subject;
 use etcd_charm_rules::state::StateFile;
@@ -12,7 +14,7 @@ use etcd_charm_rules::world::changes::tries_config;
 use etcd_charm_rules::world::consistency::Planned;
 use etcd_charm_rules::world::quota_restart::why_not_without_lock;
 use etcd_charm_rules::world::restart_safety::{
-    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, why_not_restart,
+    Dependents, RestartKind, dependents, has_waited_for_quorum, new_client_urls, restart_blocker,
 };
 use etcd_charm_rules::world::{Etcd, Health, World};
 
@@ -56,6 +58,10 @@ async fn rolling(
         Dependents::Unknown(why) => return Err(StepError::Retry(why)),
         Dependents::Others => {}
     }
+    // Checking a lagging member takes seconds, and its own restart or removal needs the lock.
+    if world.etcd.health.values().any(|health| *health == Health::Lagging) {
+        check_others(world, kind).await?;
+    }
     // Do not use this unit's own server: it is about to go down and may come back at another address. The
     // lock could then not be renewed.
     let client = another(world).await?;
@@ -74,7 +80,7 @@ async fn rolling(
         Err(error) => return Err(error.into()),
     };
     // While this unit waited for the lock, another member may have restarted and not come back.
-    let outcome = match make_way(world).await {
+    let outcome = match prepare_stop(world, kind).await {
         Ok(()) => restart().await,
         Err(trouble) => Err(trouble),
     };
@@ -94,43 +100,54 @@ pub(super) async fn make_way(world: &World) -> Result<(), StepError> {
     if dependents(world, RestartKind::Change) != Dependents::Others {
         return Ok(());
     }
-    check_others(world).await?;
-    compare_before(Planned::Stop, world).await?;
-    // Hashing a large database takes long enough for another member to fail.
-    check_others(world).await?;
-    hand_over(world).await
+    hand_over(&check_others(world, RestartKind::Change).await?).await
 }
 
-async fn check_others(world: &World) -> Result<(), StepError> {
+/// Compares the members' data, and then makes way.
+async fn prepare_stop(world: &World, kind: RestartKind) -> Result<(), StepError> {
+    check_others(world, kind).await?;
+    compare_before(Planned::Stop, world).await?;
+    // Hashing a large database takes long enough for another member to fail.
+    hand_over(&check_others(world, kind).await?).await
+}
+
+/// Returns the world with the members' current health, if that allows the restart.
+async fn check_others(world: &World, kind: RestartKind) -> Result<World, StepError> {
     let mut health = observe::health_now(world).await;
     // A member publishes its new client URL only when it restarts, so two that have moved would wait for each
     // other.
     for member in world.members().unwrap_or_default() {
-        if health.get(&member.id) == Some(&Health::Healthy) {
+        if matches!(health.get(&member.id), Some(Health::Healthy | Health::Lagging)) {
             continue;
         }
         for url in new_client_urls(world, member) {
+            let moved = Member { client_urls: vec![url.clone()], ..member.clone() };
             if let Ok(status) = observe::status_at(&url, &world.host).await
                 && (status.member, Some(status.cluster)) == (member.id, world.cluster())
                 && status.raft_leader.is_some()
+                && (member.learner || observe::serves_reads(&moved, &world.host, Duration::ZERO).await)
             {
                 health.insert(member.id, Health::Healthy);
             }
         }
     }
     let now = World { etcd: Etcd { health, ..world.etcd.clone() }, ..world.clone() };
-    match why_not_restart(&now) {
+    match restart_blocker(&now, kind) {
         Some(why) => Err(StepError::Retry(why)),
-        None => Ok(()),
+        None => Ok(now),
     }
 }
 
 async fn hand_over(world: &World) -> Result<(), StepError> {
     let Some(own) = world.own_status().filter(|own| own.can_hand_over()) else { return Ok(()) };
-    let mut others = world.members().unwrap_or_default().iter().filter(|member| member.id != own.member);
-    match others.find(|member| !member.learner) {
-        Some(heir) => move_leadership(world, heir.id).await,
-        None => Ok(()),
+    let Some(next) = observe::next_leader(world, own.member).await else { return Ok(()) };
+    match move_leadership(world, next).await {
+        // A lagging member may be unable to transfer leadership, and a restart may be what it needs.
+        Err(error) if world.is_lagging(own.member) => {
+            tracing::warn!(%error, "could not transfer raft leadership; the other members will hold an election");
+            Ok(())
+        }
+        outcome => outcome,
     }
 }
 

@@ -85,10 +85,11 @@ fn lacks_only_paused(etcd: &Etcd, world: &World) -> bool {
         && sick.all(|member| world.is_member_paused(member))
 }
 
-/// Whether each voter that looks healthy by its status serves a read. Hooks do not ask this: it takes long, and the
-/// status that they set would outlast a member that is only catching up.
+/// Whether each voter that follows the raft leader serves a read. It gets more time to catch up than in a hook.
 async fn reads(look: &Local) -> Vec<(MemberId, bool)> {
-    let seems_well = |one: &&Member| !one.learner && look.etcd.health.get(&one.id) == Some(&Health::Healthy);
+    let seems_well = |one: &&Member| {
+        !one.learner && matches!(look.etcd.health.get(&one.id), Some(Health::Healthy | Health::Lagging))
+    };
     let ask = async |one: &Member| (one.id, observe::serves_reads(one, &look.host, CATCH_UP).await);
     join_all(look.etcd.membership.last_known().iter().filter(seems_well).map(ask)).await
 }
@@ -101,9 +102,9 @@ fn weigh(etcd: &mut Etcd, reads: &[(MemberId, bool)]) {
         return;
     }
     if reads.iter().any(|(_, serves)| *serves) {
-        let why = Health::Unhealthy("is not serving reads; check its disk and its log".to_owned());
-        etcd.health
-            .extend(reads.iter().filter(|(_, serves)| !serves).map(|(member, _)| (*member, why.clone())));
+        for (member, serves) in reads {
+            etcd.health.insert(*member, if *serves { Health::Healthy } else { Health::Lagging });
+        }
         etcd.membership = Membership::Confirmed(last_known);
     } else if matches!(etcd.membership, Membership::Confirmed(_)) {
         etcd.membership =
@@ -288,9 +289,9 @@ fn reduced_sandbox(look: &Local) -> Option<String> {
 /// The line that scripts know from `etcdctl cluster-health`.
 fn old_form(member: &Member, health: Option<&Health>) -> String {
     let url = member.client_urls.first().map_or("no client URL", String::as_str);
-    match health {
-        Some(Health::Healthy) => format!("member {} is healthy: got healthy result from {url}", member.id),
-        Some(Health::Unhealthy(why)) => format!("member {} is unhealthy: {url} {why}", member.id),
+    match health.map(Health::problem) {
+        Some(None) => format!("member {} is healthy: got healthy result from {url}", member.id),
+        Some(Some(why)) => format!("member {} is unhealthy: {url} {why}", member.id),
         None => format!("member {} is unhealthy: it was not checked", member.id),
     }
 }
@@ -305,11 +306,7 @@ async fn describe(member: &Member, health: Option<&Health>, look: &Local) -> Res
     put("peer-urls", member.peer_urls.join(","));
     put("client-urls", member.client_urls.join(","));
     put("learner", member.learner.to_string());
-    let answer: &str = match health {
-        Some(Health::Healthy) => "healthy",
-        Some(Health::Unhealthy(why)) => why,
-        None => "not checked",
-    };
+    let answer = health.map_or("not checked", |health| health.problem().unwrap_or("healthy"));
     put("health", answer.to_owned());
     if let Some(status) = observe::status_of(member, &look.host).await {
         if let Some(concern) = etcd::concern(&status.version, clock::now_s()) {

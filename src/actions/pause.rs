@@ -8,8 +8,8 @@ use etcd_charm_ports::retry;
 use etcd_charm_rules::decide::members::pause_plan::{self, Return};
 use etcd_charm_rules::state::StateFile;
 use etcd_charm_rules::step::Step;
+use etcd_charm_rules::world::World;
 use etcd_charm_rules::world::consistency::Planned;
-use etcd_charm_rules::world::{Health, World};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, Seen};
@@ -22,8 +22,6 @@ use crate::reconcile::remembered;
 
 /// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
 const TURN_MAX: Duration = Duration::from_secs(90);
-/// How long another member may take to serve a read.
-const READ_MAX: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(1);
 
 const NOT_BACK: &str = "this unit is not paused, but its member is not serving requests yet";
@@ -65,26 +63,19 @@ async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
             bail!(pause_plan::unless_forced(&seen.world, &why));
         }
         // The last holder of the lock may have paused its member.
-        let mut world = current_world(&seen.facts, call.tools).await?;
-        discount_lagging(&mut world).await;
+        let world = current_world(&seen.facts, call.tools).await?;
         let plan = pause_plan::pause(&world, is_forced).map_err(Error::msg)?;
-        act::pause(plan.heir, &world).await
+        let fastest = match plan.heir.and(world.own_status()) {
+            Some(own) => observe::next_leader(&world, own.member).await,
+            None => None,
+        };
+        act::pause(fastest, &world).await
     };
     let stopped = stopped.await;
     if let Some(lock) = lock {
         act::give_back_lock(lock).await;
     }
     stopped
-}
-
-/// A member that is still catching up reports a healthy status, but cannot stand in for this one.
-async fn discount_lagging(world: &mut World) {
-    let members = world.members().unwrap_or_default().to_vec();
-    for member in members.iter().filter(|member| !member.learner) {
-        if world.is_healthy(member.id) && !observe::serves_reads(member, &world.host, READ_MAX).await {
-            world.etcd.health.insert(member.id, Health::Unhealthy("is not serving reads".to_owned()));
-        }
-    }
 }
 
 pub(super) async fn resume(call: Call<'_>, world: &World) -> Result<Report> {

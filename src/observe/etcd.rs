@@ -17,11 +17,16 @@ use etcd_charm_rules::world::{
     Data, Etcd, Health, Host, Membership, OwnServer, Peers, Reading, Service, V2Store, World,
 };
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use crate::servers::Servers;
 
 /// A healthy server answers in milliseconds, even on a busy machine.
 const PATIENCE: Duration = Duration::from_millis(2500);
+/// A voter lags if it serves no linearizable read for this long, which is enough for two attempts.
+const LAG_MAX: Duration = Duration::from_secs(4);
+/// With this many raft entries, a slow disk outweighs the time that it takes to connect.
+const RACE_ENTRIES: usize = 5;
 
 /// Why the members that another unit's server has confirmed do not count, if so.
 type Doubt<'a> = &'a dyn Fn(&[Member]) -> Option<String>;
@@ -45,9 +50,10 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     };
     let Some(credentials) = host.client_credentials() else { return unasked };
     let (own_server, own) = knock(host, servers, &credentials).await;
-    let (membership, asked, permission) = membership(&own_server, own, servers, &credentials, doubt).await;
+    let (membership, asked, permission) =
+        membership(&own_server, own.clone(), servers, &credentials, doubt).await;
     let cluster = counting(servers, &own_server);
-    let answers = answers(membership.last_known(), cluster, &own_server, &credentials);
+    let answers = answers(&membership, cluster, own_server.status().cloned().zip(own), &credentials);
     let recorded = async {
         match (&asked, cluster, permission) {
             (Some(client), Some(cluster), Permission::Granted) => {
@@ -228,22 +234,29 @@ async fn confirmed(client: Client) -> Result<(Membership, Option<Client>, Permis
 
 /// The health of these members, and the status of those that answer.
 async fn answers(
-    members: &[Member],
+    membership: &Membership,
     cluster: Option<ClusterId>,
-    own_server: &OwnServer,
+    own: Option<(MemberStatus, Client)>,
     credentials: &etcd::Credentials,
 ) -> (BTreeMap<MemberId, Health>, BTreeMap<MemberId, MemberStatus>) {
-    let answer = |status: &MemberStatus| (judge(status), Some(status.clone()));
+    let members = membership.last_known();
+    let answer = async |status: MemberStatus, client: Client| {
+        (judge(&status, &client, membership).await, Some(status))
+    };
     let unhealthy = |why: &str| (Health::Unhealthy(why.to_owned()), None);
-    let own = own_server.status().map(|status| (status.member, answer(status)));
-    let others = members.iter().filter(|member| own.as_ref().is_none_or(|(id, _)| *id != member.id));
-    let asked = others.map(|member| async move {
+    let own_id = own.as_ref().map(|(status, _)| status.member);
+    let own = async {
+        let (status, client) = own?;
+        Some((status.member, answer(status, client).await))
+    };
+    let others = members.iter().filter(|member| Some(member.id) != own_id);
+    let asked = others.map(async |member| {
         let health = match member.client_urls.first() {
             None => unhealthy("has not started"),
             Some(url) => match ask_status(url, credentials).await {
-                Ok((status, _)) => match stranger(&status, member, cluster) {
+                Ok((status, client)) => match stranger(&status, member, cluster) {
                     Some(who) => unhealthy(&format!("unreachable, because {who} responds at its address")),
-                    None => answer(&status),
+                    None => answer(status, client).await,
                 },
                 Err(etcd::Error::Denied) => unhealthy("does not report its status"),
                 Err(_) => unhealthy("unreachable"),
@@ -251,7 +264,8 @@ async fn answers(
         };
         (member.id, health)
     });
-    let all: Vec<_> = join_all(asked).await.into_iter().chain(own).collect();
+    let (others, own) = tokio::join!(join_all(asked), own);
+    let all: Vec<_> = others.into_iter().chain(own).collect();
     let statuses: Vec<&MemberStatus> = all.iter().filter_map(|(_, (_, status))| status.as_ref()).collect();
     let by_member = statuses.iter().map(|status| (status.member, (*status).clone())).collect();
     let apart =
@@ -274,8 +288,34 @@ fn apart(members: &[Member], statuses: &[&MemberStatus]) -> impl Iterator<Item =
 /// What this world's members answer now: one may have been stopped for a restart since, and not be back yet.
 pub async fn health_now(world: &World) -> BTreeMap<MemberId, Health> {
     let Some(credentials) = world.host.client_credentials() else { return BTreeMap::new() };
-    let members = world.members().unwrap_or_default();
-    answers(members, world.cluster(), &world.etcd.own_server, &credentials).await.0
+    if world.members().is_none() {
+        return BTreeMap::new();
+    }
+    let (own_server, client) = knock(&world.host, &Servers::local(&world.host, None), &credentials).await;
+    let own = own_server.status().cloned().zip(client);
+    answers(&world.etcd.membership, world.cluster(), own, &credentials).await.0
+}
+
+/// The member that should take over raft leadership from `leader`: the fastest of the world's candidates, since every
+/// write waits for the leader's disk.
+pub async fn next_leader(world: &World, leader: MemberId) -> Option<MemberId> {
+    let candidates = world.leader_candidates(leader);
+    let first = candidates.first()?.id;
+    let credentials = world.host.client_credentials()?;
+    Some(fastest(&candidates, &credentials).await.unwrap_or(first))
+}
+
+/// The member that applies a few raft entries first, or `None` if none does. Listing the alarms goes through raft, so
+/// it waits for the member's disk and network, but it changes no data and works on a full database.
+pub async fn fastest(members: &[&Member], credentials: &etcd::Credentials) -> Option<MemberId> {
+    let race = members.iter().map(async |member| {
+        let client = client(member.client_urls.first()?, credentials).ok()?;
+        for _ in 0..RACE_ENTRIES {
+            client.alarms().await.ok()?;
+        }
+        Some(member.id)
+    });
+    FuturesUnordered::from_iter(race).filter_map(std::future::ready).next().await
 }
 
 /// Who answers at the member's address, if it is not the member.
@@ -286,11 +326,27 @@ fn stranger(status: &MemberStatus, member: &Member, cluster: Option<ClusterId>) 
     (status.member != member.id).then(|| format!("another member ({})", status.member))
 }
 
-fn judge(status: &MemberStatus) -> Health {
-    match status.raft_leader {
-        Some(_) => Health::Healthy,
-        None => Health::Unhealthy("sees no raft leader".to_owned()),
+/// The definition of a healthy member. Its status is not enough, because a member that is minutes behind still names the
+/// raft leader. Only voters serve linearizable reads, and only while there is a quorum.
+async fn judge(status: &MemberStatus, client: &Client, membership: &Membership) -> Health {
+    if status.raft_leader.is_none() {
+        return Health::Unhealthy("sees no raft leader".to_owned());
     }
+    let Membership::Confirmed(members) = membership else { return Health::Healthy };
+    let votes = members.iter().any(|member| member.id == status.member && !member.learner);
+    if votes { voter_health(client).await } else { Health::Healthy }
+}
+
+/// Whether a voter that follows the raft leader of a quorum keeps up with it.
+pub async fn voter_health(client: &Client) -> Health {
+    let client = client.clone().with_timeout(PATIENCE);
+    let read = async || match client.prove_quorum().await {
+        Ok(_) => Ok(Health::Healthy),
+        // The server has stopped since it reported its status.
+        Err(etcd::Error::Unreachable(..)) => Ok(Health::Unhealthy("unreachable".to_owned())),
+        Err(error) => Err(error),
+    };
+    insist(LAG_MAX, read).await.unwrap_or(Health::Lagging)
 }
 
 async fn alarms(client: Option<Client>) -> Reading<Vec<Alarm>> {
@@ -309,11 +365,14 @@ mod tests {
     async fn members_are_asked_again_before_another_one_restarts() {
         use etcd_charm_rules::decide::rig::worlds::{settled, three};
         let mut members = three();
-        members[1].client_urls = vec!["https://127.0.0.1:1".into()];
-        let w = settled(0, &members[..2]);
+        for member in &mut members {
+            member.client_urls = vec!["https://127.0.0.1:1".into()];
+        }
+        let mut w = settled(0, &members[..2]);
+        w.host.server.service = Service::Stopped;
         assert_eq!(w.etcd.health[&members[1].id], Health::Healthy);
         let now = health_now(&w).await;
-        assert_eq!(now[&members[0].id], Health::Healthy, "it is this unit's own");
+        assert_ne!(now[&members[0].id], Health::Healthy, "this unit's own member is asked again too");
         assert_eq!(now[&members[1].id], Health::Unhealthy("unreachable".into()));
     }
 

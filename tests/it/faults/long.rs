@@ -74,7 +74,7 @@ fn the_disk_of_one_member_hangs() {
     for (results, failure) in answers {
         assert_eq!(
             results["members"][units[0].replace('/', "")]["health"],
-            "is not serving reads; check its disk and its log"
+            "is not serving reads (slow disk or network)"
         );
         assert_eq!(failure.unwrap(), "a member is unhealthy; see the results");
     }

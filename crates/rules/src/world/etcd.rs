@@ -108,8 +108,21 @@ impl Membership {
 /// What a member answered when asked directly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
-    /// It serves and knows a raft leader.
+    /// The member follows the raft leader. If it votes in a cluster with a quorum, it also serves a linearizable read.
     Healthy,
-    /// It does not; with the reason.
+    /// The voter follows the raft leader, but serves no linearizable read: it is far behind, or its disk hangs.
+    Lagging,
+    /// The member does not take part in the cluster; with the reason.
     Unhealthy(String),
+}
+
+impl Health {
+    /// What is wrong with the member, to follow its name in a message.
+    pub fn problem(&self) -> Option<&str> {
+        match self {
+            Health::Healthy => None,
+            Health::Lagging => Some("is not serving reads (slow disk or network)"),
+            Health::Unhealthy(why) => Some(why),
+        }
+    }
 }

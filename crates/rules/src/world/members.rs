@@ -60,10 +60,22 @@ impl World {
 
     /// Why it does not.
     pub fn why_unhealthy(&self, member: MemberId) -> Option<&str> {
-        match self.etcd.health.get(&member)? {
-            Health::Healthy => None,
-            Health::Unhealthy(why) => Some(why),
-        }
+        self.etcd.health.get(&member)?.problem()
+    }
+
+    /// Whether this member responds, but does not keep up with the others.
+    pub fn is_lagging(&self, member: MemberId) -> bool {
+        self.etcd.health.get(&member) == Some(&Health::Lagging)
+    }
+
+    /// The healthy voters that are best suited to take over raft leadership from `leader`. A departing or diverged
+    /// member is included only if there is no better one.
+    pub fn leader_candidates(&self, leader: MemberId) -> Vec<&Member> {
+        let is_able = |member: &&Member| member.id != leader && !member.learner && self.is_healthy(member.id);
+        let able = self.members().unwrap_or_default().iter().filter(is_able);
+        let drawbacks = |member: &Member| (self.is_diverged(member.id), self.is_leaving(member));
+        let fewest = able.clone().map(drawbacks).min();
+        able.filter(|member| Some(drawbacks(member)) == fewest).collect()
     }
 
     /// This member's unit is being removed.

@@ -7,7 +7,7 @@ use etcd_charm_ports::juju::UnitName;
 
 use super::history::is_superseded;
 use super::naming::{called, name_and_address};
-use super::{Membership, OwnServer, Peer, World};
+use super::{Membership, OwnServer, Peer, World, quorum};
 use crate::relations::ca_trust::UnitTrust;
 
 /// After this many seconds without a raft leader, no election is going on any more.
@@ -84,6 +84,21 @@ pub fn why_not_restart(w: &World) -> Option<String> {
     })
 }
 
+/// Like [`why_not_restart`], but allows a plain restart beside unhealthy members if that cannot stop any writes.
+pub fn restart_blocker(w: &World, kind: RestartKind) -> Option<String> {
+    if kind == RestartKind::Plain && w.etcd.divergence.is_none() && lags_behind_quorum(w) {
+        return None;
+    }
+    why_not_restart(w)
+}
+
+/// Whether this member lags, and the others commit writes without it. Two lagging members would otherwise wait for
+/// each other.
+fn lags_behind_quorum(w: &World) -> bool {
+    let Some((own, members)) = w.own_status().zip(w.members()) else { return false };
+    w.is_lagging(own.member) && quorum::why_not_stop(own.member, members, &w.etcd.health).is_none()
+}
+
 /// The unit whose member is being replaced, if a restart costs the quorum until that unit votes again. A unit with
 /// another CA or version is not awaited, since it may be unable to join before this member has restarted.
 pub fn awaited_rejoin(w: &World) -> Option<&UnitName> {
@@ -114,7 +129,7 @@ pub fn new_client_urls(w: &World, member: &Member) -> BTreeSet<String> {
 pub fn removal_needs_lock(w: &World, member: MemberId) -> bool {
     let voters = || w.members().unwrap_or_default().iter().filter(|one| !one.learner);
     let mut alarms = w.etcd.alarms.known().into_iter().flatten();
-    w.is_healthy(member)
+    (w.is_healthy(member) || w.is_lagging(member))
         && voters().any(|one| one.id == member)
         && voters().any(|one| one.id != member && !w.is_leaving(one))
         && !alarms.any(|alarm| alarm.kind == AlarmKind::Corrupt)

@@ -46,7 +46,7 @@ pub(crate) fn replace_member(w: &World) -> Option<Next> {
     }
     let remove =
         Next::unless_failed(w, Step::RemoveMember { member: own.id, reason: Removal::FilesDeleted })?;
-    Some(leaving::hand_off_leadership(w, own.id, members).unwrap_or(remove))
+    Some(leaving::hand_off_leadership(w, own.id).unwrap_or(remove))
 }
 
 /// The status instead of a step that would end the server.

@@ -121,8 +121,8 @@ pub(crate) fn postpone(w: &World, next: &Next) -> Option<Next> {
 /// The raft leader sends its data to every member that joins or falls far behind, so one that differs hands over.
 pub(crate) fn step_down(w: &World) -> Option<Next> {
     let found = w.etcd.divergence.as_ref()?;
-    w.own_status().filter(|own| own.can_hand_over() && found.names(own.member))?;
-    let heir = w.members()?.iter().find(|it| !it.learner && !found.names(it.id) && w.is_healthy(it.id))?;
+    let own = w.own_status().filter(|own| own.can_hand_over() && found.names(own.member))?;
+    let heir = w.leader_candidates(own.member).into_iter().find(|member| !found.names(member.id))?;
     Next::unless_failed(w, Step::MoveLeadership { to: heir.id })
 }
 

@@ -80,7 +80,7 @@ fn leave_cluster(w: &World) -> Option<Next> {
         return Some(Next::Done(Waiting::Leave(refusal.into()).reason()));
     }
     let remove = Next::Do(Step::RemoveMember { member: own, reason: Removal::Leaving });
-    Some(hand_off_leadership(w, own, members).unwrap_or(remove))
+    Some(hand_off_leadership(w, own).unwrap_or(remove))
 }
 
 /// An earlier hook may have stopped a member that is needed now: if the only unit is removed, its first hook
@@ -344,10 +344,10 @@ fn own_member(w: &World, members: &[Member]) -> Option<MemberId> {
 
 /// A raft leader that vanishes costs writers an election; one that transfers leadership first costs them
 /// nothing.
-pub(crate) fn hand_off_leadership(w: &World, own: MemberId, members: &[Member]) -> Option<Next> {
+pub(crate) fn hand_off_leadership(w: &World, own: MemberId) -> Option<Next> {
     w.own_status().filter(|status| status.member == own && status.can_hand_over())?;
-    let stays = |member: &&Member| member.id != own && !w.is_leaving(member) && !w.is_diverged(member.id);
-    let next = members.iter().filter(stays).find(|member| !member.learner && w.is_healthy(member.id))?;
+    let stays = |member: &&Member| !w.is_leaving(member) && !w.is_diverged(member.id);
+    let next = w.leader_candidates(own).into_iter().find(stays)?;
     Next::unless_failed(w, Step::MoveLeadership { to: next.id })
 }
 

@@ -93,8 +93,7 @@ fn why_no_return(w: &World) -> Option<String> {
 
 fn heir(w: &World) -> Option<MemberId> {
     let own = w.own_status().filter(|own| own.can_hand_over())?;
-    let able = voters(w.members()?).filter(|one| one.id != own.member && w.is_healthy(one.id));
-    able.min_by_key(|one| (w.is_diverged(one.id), w.is_leaving(one))).map(|one| one.id)
+    Some(w.leader_candidates(own.member).first()?.id)
 }
 
 /// The step that restarts this unit's member, or why there is none. The step itself waits for the other members.
@@ -147,7 +146,8 @@ pub enum Return {
 
 /// Judges a unit that has done a hook's work since its pause ended.
 pub fn progress(w: &World) -> Return {
-    let own = w.own_voter().filter(|own| Some(own.cluster) == w.cluster() && w.is_healthy(own.member));
+    let takes_part = |member| w.is_healthy(member) || w.is_lagging(member);
+    let own = w.own_voter().filter(|own| Some(own.cluster) == w.cluster() && takes_part(own.member));
     if let (Some(own), Some(members)) = (own, w.members())
         && voters(members).any(|one| one.id == own.member)
     {
