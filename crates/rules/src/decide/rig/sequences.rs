@@ -10,6 +10,7 @@
 //! - a pause leaves a quorum unless it is forced, and its member stays down until it is resumed (`pauses`);
 //! - no status has advised giving up a member that shows a sign of life (`barriers`);
 //! - a diverged member costs neither the quorum nor the right data, and is not forgotten (`diverging`);
+//! - no planned change relies on a lagging member, and no status calls it healthy (`lagging`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - the operator gets there by the printed remedies alone, with the most data that can be had (`settling`).
 
@@ -27,6 +28,7 @@ mod diverging;
 mod excuses;
 mod following;
 mod hooks;
+mod lagging;
 mod model;
 mod observing;
 mod operator;
@@ -79,6 +81,8 @@ pub(crate) enum Op {
     /// From its next start on, the server is catching up with the others.
     FallBehind(usize),
     Hurry(usize),
+    /// A member stops keeping up with the others although it responds, or catches up again.
+    Lag(usize, bool),
     /// etcd's users and roles lock the charm out, or let it in.
     LockOut(bool),
     /// A barrier goes up around a machine, or comes down.
@@ -240,6 +244,7 @@ fn happen(model: &mut Model, op: Op) {
         Op::SlowDown(place) => pick(place).into_iter().for_each(|unit| model.slow_down(unit)),
         Op::FallBehind(place) => pick(place).into_iter().for_each(|unit| model.fall_behind(unit)),
         Op::Hurry(place) => pick(place).into_iter().for_each(|unit| model.hurry(unit)),
+        Op::Lag(place, lags) => pick(place).into_iter().for_each(|unit| model.set_lag(unit, lags)),
         Op::Obstruct(place, barrier) => {
             pick(place).into_iter().for_each(|unit| model.set_barrier(unit, barrier))
         }

@@ -17,7 +17,7 @@ use crate::world::changes::{begun_by, tries_config};
 use crate::world::consistency::Planned;
 use crate::world::orphans::may_retire;
 use crate::world::restart_safety::{
-    Dependents, RestartKind, dependents, has_waited_for_quorum, why_not_restart,
+    Dependents, RestartKind, dependents, has_waited_for_quorum, restart_blocker,
 };
 use crate::world::trial::{Start, Trial, Tried, Verdict};
 use crate::world::{ConfigFile, Host, OwnServer, Reading, RestartDue, World};
@@ -73,7 +73,8 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
         }
         Step::RestartService => {
             check_others(w, RestartKind::Plain)?;
-            assert_eq!(model.servers.down_beside(number), 0, "two members restart at once");
+            let stops_no_writes = model.lags(number);
+            assert!(stops_no_writes || model.servers.down_beside(number) == 0, "two members restart at once");
             check_turn(model, number, w)?;
             model.before_stop(number, w)?;
             model.watch_restart(number);
@@ -122,7 +123,10 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let moved = Entry::Moved { member: *member, peer_url: peer_url.clone() };
             model.servers.append(through, moved).map_err(StepError::Retry)
         }
-        Step::MoveLeadership { to } => model.servers.lead(number, *to).map_err(StepError::Failed),
+        Step::MoveLeadership { to } => {
+            model.watch_new_leader(*to);
+            model.servers.lead(number, *to).map_err(StepError::Failed)
+        }
         Step::NoteDispensable(member) => {
             model.units.get_mut(&number).ok_or_else(gone)?.host.member.dispensable = Some(*member);
             Ok(())
@@ -192,6 +196,7 @@ fn try_version(model: &mut Model, number: Machine, pending: &PendingUpgrade, w: 
 
 fn remove(model: &mut Model, number: Machine, member: MemberId, w: &World) -> Outcome {
     let through = cluster(model, number, w)?;
+    model.watch_lag(through, "a removal", |servers| drop(servers.remove(through, member)));
     model.servers.remove(through, member).map_err(StepError::Failed)
 }
 
@@ -302,7 +307,7 @@ fn check_others(w: &World, errand: RestartKind) -> Outcome {
         Dependents::Alone => Ok(()),
         Dependents::Unknown(why) if has_waited_for_quorum(w) => Err(StepError::Failed(why)),
         Dependents::Unknown(why) => Err(StepError::Retry(why)),
-        Dependents::Others => why_not_restart(w).map_or(Ok(()), |why| Err(StepError::Retry(why))),
+        Dependents::Others => restart_blocker(w, errand).map_or(Ok(()), |why| Err(StepError::Retry(why))),
     }
 }
 

@@ -8,8 +8,8 @@ use super::{deployed, play, play_on};
 use crate::hook_loop::bugs::LoopBug;
 use crate::remedy::Remedy;
 use crate::step::StepKind;
-use crate::world::World;
 use crate::world::consistency::Planned;
+use crate::world::{Deleted, Health, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bug {
@@ -18,6 +18,7 @@ pub(super) enum Bug {
     ForgetsStartupCheck,
     IgnoresRejoiningUnit,
     OverlooksProgress,
+    CountsLaggingAsHealthy,
     OverlooksDeletedFiles,
 }
 
@@ -26,6 +27,10 @@ impl Bug {
     pub fn distort(self, w: &mut World) {
         match self {
             Bug::SkipsComparison(_) | Bug::InLoop(_) => {}
+            Bug::CountsLaggingAsHealthy => {
+                let lagging = w.etcd.health.values_mut().filter(|health| **health == Health::Lagging);
+                lagging.for_each(|health| *health = Health::Healthy);
+            }
             Bug::OverlooksProgress => w.host.server.lifetime.is_catching_up = false,
             Bug::OverlooksDeletedFiles => w.host.disk.deleted = None,
             Bug::ForgetsStartupCheck => {
@@ -126,5 +131,21 @@ fn a_rejection_of_a_member_that_is_catching_up_is_caught() {
 fn a_hook_loop_that_never_gives_up_is_caught() {
     for broken in [LoopBug::ResetsTimeouts, LoopBug::ForgetsFailures] {
         assert_caught(bug(Bug::InLoop(broken)), &[SwitchOff(2), ChangeOption, Hook(0)], "does not end");
+    }
+}
+
+#[test]
+fn a_lagging_member_that_counts_as_healthy_is_caught() {
+    for (change, unit, expected) in [
+        (ChangeOption, 2, "a planned stop leaves"),
+        (RollOut, 0, "a planned stop leaves"),
+        (Ask(2, Pausing::Restart), 2, "a planned stop leaves"),
+        (Ask(2, Pausing::Mark { is_forced: false }), 2, "a planned stop leaves"),
+        (RemoveUnit(2), 2, "a removal leaves"),
+        (Delete(2, Deleted::Log), 2, "a removal leaves"),
+        (RemoveUnit(0), 0, "becomes the raft leader"),
+        (Write, 0, "reports a healthy cluster"),
+    ] {
+        assert_caught(bug(Bug::CountsLaggingAsHealthy), &[Lag(1, true), change, Hook(unit)], expected);
     }
 }

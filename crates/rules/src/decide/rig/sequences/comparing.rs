@@ -35,7 +35,7 @@ impl Model {
     fn hash(&self, member: &Member) -> Option<Answer> {
         let machine = machine_at(self, member.client_urls.first()?).filter(|at| self.admits_hooks(*at))?;
         self.servers.quorum_of(machine)?;
-        let disk = self.servers.disk(machine)?;
+        let disk = self.servers.disk(machine).filter(|disk| !self.servers.is_lagging(disk.member))?;
         let hash = Hash {
             revision: 1,
             compacted: disk.compactions().try_into().ok()?,

@@ -193,6 +193,10 @@ impl Model {
         if unit.is_misconfigured() || unit.is_stalled {
             return self.correct_option();
         }
+        // The log of a lagging member names the slow disk or link.
+        if self.servers.slow.remove(&number) {
+            return true;
+        }
         // A joiner's log names the peer that it cannot reach, and why.
         self.servers.disk(number).is_none()
             && (self.lift(Barrier::PeerPort)

@@ -132,6 +132,7 @@ impl Model {
     fn end(&mut self, w: &World, run: &Run, status: Reason) -> Pace {
         let status = alarm_first(w, status);
         self.judge_advice(w, &status.to_string());
+        self.watch_lag_status(w, &status);
         let fails = why_hook_fails(w, &status).is_some();
         let number = w.unit.number();
         if let Some(disk) = self.servers.disk(number) {

@@ -195,10 +195,12 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
     };
     let own_cluster = if let OwnServer::Answering(own) = &own_server { Some(own.cluster) } else { None };
     let cluster = asked.cluster.or(own_cluster);
+    let is_confirmed = matches!(membership, Membership::Confirmed(_));
     let judged = |member: &Member| match health(model, unit, member, cluster) {
         Health::Healthy if model.stands_apart(member.id, members) => {
             Health::Unhealthy("follows another raft leader".into())
         }
+        Health::Healthy if is_confirmed && model.servers.is_lagging(member.id) => Health::Lagging,
         health => health,
     };
     let health: BTreeMap<MemberId, Health> =
@@ -206,7 +208,7 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
     let rivals = rivals(model, &own_server, &membership, peers);
     let is_it = |disk: &&Disk| disk.members() == members && cluster.is_none_or(|it| it == disk.line.cluster);
     let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
-    let agreed = quorums.find(is_it).filter(|_| matches!(membership, Membership::Confirmed(_)));
+    let agreed = quorums.find(is_it).filter(|_| is_confirmed);
     let alarms = match agreed {
         Some(disk) => Reading::Known(disk.fences().into_iter().map(Alarm::fence).collect()),
         None => Reading::Unknown("no quorum".into()),
@@ -248,7 +250,7 @@ fn look(
         OwnServer::Answering(own) if asked.cluster.is_none_or(|cluster| cluster == own.cluster) => Some(own),
         _ => None,
     };
-    if own.is_some_and(|own| !own.learner)
+    if own.is_some_and(|own| !own.learner && !model.servers.is_lagging(own.member))
         && let Some((_, disk)) = model.servers.quorum_of(unit.number)
     {
         let members = disk.members();
@@ -358,7 +360,7 @@ fn confirmed_by(model: &Model, machine: Machine, cluster: Option<ClusterId>) -> 
     let members = disk.members();
     let votes = members.iter().any(|member| member.id == own.member && !member.learner);
     let is_it = cluster.is_none_or(|cluster| cluster == own.line.cluster);
-    (votes && is_it).then_some(members)
+    (votes && is_it && !model.servers.is_lagging(own.member)).then_some(members)
 }
 
 fn health(model: &Model, asker: &Unit, member: &Member, cluster: Option<ClusterId>) -> Health {

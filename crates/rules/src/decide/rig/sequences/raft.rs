@@ -57,6 +57,8 @@ pub(super) struct Servers {
     leaders: BTreeMap<Line, MemberId>,
     /// The machines whose servers can exchange nothing with the others.
     cut: BTreeSet<Machine>,
+    /// The machines with a slow disk or a slow link.
+    pub slow: BTreeSet<Machine>,
     born: u64,
     /// The writes that each history has acknowledged, and therefore must keep.
     pub owed: BTreeMap<Line, BTreeSet<u32>>,
@@ -87,7 +89,7 @@ impl Servers {
         self.cut.contains(&machine) && self.disk(machine).is_none_or(|disk| disk.voters() != [disk.member])
     }
 
-    fn running(&self, line: Line) -> impl Iterator<Item = (Machine, &Disk)> {
+    pub fn running(&self, line: Line) -> impl Iterator<Item = (Machine, &Disk)> {
         self.all.iter().filter(|(at, server)| server.runs && !self.is_cut_off(**at)).filter_map(
             move |(machine, server)| {
                 server.disk.as_ref().filter(|disk| disk.line == line).map(|disk| (*machine, disk))
