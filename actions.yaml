@@ -572,6 +572,7 @@ remove-old-data:
 debug:
   description: |
     Save a support bundle on this unit as /home/ubuntu/etcd-debug-<date>-<time>.tar.gz (UTC), readable only by its
-    owner. The bundle contains logs, configuration, health and details of the machine, but no secrets.
+    owner. The bundle contains the logs of etcd and the backup service, etcd's configuration and metrics, the options,
+    the health of the members and the backups, and details of the machine, but no secrets.
   params: {}
   additionalProperties: false

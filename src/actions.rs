@@ -146,7 +146,7 @@ impl Action {
                 }
                 report
             }
-            Action::Debug => debug::run(context, &machine().await).await,
+            Action::Debug => debug::run(context, &machine().await, tools).await,
             Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
             Action::Downgrade(given) => {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;

@@ -8,29 +8,39 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_backups::snapshot::archive;
 use etcd_charm_ports::digest::{hex, sha256};
-use etcd_charm_ports::host::{self, disk, files};
-use etcd_charm_ports::juju::Context;
+use etcd_charm_ports::host::{self, disk, files, record};
+use etcd_charm_ports::juju::{Context, Tools};
+use etcd_charm_ports::paths::backups::{REPORT, REPORTS, SETTINGS};
 use etcd_charm_ports::paths::{COMMON, DATA};
 use etcd_charm_ports::tls::{Certificate, key_matches};
 use etcd_charm_ports::{clock, etcd, times};
+use etcd_charm_rules::relations::azure::AzureKey;
 use etcd_charm_rules::state;
+use etcd_charm_rules::world::backups::{Location, Settings};
 use etcd_charm_rules::world::{Credentials, Host, Membership, PortTrust};
 use time::OffsetDateTime;
 
-use super::redact::redact;
+use super::redact::{redact, redact_option};
 use super::report::{HOME, Report, Results, hand_out};
 use super::{alarms, cluster};
 use crate::observe::{self, Local};
+use crate::servers::Servers;
 
-/// Lines of the service's log.
+/// Lines of each service's log.
 const LINES: usize = 2000;
 /// Files and directories listed at most, over all trees: etcd's own has a few dozen.
 const ENTRIES: usize = 2000;
 
-pub(super) async fn run(context: &Context, look: &Result<Local>) -> Result<Report> {
+pub(super) async fn run(context: &Context, look: &Result<Local>, tools: &Tools) -> Result<Report> {
     let now_s = clock::now_s();
     let path = format!("{HOME}/etcd-debug-{}.tar.gz", times::in_file_name(now_s));
-    let packed = pack(&parts(context, look, now_s).await, &secrets(look))?;
+    let mut parts = parts(context, look, now_s).await;
+    parts.push(("options.txt", or_error(options(tools).await)));
+    // The settings are read directly, because the journal is collected even if the machine cannot be inspected.
+    let backups: Option<Settings> = record::read(SETTINGS).ok().flatten();
+    let mut secrets = secrets(look);
+    secrets.extend(backups.iter().flat_map(backup_secrets));
+    let packed = pack(&parts, &secrets)?;
     hand_out(&path, &packed)?;
     Ok(Report::of(Results::from([
         ("sha256".to_owned(), hex(sha256(&packed))),
@@ -48,16 +58,15 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
         Ok(state) => format!("{state:#?}\n"),
         Err(error) => format!("cannot be queried: {error}\n"),
     };
-    let log = service.journal_tail(LINES).await.unwrap_or_else(|error| format!("cannot be read: {error}\n"));
-    let (etcd, certificates, config) = match look {
+    let (etcd, certificates, config, metrics) = match look {
         Ok(look) => {
             let config = look.host.config_text().unwrap_or("there is no configuration file\n").to_owned();
             let certificates = certificates(look.host.tls.credentials.as_ref()) + &port_trust(&look.host);
-            (members(look).await, certificates, config)
+            (members(look).await, certificates, config, or_error(metrics(&look.host).await))
         }
         Err(error) => {
             let why = format!("cannot inspect this machine: {error:#}\n");
-            (why.clone(), why.clone(), why)
+            (why.clone(), why.clone(), why.clone(), why)
         }
     };
     let data = look.as_ref().map_or(DATA, |look| look.host.disk.place.data.as_str());
@@ -67,9 +76,48 @@ async fn parts(context: &Context, look: &Result<Local>, now_s: u64) -> Vec<Part>
         ("certificates.txt", certificates),
         ("etcd.conf.yml", config),
         ("service.txt", state),
-        ("journal.txt", log),
+        ("journal.txt", or_error(service.journal_tail(LINES).await)),
+        ("metrics.txt", metrics),
+        ("backup-journal.txt", or_error(host::BACKUPS.service().journal_tail(LINES).await)),
+        ("backup-report.txt", or_error(backup_report())),
         ("files.txt", listing(&[COMMON, DATA, data, state::HOME])),
     ]
+}
+
+fn or_error(text: Result<String>) -> String {
+    text.unwrap_or_else(|error| format!("cannot be read: {error:#}\n"))
+}
+
+async fn options(tools: &Tools) -> Result<String> {
+    let mut text = String::new();
+    for (name, value) in tools.config().await? {
+        let value = value.as_str().map_or_else(|| value.to_string(), redact_option);
+        text += &format!("{name}: {value}\n");
+    }
+    Ok(text)
+}
+
+async fn metrics(host: &Host) -> Result<String> {
+    let credentials = host.client_credentials().context(cluster::NO_CERTIFICATES)?;
+    let client = Servers::local(host, None).own_server(&credentials).await?;
+    Ok(client.context("etcd is not responding on this unit")?.metrics().await?)
+}
+
+fn backup_report() -> Result<String> {
+    let report = record::text(format!("{REPORTS}/{REPORT}"))?;
+    Ok(report.unwrap_or_else(|| "the backup service has written no report\n".to_owned()))
+}
+
+/// A backup store may repeat a credential in an error, which the service then logs. [`redact`] recognizes age keys itself.
+fn backup_secrets(settings: &Settings) -> Vec<&str> {
+    match &settings.location {
+        Location::Directory(_) => Vec::new(),
+        Location::Bucket(bucket) => vec![&bucket.access_key.0, &bucket.secret_key.0],
+        Location::Container(container) => {
+            let (AzureKey::Account(key) | AzureKey::Signature(key)) = &container.key;
+            vec![&key.0]
+        }
+    }
 }
 
 /// Everything is redacted first. If a private key gets past that, no archive is created.

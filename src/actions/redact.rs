@@ -1,13 +1,43 @@
 //! Removes secrets from text that leaves the machine: private keys, tokens, passwords in URLs. When in doubt
 //! it removes too much.
 
+use etcd_charm_rules::options::PRIVATE_KEY;
+
 /// The text without secrets. `known`: values that are secret wherever they occur.
 pub fn redact(text: &str, known: &[&str]) -> String {
-    let mut clean = without_private_keys(text);
+    let mut clean = without_age_keys(&without_private_keys(text));
     for secret in known.iter().filter(|secret| !secret.is_empty()) {
         clean = clean.replace(secret, "<redacted>");
     }
     clean.lines().map(|line| without_passwords(&without_tokens(line)) + "\n").collect()
+}
+
+/// An option's value without the credentials and the query of a URL. The value may be invalid, so the scheme may be
+/// missing, and the password may contain any character.
+pub fn redact_option(value: &str) -> String {
+    let (scheme, address) = value.split_at(value.find("://").map_or(0, |at| at + "://".len()));
+    let address = match address.rsplit_once('@') {
+        // The at sign is either in the query, or follows a password with a question mark.
+        Some((before, _)) if before.contains('?') => "<redacted>".to_owned(),
+        Some((before, host)) if !before.is_empty() => format!("<redacted>@{host}"),
+        _ => address.to_owned(),
+    };
+    match address.split_once('?') {
+        Some((path, _)) => format!("{scheme}{path}?<redacted>"),
+        None => format!("{scheme}{address}"),
+    }
+}
+
+/// An operator may paste an age key into an option that expects a public key or a path.
+fn without_age_keys(text: &str) -> String {
+    let mut clean = String::new();
+    let mut rest = text;
+    while let Some(place) = rest.to_ascii_uppercase().find(PRIVATE_KEY) {
+        clean += &rest[..place];
+        clean += "<private key redacted>";
+        rest = rest[place..].trim_start_matches(|sign: char| sign.is_ascii_alphanumeric() || sign == '-');
+    }
+    clean + rest
 }
 
 /// Removes PEM blocks, including those on a single line with escaped line feeds. If a log's limits have
@@ -106,5 +136,23 @@ mod tests {
         let text = "proxy http://me:secret@10.0.0.1:3128/x and https://10.0.0.2:2379, a@b";
         let clean = "proxy http://<redacted>@10.0.0.1:3128/x and https://10.0.0.2:2379, a@b\n";
         assert_eq!(redact(text, &[]), clean);
+    }
+
+    #[test]
+    fn age_keys_are_removed_and_recipients_stay() {
+        let clean = redact("age1abc AGE-SECRET-KEY-PQ-1ABC,age-secret-key-1abc.", &[]);
+        assert_eq!(clean, "age1abc <private key redacted>,<private key redacted>.\n");
+    }
+
+    #[test]
+    fn an_option_loses_its_password_and_its_signature() {
+        for (value, clean) in [
+            ("https://me:a/b,c@host/etcd.tgz?sig=x", "https://<redacted>@host/etcd.tgz?<redacted>"),
+            ("https://host/etcd.tgz?id=a@b&sig=x", "https://<redacted>"),
+            ("me:secret@proxy:3128", "<redacted>@proxy:3128"),
+            ("@daily", "@daily"),
+        ] {
+            assert_eq!(redact_option(value), clean);
+        }
     }
 }

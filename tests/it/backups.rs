@@ -114,6 +114,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     let is_refused = |told: String| told.contains("SignatureDoesNotMatch") && told.ends_with("\n1\n");
     wait_until("a warning", || is_refused(model.shell(&unit, NAGIOS)));
     model.check(&unit).wait_for(&unit, crate::sim::Active, "(SignatureDoesNotMatch); last backup: ");
+    the_debug_bundle_explains_the_failure_without_secrets(&model, &unit);
     model.run(&["config", "s3-integrator", "secret-key=another-key"]);
     model.await_backups(&unit, &format!("to {revision},"));
     model.check_all().settle(3);
@@ -128,6 +129,31 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     model.kill_machines(model.units("etcd"));
     model.carry_away_objects(objects);
     Lost { source, lease, moment }
+}
+
+fn the_debug_bundle_explains_the_failure_without_secrets(model: &Model, unit: &str) {
+    let key = model.shell(unit, "age-keygen 2>/dev/null | tail -n 1");
+    let secrets = ["test-access-key", "test-secret-key", key.trim()];
+    // No part of the bundle should contain these secrets, so a file name brings them into one.
+    let file = format!("/var/snap/etcd/common/leak_{}", secrets.join("_"));
+    model.shell(unit, &format!("touch {file}"));
+    let bundle = model.run_action(unit, &["debug"]);
+    model.shell(unit, &format!("rm {file}"));
+    let read = |part: &str| model.shell(unit, &format!("tar xzOf {} {part}", text(&bundle["path"])));
+    for (part, words) in [
+        ("metrics.txt", "etcd_server_leader_changes_seen_total "),
+        ("options.txt", "backup_recipients: age1"),
+        ("backup-journal.txt", "SignatureDoesNotMatch"),
+        ("backup-report.txt", "SignatureDoesNotMatch"),
+        ("files.txt", "leak_<redacted>_<redacted>_<private key redacted>\n"),
+    ] {
+        let content = read(part);
+        assert!(content.contains(words), "{part}: {content}");
+    }
+    let everything = read("");
+    for secret in secrets {
+        assert!(!everything.contains(secret), "{secret} is in the bundle");
+    }
 }
 
 mod full {

@@ -72,7 +72,7 @@ impl Client {
     }
 
     /// The server's metrics, in Prometheus' text format.
-    pub(super) async fn metrics(&self) -> Result<String, Error> {
+    pub async fn metrics(&self) -> Result<String, Error> {
         let call = "a metrics request";
         let answer = self.request(call, http::Request::get("/metrics"), Vec::new()).await?;
         let body = Limited::new(answer.into_body(), METRICS_MAX);
