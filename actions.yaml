@@ -266,7 +266,8 @@ create-backup:
       description: |
         Acknowledge the losses that the charm reports for the backups: the loss of all earlier backups, gaps in the
         change log, or a failed restore drill. The charm stops reporting them, and backups to the same backup store
-        continue.
+        continue. Warning: this also declares this member's data to be the current data, even if the backup store has
+        backups from a later restore or quorum recovery.
   additionalProperties: false
 list-backups:
   description: |
