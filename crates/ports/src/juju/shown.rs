@@ -9,8 +9,8 @@ const WORD_BEGIN: usize = 60;
 /// Marks where something was truncated.
 const MORE: char = '…';
 /// The programs whose commands results may name.
-const PROGRAMS: [&str; 9] =
-    ["juju", "etcdctl", "etcdutl", "kubectl", "journalctl", "systemctl", "sudo", "chmod", "chown"];
+const PROGRAMS: [&str; 10] =
+    ["juju", "etcdctl", "etcdutl", "kubectl", "helm", "journalctl", "systemctl", "sudo", "chmod", "chown"];
 
 /// One line of at most `limit` bytes: each run of spaces, line breaks and control characters becomes one
 /// space, and only the beginning of a very long word is kept, so that the text after it remains.
@@ -105,6 +105,7 @@ mod tests {
     #[test]
     fn only_a_result_with_a_command_is_made_a_block() {
         assert_eq!(result("juju scp etcd/0:/a ."), "juju scp etcd/0:/a .\n");
+        assert_eq!(result("helm rollback web 1"), "helm rollback web 1\n");
         assert_eq!(result("it fails (journalctl -u a)"), "it fails (journalctl -u a)\n");
         assert_eq!(result("keys: job \n  juju run a"), "keys: job\n  juju run a");
         for unchanged in ["juju run a\n", "ok", "juju", "/var/lib/juju/a b ", ""] {
