@@ -14,7 +14,7 @@ use etcd_charm_ports::etcd::{UNSUPPORTED_ARCH, Version, architecture};
 use etcd_charm_ports::host::directory::ScratchDir;
 use etcd_charm_ports::host::{Release, Releases, disk, files};
 use etcd_charm_ports::juju::Proxies;
-use etcd_charm_ports::process::Run;
+use etcd_charm_ports::process::{ProcessError, Run};
 use etcd_charm_rules::options::{Checksum, ReleaseSource, WantedRelease};
 use etcd_charm_rules::world::room::SPARE_BYTES;
 
@@ -34,6 +34,8 @@ const DOWNLOAD: Duration = Duration::from_secs(15 * 60);
 pub const UPSTREAM: &str = "https://github.com/etcd-io/etcd/releases/download";
 /// Upstream's list of checksums has a dozen lines.
 const SUMS_BYTES_MAX: u64 = 64 << 10;
+/// How curl reports that a server does not have a file.
+const NOT_FOUND: &str = "returned error: 404";
 /// Where a release is prepared.
 const INCOMING: &str = ".incoming";
 
@@ -114,9 +116,7 @@ async fn locate(
 /// The checksum of the file `name` in the list at `url`, which is in the format of `sha256sum`.
 async fn published_sum(url: &str, name: &str, proxies: &Proxies, into: &Path) -> Result<Checksum> {
     if let Err(error) = download(url, proxies, into).await {
-        let is_missing =
-            error.downcast_ref::<CurlFailed>().is_some_and(|failed| failed.http_status == Some(404));
-        let hint = if is_missing {
+        let hint = if error.to_string().contains(NOT_FOUND) {
             "check the version"
         } else {
             "set the model's proxy settings, or set bin-source to the path of a tarball"
@@ -159,29 +159,25 @@ fn copy(path: &Path, into: &Path) -> Result<()> {
 /// # Errors
 /// curl's message.
 pub async fn download(url: &str, proxies: &Proxies, into: &Path) -> Result<()> {
+    // An AppArmor profile may forbid curl to write there, so the charm writes the file.
+    let mut file = File::create(into).with_context(|| format!("cannot create {}", into.display()))?;
     tokio::select! {
-        output = curl(url, proxies, into).status() => {
-            let output = output?;
-            if output.code != Some(0) {
-                bail!(CurlFailed { http_status: output.text().parse().ok(), message: output.stderr.trim().to_owned() });
-            }
+        output = curl(url, proxies).stream(&mut file) => {
+            // curl's arguments tell an operator nothing, so the errors leave them out.
+            let output = match output {
+                Err(ProcessError::Start { source, .. }) => bail!(source),
+                output => output?,
+            };
+            ensure!(output.code == Some(0), "{}", output.stderr.trim());
         },
         () = too_large(into) => bail!("it is larger than {} MiB", ARCHIVE_BYTES_MAX >> 20),
     }
     Ok(())
 }
 
-/// curl's own message, without its arguments, which tell an operator nothing.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-struct CurlFailed {
-    http_status: Option<u16>,
-    message: String,
-}
-
 /// The host's curl knows the host's trusted CAs. The address may contain a password, so it is passed on
 /// standard input.
-fn curl(url: &str, proxies: &Proxies, into: &Path) -> Run {
+fn curl(url: &str, proxies: &Proxies) -> Run {
     let quoted = url.replace('\\', "\\\\").replace('"', "\\\"");
     // A download requested over TLS must not be redirected to plain HTTP.
     let redirects = if url.starts_with("https://") { "=https" } else { "=http,https" };
@@ -191,9 +187,7 @@ fn curl(url: &str, proxies: &Proxies, into: &Path) -> Run {
         .args(["--proto", "=http,https", "--proto-redir", redirects, "--connect-timeout", "20"])
         .args(["--speed-limit", "1024", "--speed-time", "60"])
         .args(["--max-filesize", &ARCHIVE_BYTES_MAX.to_string()])
-        .args(["--write-out", "%{http_code}"])
-        .args(["--config", "-", "--output"])
-        .arg(into)
+        .args(["--config", "-"])
         .stdin(format!("url = \"{quoted}\"\n"))
         .timeout(DOWNLOAD);
     // curl knows neither wildcards nor ports in that list.

@@ -2,6 +2,7 @@
 //! every error names the command. Secrets are passed on standard input or in a file, never as arguments.
 
 use std::ffi::{OsStr, OsString};
+use std::io::Write;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
@@ -156,20 +157,35 @@ impl Run {
         Ok(self.run(&argv).await?.0)
     }
 
+    /// Like [`Run::status`], but standard output goes to `into` and is not kept.
+    pub async fn stream(self, into: &mut (dyn Write + Send)) -> Result<Output, ProcessError> {
+        let argv = self.argv();
+        Ok(self.run_into(&argv, into).await?.0)
+    }
+
     /// Program and arguments in one line, for messages.
     fn argv(&self) -> String {
         let words = std::iter::once(&self.program).chain(&self.args);
         words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
     }
 
-    async fn run(mut self, argv: &str) -> Result<(Output, ExitStatus), ProcessError> {
+    async fn run(self, argv: &str) -> Result<(Output, ExitStatus), ProcessError> {
+        let mut stdout = Vec::new();
+        let (output, status) = self.run_into(argv, &mut stdout).await?;
+        Ok((Output { stdout, ..output }, status))
+    }
+
+    async fn run_into(
+        mut self,
+        argv: &str,
+        stdout: &mut (dyn Write + Send),
+    ) -> Result<(Output, ExitStatus), ProcessError> {
         let started = Instant::now();
         let mut child = self.spawn(argv).await?;
         let group = Group::of(&child);
-        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+        let mut stderr = Vec::new();
         let stdin = self.stdin.take();
-        let waited =
-            tokio::time::timeout(self.timeout, watch(&mut child, stdin, &mut stdout, &mut stderr)).await;
+        let waited = tokio::time::timeout(self.timeout, watch(&mut child, stdin, stdout, &mut stderr)).await;
         let duration_ms = started.elapsed().as_millis();
         let Ok(ended) = waited else {
             drop(group);
@@ -183,7 +199,7 @@ impl Run {
         group.leave_alone();
         let status = ended.map_err(|source| ProcessError::Start { argv: argv.to_owned(), source })?;
         tracing::debug!(run = argv, outcome = outcome(status), duration_ms, "ran a program");
-        Ok((Output { code: status.code(), stdout, stderr: tail(&stderr) }, status))
+        Ok((Output { code: status.code(), stdout: Vec::new(), stderr: tail(&stderr) }, status))
     }
 
     async fn spawn(&self, argv: &str) -> Result<Child, ProcessError> {
@@ -217,7 +233,7 @@ impl Run {
 async fn watch(
     child: &mut Child,
     stdin: Option<Vec<u8>>,
-    stdout: &mut Vec<u8>,
+    stdout: &mut (dyn Write + Send),
     stderr: &mut Vec<u8>,
 ) -> std::io::Result<ExitStatus> {
     let (to, out, err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
@@ -228,28 +244,39 @@ async fn watch(
             let _ = to.write_all(&bytes).await;
         }
     };
-    let streams =
-        async { tokio::join!(feed, drain(out, stdout, usize::MAX), drain(err, stderr, STDERR_TAIL_BYTES)) };
+    let keep_tail = |chunk: &[u8]| {
+        stderr.extend_from_slice(chunk);
+        if stderr.len() / 2 > STDERR_TAIL_BYTES {
+            stderr.drain(..stderr.len() - STDERR_TAIL_BYTES);
+        }
+        Ok(())
+    };
+    let streams = async {
+        let ((), written, _) =
+            tokio::join!(feed, drain(out, |chunk| stdout.write_all(chunk)), drain(err, keep_tail));
+        written
+    };
     tokio::pin!(streams);
     tokio::select! {
         status = child.wait() => {
-            let _ = tokio::time::timeout(STREAM_GRACE, &mut streams).await;
+            tokio::time::timeout(STREAM_GRACE, &mut streams).await.unwrap_or(Ok(()))?;
             status
         }
-        _ = &mut streams => child.wait().await,
+        written = &mut streams => written.and(child.wait().await),
     }
 }
 
-/// Reads a stream to its end and keeps its last `keep` bytes (up to twice as many while reading).
-async fn drain(from: Option<impl AsyncRead + Unpin>, into: &mut Vec<u8>, keep: usize) {
-    let Some(mut from) = from else { return };
+/// Passes a stream to `take` until it ends. If `take` fails, the stream is closed, so the program's next write fails.
+async fn drain(
+    from: Option<impl AsyncRead + Unpin>,
+    mut take: impl FnMut(&[u8]) -> std::io::Result<()>,
+) -> std::io::Result<()> {
+    let Some(mut from) = from else { return Ok(()) };
     let mut chunk = vec![0; 16 * 1024];
     while let Ok(count @ 1..) = from.read(&mut chunk).await {
-        into.extend_from_slice(&chunk[..count]);
-        if into.len() / 2 > keep {
-            into.drain(..into.len() - keep);
-        }
+        take(&chunk[..count])?;
     }
+    Ok(())
 }
 
 fn tail(bytes: &[u8]) -> String {
@@ -385,5 +412,14 @@ mod tests {
         let panic = shell(r"printf 'opening\npanic: bad page\n\ngoroutine 1\n' >&2; exit 2");
         let error = panic.output().await.unwrap_err().without_stack_trace().to_string();
         assert!(error.ends_with("(exit 2): panic: bad page"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_cannot_be_saved_is_an_error() {
+        for program in ["echo", "yes"] {
+            let mut too_small = &mut [0; 2][..];
+            let outcome = Run::new(program).arg("word").stream(&mut too_small).await;
+            assert!(matches!(outcome, Err(ProcessError::Start { .. })), "{outcome:?}");
+        }
     }
 }

@@ -213,7 +213,7 @@ async fn a_download_over_tls_is_not_redirected_to_plain_http() {
     let elsewhere = "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/e.tgz\r\nContent-Length: 0\r\n\r\n";
     let (address, asked) = answer_once(elsewhere, Some(tls));
     let direct = Proxies { no: Some("*".to_owned()), ..Proxies::default() };
-    let run = curl(&format!("https://{address}/e.tgz"), &direct, &home.path().join("e.tgz"));
+    let run = curl(&format!("https://{address}/e.tgz"), &direct);
     let refused = run.env("CURL_CA_BUNDLE", trusted).output().await.unwrap_err().to_string();
     assert!(refused.contains("Protocol \"http\""), "{refused}");
     assert_eq!(asked.join().unwrap(), "GET /e.tgz HTTP/1.1");

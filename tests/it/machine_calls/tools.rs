@@ -191,15 +191,11 @@ const COPIES: &[Call] = &[
             "60",
             "--max-filesize",
             "1000000",
-            "--write-out",
-            "%{http_code}",
-            "--output",
-            "/root/$U.out",
             "--config",
             "-",
         ],
         reads: Reads::Code,
-        effect: "files",
+        effect: "",
     },
 ];
 
