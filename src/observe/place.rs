@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk};
+use etcd_charm_ports::etcd::{self, Identity, LogEnd, MemberId, Minor, OldRecords, OnDisk, Version};
 use etcd_charm_ports::host::{directory, disk, files, record};
 use etcd_charm_ports::paths;
 use etcd_charm_rules::world::{ConfigFile, Data, Deleted, Place, Reading, Room, Volume, World};
@@ -79,9 +79,12 @@ pub(super) fn deleted(open: &BTreeSet<PathBuf>, deleted: &BTreeSet<PathBuf>) -> 
 
 /// What is missing from the data of a running server. It may also have been renamed. etcd does not keep its raft
 /// snapshots open, so only this shows that they are gone.
-pub(super) fn missing_part(place: &Place) -> Option<Deleted> {
+pub(super) fn missing_part(place: &Place, version: &Version) -> Option<Deleted> {
     if let Data::Partial(_) = data(place) {
         return Some(if place.database().exists() { Deleted::Log } else { Deleted::Database });
+    }
+    if !version.needs_raft_snapshot_files() {
+        return None;
     }
     let lacks = etcd::lacks_raft_snapshot(&log(place), &Path::new(&place.data).join(SNAPSHOTS));
     let lacks = lacks.inspect_err(|error| tracing::debug!(%place, %error, "cannot check the raft snapshots"));
@@ -337,5 +340,18 @@ mod tests {
         assert!(is_newer(&at("usual"), &at("moved")).unwrap());
         write("moved", "member/snap/db", 6);
         assert!(!is_newer(&at("usual"), &at("moved")).unwrap(), "an interrupted copy");
+    }
+
+    #[test]
+    fn raft_snapshot_files_are_missed_only_before_3_7() {
+        let home = tempfile::tempdir().unwrap();
+        for file in [DATABASE, "member/wal/0000000000000001-0000000000000070.wal"] {
+            let path = home.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        }
+        let place = Place::whole(&home.path().display().to_string());
+        let missing = ["3.6.16", "3.7.3"].map(|version| missing_part(&place, &version.parse().unwrap()));
+        assert_eq!(missing, [Some(Deleted::RaftSnapshot), None]);
     }
 }

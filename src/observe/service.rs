@@ -122,8 +122,9 @@ pub(crate) fn time_to_read(place: &Place) -> Duration {
 
 /// Only now is it known whether the server answers. One that does not, and has exited repeatedly, will not.
 pub(super) async fn judge(host: &mut Host, etcd: &mut Etcd) {
-    if matches!(etcd.own_server, OwnServer::Answering(_)) {
-        host.disk.deleted = host.disk.deleted.or_else(|| place::missing_part(&host.disk.place));
+    if let OwnServer::Answering(status) = &etcd.own_server {
+        host.disk.deleted =
+            host.disk.deleted.or_else(|| place::missing_part(&host.disk.place, &status.version));
         if host.server.lifetime.has_recent_crashes() {
             host.server.lifetime.last_exit = last_exit().await;
         }

@@ -43,6 +43,12 @@ impl Version {
         self.minor_version() < WITHOUT_V2
     }
 
+    /// Whether a member needs a `*.snap` file to start on a log that lacks its first entries. Later versions find the
+    /// raft snapshot in the log itself.
+    pub fn needs_raft_snapshot_files(&self) -> bool {
+        self.minor_version() < Minor { major: 3, minor: 7 }
+    }
+
     /// Its own default for `snapshot-count`: the lower one takes less memory.
     pub fn default_snapshot_count(&self) -> u64 {
         if self.has_v2_store() { 100_000 } else { 10_000 }
