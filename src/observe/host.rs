@@ -8,10 +8,10 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::record::text;
 use etcd_charm_ports::host::{self, files};
-use etcd_charm_ports::json;
 use etcd_charm_ports::paths::{
     self, COMMON, DATA, NRPE_COMMANDS, NRPE_PLUGINS, NRPE_SERVICES, RESTART_RULES,
 };
+use etcd_charm_ports::{etcd, json};
 use etcd_charm_rules::options::METRICS_PORT;
 use etcd_charm_rules::relations::certificates::Pair;
 use etcd_charm_rules::relations::nrpe;
@@ -39,6 +39,11 @@ pub(super) async fn look() -> Result<Host> {
     let service::Found { service, lifetime, runs_in, deleted, damage, is_removed } =
         service::look(&snap, &releases).await?;
     let place = place::place(config.as_ref(), &root_data, &volume, runs_in.as_ref());
+    let has_failed = lifetime.words.is_some();
+    let damage = match damage {
+        None if has_failed => etcd::damage_in_wal(&place::log(&place)),
+        reported => reported,
+    };
     let tls = tls()?;
     let owner = StateFile::Owner.text()?.as_deref().map(Owner::parse);
     let trusted = tls.certificates.as_ref().map(|own| &own.trusted);

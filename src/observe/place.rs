@@ -130,7 +130,7 @@ pub(super) fn data(place: &Place) -> Data {
     }
 }
 
-fn log(place: &Place) -> PathBuf {
+pub(super) fn log(place: &Place) -> PathBuf {
     place.log.as_ref().map_or_else(|| Path::new(&place.data).join(LOG), PathBuf::from)
 }
 

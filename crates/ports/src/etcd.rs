@@ -52,7 +52,7 @@ pub use config::{
     ClientTls, ClusterState, Compaction, ConfigError, EarlierFile, OnDisk, Settings, Topic, changed_settings,
     is_own_config, quota_bytes, read_config, same_at_run_time, set_by_hand,
 };
-pub use damage::{Exit, damage, failed_startup_check, last_exit, was_removed};
+pub use damage::{Exit, damage, damage_in_wal, failed_startup_check, last_exit, was_removed};
 #[cfg(any(test, feature = "testing"))]
 pub use database::fixtures;
 pub use database::{

@@ -1,14 +1,26 @@
 //! Recognizes what etcd says when it cannot use the data on its disk. Only messages that have no other cause
 //! are listed: a full disk, missing permissions or an invalid option are not damage.
 
+#[cfg(feature = "against-etcd")]
+#[cfg(test)]
+mod across_versions;
+
+use std::path::Path;
+
+use super::wal::lacks_headers;
+
+const NO_BEGINNING: &str = "the beginning of the write-ahead log is missing";
+
 /// The first message of every start. Source: etcd's `embed` package, the same from 3.4 to 3.7.
 const START: &str = "starting an etcd server";
 
 /// If a log line contains all words of an entry, the data is damaged; the last field describes how.
 ///
-/// Seen with etcd 3.4 and 3.5 on files that were truncated, zeroed and overwritten; the last entry is raft's
+/// Seen with etcd 3.4 to 3.7 on files that were truncated, zeroed and overwritten; the last entry is raft's
 /// message for data older than what the member has acknowledged.
-const KNOWN: [(&[&str], &str); 15] = [
+const KNOWN: &[(&[&str], &str)] = &[
+    (&["failed to open database", "file size too small"], "the database is truncated"),
+    (&["\"level\":\"fatal\"", "failed to unmarshal mvccpb.KeyValue"], "a key in the database is damaged"),
     (&["failed to open database", "invalid database"], "the database is invalid"),
     (&["failed to open database", "checksum error"], "the database has a wrong checksum"),
     (&["panic: freepages: "], "the database's pages are damaged"),
@@ -22,7 +34,8 @@ const KNOWN: [(&[&str], &str); 15] = [
     (&["\"level\":\"fatal\"", "wal: snapshot not found"], "the write-ahead log lacks its raft snapshot"),
     (&["\"level\":\"fatal\"", "wal: slice bounds out of range"], "the write-ahead log has a gap"),
     (&["\"level\":\"fatal\"", "proto: Record: illegal tag"], "the write-ahead log is damaged"),
-    (&["panic: cannot use none as id"], "the beginning of the write-ahead log is missing"),
+    (&["\"level\":\"fatal\"", "cannot parse invalid wire-format data"], "the write-ahead log is damaged"),
+    (&["panic: cannot use none as id"], NO_BEGINNING),
     (&["Was the raft log corrupted, truncated, or lost?"], "the end of the write-ahead log is missing"),
 ];
 
@@ -79,6 +92,11 @@ pub fn damage(log: &str) -> Option<&'static str> {
     let last = last_start(log);
     let tells = |line: &str, words: &[&str]| words.iter().all(|word| line.contains(word));
     KNOWN.iter().find(|(words, _)| last.lines().any(|line| tells(line, words))).map(|(_, what)| *what)
+}
+
+/// The damage that only the write-ahead log in `directory` shows: without its header, etcd 3.7 just crashes.
+pub fn damage_in_wal(directory: &Path) -> Option<&'static str> {
+    lacks_headers(directory).ok()?.then_some(NO_BEGINNING)
 }
 
 #[cfg(test)]

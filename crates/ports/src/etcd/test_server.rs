@@ -212,6 +212,18 @@ impl Server {
         self
     }
 
+    /// Waits until the server responds or exits, and then stops it. Returns its log if it has exited by itself.
+    pub async fn log_of_failed_start(mut self, patience: Duration) -> Option<String> {
+        let has_exited = tokio::select! {
+            _ = self.child.wait() => true,
+            Ok(_) = eventually(|| self.client.confirm_quorum()) => false,
+            // A server that has forgotten its members neither serves nor exits.
+            () = tokio::time::sleep(patience) => false,
+        };
+        self.kill().await;
+        has_exited.then(|| std::fs::read_to_string(self.dir.path().join("log")).unwrap())
+    }
+
     /// A client that has no connection from before a restart.
     pub fn fresh_client(&self, pki: &Pki) -> Client {
         Client::connect(&self.client_url, &pki.credentials).unwrap().with_timeout(CALL_MAX)

@@ -28,7 +28,7 @@ pub use agreed_version::agreed_version;
 #[cfg(any(test, feature = "testing"))]
 pub use agreed_version::tests::log_that_sets;
 pub use end::{is_log_blank, log_end, raft_snapshot};
-pub use identity::{Identity, identity};
+pub use identity::{Identity, identity, lacks_headers};
 pub use log::LogEnd;
 pub use old_records::{OldRecords, has_v2_keys, old_records};
 pub use start::lacks_raft_snapshot;

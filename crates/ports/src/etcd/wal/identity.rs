@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufReader, Result};
 use std::path::Path;
 
-use super::log::{METADATA, last_file, next_record};
+use super::log::{METADATA, files, last_file, next_record};
 use crate::etcd::member::{ClusterId, MemberId};
 use crate::etcd::records::{Numbers, Record, decode, odd};
 
@@ -25,6 +25,25 @@ pub struct Identity {
 /// Reads it from the newest file in `directory`; its server may be running.
 pub fn identity(directory: &Path) -> Result<Identity> {
     let (path, _) = last_file(directory)?;
+    of_file(&path)
+}
+
+/// Whether the log in `directory` has files, and none of them identifies its member. etcd writes that header before it
+/// gives a file its name, so only damage causes this.
+pub fn lacks_headers(directory: &Path) -> Result<bool> {
+    let files = files(directory)?;
+    for (_, _, path) in &files {
+        match of_file(path) {
+            Ok(_) => return Ok(false),
+            // A file that the system cannot read may be intact.
+            Err(error) if error.raw_os_error().is_some() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(!files.is_empty())
+}
+
+fn of_file(path: &Path) -> Result<Identity> {
     let mut file = BufReader::new(File::open(path)?);
     for _ in 0..FIRST_FRAMES {
         let Some((record, _)) = next_record(&mut file, IDENTITY_MAX)? else { break };
@@ -51,6 +70,7 @@ mod tests {
     fn the_newest_file_identifies_the_member() {
         let home = tempfile::tempdir().unwrap();
         assert!(identity(home.path()).is_err(), "no log");
+        assert!(!lacks_headers(home.path()).unwrap());
         let of = |member, cluster| {
             let mut sum = 0;
             let mut data = message([member, cluster, 0]);
@@ -63,6 +83,7 @@ mod tests {
         assert_eq!(identity(home.path()).unwrap(), found);
         written(home.path(), "0000000000000002-0000000000000009.wal", &[vec![0; 64]]);
         assert!(identity(home.path()).is_err(), "allocated, but still empty");
+        assert!(!lacks_headers(home.path()).unwrap(), "the earlier files have theirs");
         written(home.path(), "0000000000000002-0000000000000009.wal", &[vec![0x55; 64]]);
         assert!(identity(home.path()).is_err());
     }
