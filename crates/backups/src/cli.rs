@@ -4,6 +4,7 @@
 mod arguments;
 mod changes;
 mod failure;
+mod get;
 mod list;
 mod location;
 mod restore;
@@ -37,6 +38,8 @@ const ERASE_LINE: &str = "\r\x1b[K";
 #[derive(Default)]
 struct Output {
     lines: Vec<String>,
+    /// Written to standard output unchanged, after the lines.
+    bytes: Vec<u8>,
     warnings: Vec<String>,
     /// The command has failed, although it has results.
     failure: Option<Error>,
@@ -78,6 +81,7 @@ async fn perform(command: &Command, session: &Session<'_>) -> Result<Output> {
         Command::List(given) => list::run(session, given).await,
         Command::Verify(given) => verify::run(session, given).await,
         Command::ListChanges(given) => changes::run(session, given).await,
+        Command::Get(given) => get::run(session, given).await,
         Command::Restore(given) => restore::run(session, given).await,
     }
 }
@@ -117,12 +121,21 @@ fn print(output: Output) -> Result<()> {
     for warning in &output.warnings {
         warn(warning);
     }
-    match output.lines.iter().try_for_each(|line| writeln!(io::stdout(), "{line}")) {
+    match write_result(&output) {
         // A reader such as `head` has seen enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.context("cannot print the result")?,
     }
     output.failure.map_or(Ok(()), Err)
+}
+
+fn write_result(output: &Output) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    for line in &output.lines {
+        writeln!(stdout, "{line}")?;
+    }
+    stdout.write_all(&output.bytes)?;
+    stdout.flush()
 }
 
 /// Prints a warning, in place of the progress line if there is one.

@@ -5,6 +5,7 @@ pub mod by_time;
 pub mod log_reader;
 pub mod plan;
 pub mod rebuild;
+pub(crate) mod records;
 pub mod refusal;
 pub mod request;
 pub mod snapshot_file;

@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 const SOURCE: &str = "etcd-9ea8501c-0";
 const FIRST_BACKUP: &str = "20261230T003612.558Z-1";
 const RESTORE: &str = "etcd-backupctl restore store -i key -o out/s.db";
+const GET: &str = "etcd-backupctl get store -i key --key";
 const VERIFY: &str = "etcd-backupctl verify store -i key";
 
 /// A directory with `store`, `key`, and `out` for results and temporary files.
@@ -146,6 +147,35 @@ fn the_changes_lead_to_the_state_before_a_deletion() {
     let too_late = home.run("etcd-backupctl list-changes store -i key --since 1s 2>&1");
     assert!(too_late.contains("nothing after 2026-12-30T00:36:50.912Z"), "{too_late}");
     home.fails(&format!("{changes} --until soon"), 2, "--until: \"soon\"; accepted");
+}
+
+#[test]
+fn get_reads_each_kind_of_target_and_says_why_it_cannot() {
+    let home = Home::new();
+    let mode = |target: &str| home.run(&format!("{GET} /shop/mode {target}"));
+    assert_ne!(mode("--revision 4"), mode("--revision 5"));
+    assert_eq!(mode("--backup latest"), mode("--revision 2"));
+    assert_eq!(mode("--time 2026-12-30T00:36:23Z"), mode("--revision 2"));
+    assert_eq!(mode(""), mode("--revision 7"));
+    assert_eq!(home.results(), [""; 0]);
+
+    home.fails(
+        &format!("{GET} /shop/mode --revision 1"),
+        3,
+        "the key /shop/mode did not exist at revision 1",
+    );
+    home.fails(&format!("{GET} /shop/"), 3, "did not exist at revision 7");
+    home.fails(&format!("{GET} /registry/nodes/a"), 3, "stores this as /registry/minions/a");
+    home.fails(&format!("{GET} /shop/mode --revision 8"), 3, "ends at revision 7");
+    home.fails(&format!("{GET} ''"), 2, "--key: ");
+    home.fails("etcd-backupctl get store --key /shop/mode", 2, "set --identity");
+    home.fails(&format!("{GET} /shop/mode >/dev/full"), 1, "cannot print the result");
+    home.run("rm store/*/*/log/0000000000000000006-*");
+    home.fails(
+        &format!("{GET} /shop/mode --revision 6"),
+        3,
+        "--revision 5 is the last revision before the gap",
+    );
 }
 
 #[test]

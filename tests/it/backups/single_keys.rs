@@ -1,5 +1,6 @@
 //! Somebody has deleted too much, and `list-changes` and `restore-keys` bring only that back.
 
+mod get;
 mod long;
 
 use serde_json::Value;

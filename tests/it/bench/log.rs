@@ -90,6 +90,26 @@ fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
     assert!(found["output"].to_string().contains("/app/settings: replicas"), "{found}");
     let memory = alone("memory of `list-changes`", peaks(&model)["action list-changes"], "MiB");
     tell("changes of a large database", &COLUMNS, &[memory]);
+    tell("one value of a large database", &COLUMNS, &get_beside_restore(&model));
+}
+
+fn get_beside_restore(model: &Model) -> [Vec<String>; 2] {
+    model.shell(UNIT, "systemctl stop etcd-backup");
+    let measured = format!("TMPDIR=/root python3 -c '{PEAK_KIB}' etcd-backupctl");
+    let get = format!("{measured} get /srv/backups --key /app/settings");
+    let restore = format!("{measured} restore /srv/backups --output /root/s.db");
+    let mut pairs = Vec::new();
+    let mut printed = String::new();
+    for _ in 0..3 {
+        let getting = seconds(|| printed = model.shell(UNIT, &get));
+        pairs.push((getting, seconds(|| model.shell(UNIT, &restore))));
+        model.shell(UNIT, "rm /root/s.db");
+    }
+    let peak_kib: f64 = printed.strip_prefix(r#"{"replicas": 2}"#).unwrap().trim().parse().unwrap();
+    [
+        row("`etcd-backupctl get`, compared to `restore`", "s", &pairs),
+        alone("memory of `etcd-backupctl get`", peak_kib / 1024.0, "MiB"),
+    ]
 }
 
 /// Without them `list-changes` would have left out a part of its work.

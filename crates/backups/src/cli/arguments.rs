@@ -1,9 +1,13 @@
 //! The commands and their options. The comments here are the text of `--help`.
 
+use std::ffi::OsString;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser};
 
-use crate::restore::target::{LATEST, Until};
+use crate::restore::refusal::BadRequest;
+use crate::restore::target::{LATEST, Target, Until, backup_id};
+use crate::time::Timestamp;
 
 const OVERVIEW: &str = "\
 Examples:
@@ -21,7 +25,7 @@ Exit codes:
   0    success
   1    the backup store cannot be read, or the output cannot be written
   2    an argument, environment variable or private key is missing or invalid, or STORE has no backups
-  3    the backups are damaged, or do not contain the requested state
+  3    the backups are damaged, or do not contain the requested state or key
   130  interrupted by Ctrl-C; for other signals, 128 plus the signal number";
 
 const LIST: &str = "\
@@ -38,6 +42,11 @@ const LIST_CHANGES: &str = "\
 Examples:
   etcd-backupctl list-changes /srv/backups --since 2d --namespace shop
   etcd-backupctl list-changes s3://etcd-backups --identity backup.key --key /shop/mode";
+
+const GET: &str = "\
+Examples:
+  etcd-backupctl get /srv/backups --key /shop/settings --time '30m ago' | jq .
+  etcd-backupctl get s3://etcd-backups -i backup.key --key /registry/deployments/shop/web --revision 15 | auger decode";
 
 const RESTORE: &str = "\
 Examples:
@@ -57,6 +66,9 @@ pub(super) enum Command {
     /// Show which keys have changed, and the last revision before each likely mistake
     #[command(after_help = LIST_CHANGES)]
     ListChanges(ListChanges),
+    /// Write one key's value to standard output (by default, the latest value)
+    #[command(after_help = GET)]
+    Get(Get),
     /// Write a snapshot file for `etcdutl snapshot restore` (by default, of the latest state)
     #[command(after_help = RESTORE)]
     Restore(Restore),
@@ -68,6 +80,7 @@ impl Command {
             Command::List(given) => &given.store,
             Command::Verify(given) => &given.store,
             Command::ListChanges(given) => &given.store,
+            Command::Get(given) => &given.store,
             Command::Restore(given) => &given.store,
         }
     }
@@ -129,18 +142,47 @@ pub(super) struct ListChanges {
 }
 
 #[derive(Args)]
+pub(super) struct StateOptions {
+    /// Use the state at this time: a time with a time zone, or a relative time such as '30m ago'
+    #[arg(long, conflicts_with = "revision")]
+    pub time: Option<String>,
+    /// Use the state at this revision (a number or `latest`)
+    #[arg(long, value_name = "N", value_parser = revision)]
+    pub revision: Option<Until>,
+    /// Use this full backup (an ID or `latest`). With --time or --revision, start from this backup
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    pub backup: Option<String>,
+}
+
+impl StateOptions {
+    pub fn target(&self, now: Timestamp) -> Result<Target, BadRequest> {
+        let until = match (&self.time, self.revision) {
+            (Some(time), _) => Until::time(time, now)?,
+            (None, Some(revision)) => revision,
+            (None, None) if self.backup.is_some() => Until::Backup,
+            (None, None) => Until::End,
+        };
+        Ok(Target { until, backup: backup_id(self.backup.as_deref().unwrap_or_default())? })
+    }
+}
+
+#[derive(Args)]
+pub(super) struct Get {
+    #[command(flatten)]
+    pub store: StoreOptions,
+    /// The key to read
+    #[arg(long)]
+    pub key: OsString,
+    #[command(flatten)]
+    pub state: StateOptions,
+}
+
+#[derive(Args)]
 pub(super) struct Restore {
     #[command(flatten)]
     pub store: StoreOptions,
-    /// Restore the state at this time: a time with a time zone, or a relative time such as '30m ago'
-    #[arg(long, conflicts_with = "revision")]
-    pub time: Option<String>,
-    /// Restore the state at this revision (a number or `latest`)
-    #[arg(long, value_name = "N", value_parser = revision)]
-    pub revision: Option<Until>,
-    /// Restore this full backup (an ID or `latest`). With --time or --revision, start from this backup
-    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
-    pub backup: Option<String>,
+    #[command(flatten)]
+    pub state: StateOptions,
     /// The snapshot file to create. It is not encrypted
     #[arg(short, long, value_name = "FILE", required_unless_present = "dry_run")]
     pub output: Option<String>,
@@ -159,7 +201,7 @@ fn revision(text: &str) -> Result<Until, &'static str> {
 
 #[test]
 fn every_example_is_a_valid_command() {
-    for help in [OVERVIEW, LIST, VERIFY, LIST_CHANGES, RESTORE] {
+    for help in [OVERVIEW, LIST, VERIFY, LIST_CHANGES, GET, RESTORE] {
         for example in help.lines().skip(1).take(2) {
             let words = shlex::split(example.split('|').next().unwrap()).unwrap();
             assert!(Command::try_parse_from(words).is_ok(), "{example}");

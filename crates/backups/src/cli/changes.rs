@@ -40,7 +40,7 @@ pub(super) async fn run(session: &Session<'_>, given: &ListChanges) -> Result<Ou
             hole.after
         )
     }));
-    Ok(Output { lines: listing.lines, warnings, failure: None })
+    Ok(Output { lines: listing.lines, warnings, ..Output::default() })
 }
 
 fn text(option: &Option<String>) -> &str {

@@ -7,11 +7,12 @@ use etcd_charm_ports::plural::counted;
 
 use crate::format::codec::OtherKey;
 use crate::front::Front;
-use crate::restore::rebuild::is_unsound;
+use crate::restore::rebuild::{ReadableUpTo, is_unsound};
 use crate::restore::refusal::{BadRequest, Unavailable};
 use crate::store::route::BadRoute;
 use crate::store::{CallFailed, Missing};
 use crate::undo::detect::log_range::NoLog;
+use crate::undo::keys::selection::Selection;
 
 const CANNOT_RUN: u8 = 1;
 /// clap uses this code too.
@@ -26,6 +27,11 @@ pub(super) enum Failure {
     Usage(String),
     #[error("found {}", counted(*_0, "problem", "problems"))]
     Problems(usize),
+    #[error(
+        "the {key} did not exist at revision {revision} (etcd-backupctl list-changes --key shows when a key was \
+         created or deleted){}", key.hint("--prefix")
+    )]
+    NoSuchKey { key: Selection, revision: i64 },
     #[error("interrupted; nothing was written")]
     Interrupted(u8),
 }
@@ -37,7 +43,7 @@ pub(super) fn usage(words: impl Into<String>) -> Error {
 pub(super) fn exit_code(error: &Error) -> u8 {
     match error.downcast_ref() {
         Some(Failure::Usage(_)) => USAGE,
-        Some(Failure::Problems(_)) => BAD_BACKUPS,
+        Some(Failure::Problems(_) | Failure::NoSuchKey { .. }) => BAD_BACKUPS,
         Some(Failure::Interrupted(signal)) => SIGNALS + signal,
         None if is_damage(error) || error.is::<Unavailable>() || error.is::<NoLog>() => BAD_BACKUPS,
         None if error.is::<BadRequest>() || error.is::<BadRoute>() || error.is::<OtherKey>() => USAGE,
@@ -48,6 +54,24 @@ pub(super) fn exit_code(error: &Error) -> u8 {
 /// Whether an object is at fault, and not the key or the way to the store.
 pub(super) fn is_damage(error: &Error) -> bool {
     (is_unsound(error) || error.is::<Missing>()) && !error.is::<OtherKey>()
+}
+
+/// Adds the way around a damaged object.
+pub(super) fn with_advice(error: Error) -> Error {
+    if !is_damage(&error) {
+        return error;
+    }
+    let advice = match error.downcast_ref() {
+        Some(ReadableUpTo(revision)) => {
+            format!("--revision {revision} is the last revision that can be restored without that object")
+        }
+        None => "if it is a full backup, specify an earlier --backup together with --revision latest or \
+                 your --time"
+            .to_owned(),
+    };
+    error.context(format!(
+        "an object is damaged or missing (etcd-backupctl verify lists all such objects; {advice})"
+    ))
 }
 
 pub(super) fn in_words(error: &Error) -> String {

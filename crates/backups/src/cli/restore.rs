@@ -2,24 +2,24 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Error, Result};
+use anyhow::Result;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{UsersVersion, Version};
 use etcd_charm_rules::decide::disasters::revision;
 
 use super::Output;
 use super::arguments::Restore;
-use super::failure::{is_damage, usage};
+use super::failure::{usage, with_advice};
 use super::session::{Scratch, Session, USUAL_OUTPUT, quoted};
 use crate::front::Front;
 use crate::restore::snapshot_file::{self, Snapshot};
-use crate::restore::target::{Choice, Target, Until, backup_id};
+use crate::restore::target::Choice;
 use crate::restore::{rebuild, request};
 use crate::time::Timestamp;
 
 pub(super) async fn run(session: &Session<'_>, given: &Restore) -> Result<Output> {
     let now = Timestamp::from_millis(clock::now_ms());
-    let target = target(given, now)?;
+    let target = given.state.target(now)?;
     let path = given.output.as_deref().map(free_path).transpose()?;
     let scratch = path.as_deref().and_then(Path::parent).map_or_else(Scratch::temporary, Scratch::inside)?;
     let reader = session.reader(&scratch);
@@ -56,17 +56,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Restore) -> Result<Output
         _ => session.restore_command(&source.name, target.pinned(&source, &plan), name),
     };
     lines.push(format!("next: {next}"));
-    Ok(Output { lines, warnings, failure: None })
-}
-
-fn target(given: &Restore, now: Timestamp) -> Result<Target> {
-    let until = match (&given.time, given.revision) {
-        (Some(time), _) => Until::time(time, now)?,
-        (None, Some(revision)) => revision,
-        (None, None) if given.backup.is_some() => Until::Backup,
-        (None, None) => Until::End,
-    };
-    Ok(Target { until, backup: backup_id(given.backup.as_deref().unwrap_or_default())? })
+    Ok(Output { lines, warnings, ..Output::default() })
 }
 
 fn free_path(name: &str) -> Result<PathBuf> {
@@ -83,23 +73,6 @@ fn free_path(name: &str) -> Result<PathBuf> {
         return Err(usage(format!("--output: the directory {} does not exist", parent.display())));
     }
     Ok(path)
-}
-
-fn with_advice(error: Error) -> Error {
-    if !is_damage(&error) {
-        return error;
-    }
-    let advice = match error.downcast_ref() {
-        Some(rebuild::ReadableUpTo(revision)) => {
-            format!("--revision {revision} is the last revision that can be restored without that object")
-        }
-        None => "if it is a full backup, specify an earlier --backup together with --revision latest or \
-                 your --time"
-            .to_owned(),
-    };
-    error.context(format!(
-        "an object is damaged or missing (etcd-backupctl verify lists all such objects; {advice})"
-    ))
 }
 
 /// The program that makes a data directory of a snapshot.

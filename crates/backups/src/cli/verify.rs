@@ -97,7 +97,7 @@ pub(super) async fn run(session: &Session<'_>, given: &Verify) -> Result<Output>
         lines.push(format!("outcome: {outcome}"));
     }
     let failure = (!problems.is_empty()).then(|| Failure::Problems(problems.len()).into());
-    Ok(Output { lines, warnings: doubts(&source), failure })
+    Ok(Output { lines, warnings: doubts(&source), failure, ..Output::default() })
 }
 
 /// What a sound store can have too, but may be a loss.

@@ -1,16 +1,15 @@
 //! Reads values from a full backup and the log after it: the baseline of a period, and the values whose fields are shown.
 
 use anyhow::{Context as _, Result};
-use etcd_charm_ports::etcd::{self, BatchLimits, Revision, Stored};
+use etcd_charm_ports::etcd::{Revision, Stored};
 use etcd_charm_ports::host::files;
-use tokio::task::spawn_blocking;
 
 use super::field_diffs::FieldDiffs;
 use crate::catalog::history::History;
 use crate::format::names::Segment;
 use crate::restore::log_reader::Reader;
 use crate::restore::plan::{self, Plan};
-use crate::restore::rebuild;
+use crate::restore::{rebuild, records};
 use crate::snapshot::restoring::archive::DATABASE;
 use crate::undo::detect::values::Baseline;
 use crate::undo::keys::selection::Selection;
@@ -29,11 +28,10 @@ pub(super) async fn read_baseline(
     }
     reader.progress.say("reading the earlier values");
     let baseline = Baseline::new(selection.clone(), plan.full.id.revision);
-    // A full backup has history. Its records come in the order of their revisions, and a deletion has only a key.
     let set = |baseline: &mut Baseline, record: &Stored| {
-        baseline.set(&record.key, (record.created > 0).then_some(&record.value), record.revision);
+        baseline.set(&record.key, records::value(record), record.revision);
     };
-    let mut baseline = fold_records(reader, baseline, set).await?;
+    let mut baseline = records::fold(reader.scratch_dir.join(DATABASE), baseline, set).await?;
     let advance = |revision: Revision| {
         if revision.number <= plan.revision {
             baseline.advance(&revision);
@@ -71,27 +69,8 @@ pub(super) async fn read_fields(
     if !missing.is_empty() {
         reader.progress.say("comparing the fields");
         let add = |diffs: &mut FieldDiffs, it: &Stored| diffs.add_value(&it.key, &it.value, it.revision);
-        diffs = fold_records(reader, diffs, add).await?;
+        diffs = records::fold(reader.scratch_dir.join(DATABASE), diffs, add).await?;
     }
     reader.each_revision(source, &needed, |revision| diffs.add_revision(&revision)).await?;
     Ok(diffs)
-}
-
-/// Adds each record of the unpacked full backup to `state`, on another thread.
-async fn fold_records<T: Send + 'static>(
-    reader: Reader<'_>,
-    mut state: T,
-    add: fn(&mut T, &Stored),
-) -> Result<T> {
-    let database = reader.scratch_dir.join(DATABASE);
-    let reading = spawn_blocking(move || {
-        etcd::each_batch(&database, BatchLimits::default(), |records| {
-            for record in &records {
-                add(&mut state, record);
-            }
-            true
-        })?;
-        Ok(state)
-    });
-    reading.await?
 }
