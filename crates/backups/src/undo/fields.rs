@@ -10,12 +10,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
+use super::keys::json::{self, FIELDS_MAX};
 use super::keys::kubernetes::{self, Content};
 use super::keys::selection::shown;
 use super::keys::summary::STATUS_ANNOTATIONS;
 
-/// The maximum number of fields that are decoded from one value, which bounds the memory.
-const FIELDS_MAX: usize = 50_000;
 /// A difference below this depth, or below a path of this length, is reported for the enclosing field.
 const DEPTH_MAX: usize = 24;
 const PATH_BYTES_MAX: usize = 300;
@@ -64,7 +63,7 @@ fn decode(key: &[u8], value: &[u8]) -> Result<Value, Unreadable> {
     if let Some(Content::Protobuf(object)) = Content::of(value) {
         return protobuf::decode(value, object).map(without_bookkeeping);
     }
-    if value.iter().filter(|byte| b",{[".contains(byte)).count() > FIELDS_MAX {
+    if json::is_too_large(value) {
         return Err(Unreadable::TooLarge);
     }
     let json: Value = serde_json::from_slice(value).map_err(|_| Unreadable::Unstructured)?;

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 
 use prost::encoding::decode_varint;
-use serde_json::Value;
+use serde::de::IgnoredAny;
+
+use super::json;
 
 /// The API server's default for `--etcd-prefix`.
 pub(crate) const REGISTRY: &[u8] = b"/registry/";
@@ -247,16 +249,16 @@ impl<'a> Object<'a> {
 /// Where a field is in an object's protobuf, and in its JSON.
 struct Field {
     tags: &'static [u64],
-    pointer: &'static str,
+    path: &'static [&'static str],
 }
 
-const UID: Field = Field { tags: &[1, 5], pointer: "/metadata/uid" };
-const DELETION: Field = Field { tags: &[1, 9], pointer: "/metadata/deletionTimestamp" };
-const OWNERS: Field = Field { tags: &[1, 13], pointer: "/metadata/ownerReferences/0" };
-const PHASE: Field = Field { tags: &[3, 1], pointer: "/status/phase" };
-const COMPLETION: Field = Field { tags: &[3, 3], pointer: "/status/completionTime" };
-const VOLUME_OF_CLAIM: Field = Field { tags: &[2, 3], pointer: "/spec/volumeName" };
-const CLAIM_OF_VOLUME: Field = Field { tags: &[2, 4, 4], pointer: "/spec/claimRef/uid" };
+const UID: Field = Field { tags: &[1, 5], path: &["metadata", "uid"] };
+const DELETION: Field = Field { tags: &[1, 9], path: &["metadata", "deletionTimestamp"] };
+const OWNERS: Field = Field { tags: &[1, 13], path: &["metadata", "ownerReferences"] };
+const PHASE: Field = Field { tags: &[3, 1], path: &["status", "phase"] };
+const COMPLETION: Field = Field { tags: &[3, 3], path: &["status", "completionTime"] };
+const VOLUME_OF_CLAIM: Field = Field { tags: &[2, 3], path: &["spec", "volumeName"] };
+const CLAIM_OF_VOLUME: Field = Field { tags: &[2, 4, 4], path: &["spec", "claimRef", "uid"] };
 
 /// The value of an object that is not encrypted.
 #[derive(Debug, Clone, Copy)]
@@ -282,7 +284,12 @@ impl<'a> Content<'a> {
     }
 
     pub fn has_owner(self) -> bool {
-        self.get(&OWNERS).is_some()
+        match self {
+            Content::Json(text) => {
+                json::field::<Vec<IgnoredAny>>(text, OWNERS.path).is_some_and(|all| !all.is_empty())
+            }
+            Content::Protobuf(_) => self.get(&OWNERS).is_some(),
+        }
     }
 
     /// Whether this volume is in use by a claim.
@@ -306,20 +313,13 @@ impl<'a> Content<'a> {
     fn metadata_entry(self, tag: u64, map: &str, name: &str) -> Option<Vec<u8>> {
         match self {
             Content::Json(text) if !text.contains(name) => None,
-            Content::Json(_) => self.json()?["metadata"][map][name].as_str().map(Vec::from),
+            Content::Json(text) => json::field(text, &["metadata", map, name]).map(String::into_bytes),
             Content::Protobuf(message) => {
                 let mut entries =
                     fields(nested(message, 1)?).filter(|it| it.tag == tag).filter_map(|it| it.bytes);
                 let entry = entries.find(|entry| nested(entry, 1) == Some(name.as_bytes()))?;
                 nested(entry, 2).map(<[u8]>::to_vec)
             }
-        }
-    }
-
-    pub fn json(self) -> Option<Value> {
-        match self {
-            Content::Json(text) => serde_json::from_str(text).ok(),
-            Content::Protobuf(_) => None,
         }
     }
 
@@ -347,11 +347,7 @@ impl<'a> Content<'a> {
             Content::Protobuf(message) => {
                 field.tags.iter().try_fold(message, |message, tag| nested(message, *tag)).map(<[u8]>::to_vec)
             }
-            Content::Json(_) => {
-                let object = self.json()?;
-                let found = object.pointer(field.pointer).filter(|found| !found.is_null())?;
-                Some(found.as_str().unwrap_or_default().into())
-            }
+            Content::Json(text) => json::field(text, field.path).map(String::into_bytes),
         }
     }
 }
@@ -359,6 +355,14 @@ impl<'a> Content<'a> {
 /// Whether the value can be read, and says that Kubernetes has begun to delete its object.
 pub(crate) fn is_marked(value: &[u8]) -> bool {
     Content::of(value).is_some_and(Content::is_marked)
+}
+
+/// Whether the value is protobuf or a JSON object.
+pub(crate) fn is_readable(value: &[u8]) -> bool {
+    match Content::of(value) {
+        Some(Content::Json(text)) => serde_json::from_str::<IgnoredAny>(text).is_ok(),
+        content => content.is_some(),
+    }
 }
 
 pub(crate) fn is_encrypted(value: &[u8]) -> bool {

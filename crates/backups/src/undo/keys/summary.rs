@@ -1,7 +1,8 @@
 //! Reduces a value to what tells an edit from a write of the status, and finds the tool that has made it. Pure.
 //!
 //! An object's content is its labels, its annotations, and all else outside its metadata and status. The content of an
-//! encrypted or plain value is all of its bytes. Source: `ObjectMeta` and `ManagedFieldsEntry` in `k8s.io/apimachinery`.
+//! encrypted, plain or huge JSON value is all of its bytes.
+//! Source: `ObjectMeta` and `ManagedFieldsEntry` in `k8s.io/apimachinery`.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,6 +13,7 @@ use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use super::json;
 use super::kubernetes::{self, Content, REGISTRY, fields, nested};
 use super::selection::shown;
 use crate::undo::hashed;
@@ -185,6 +187,7 @@ impl Summary {
             Some(Content::Protobuf(message)) => {
                 Some(Summary::of_protobuf(kubernetes::kind(value).unwrap_or_default(), message))
             }
+            Some(Content::Json(_)) if json::is_too_large(value) => None,
             Some(Content::Json(text)) if key.starts_with(REGISTRY) || text.contains("\"apiVersion\"") => {
                 serde_json::from_str(text).ok().map(Summary::of_json)
             }
@@ -328,5 +331,16 @@ mod tests {
         let paid = br#"{"metadata":{},"status":"paid"}"#;
         assert!(is_edit("/shop/orders/1", open, paid));
         assert!(!is_edit("/registry/example.org/orders/shop/1", open, paid));
+    }
+
+    #[test]
+    fn a_huge_object_is_not_parsed_but_its_edits_and_its_mark_are_seen() {
+        let items = r#"{"a":1},"#.repeat(json::FIELDS_MAX);
+        let object = |last: u8| {
+            format!(r#"{{"data":[{items}{last}],"metadata":{{"deletionTimestamp":"now"}}}}"#).into_bytes()
+        };
+        assert!(!Summary::of(b"/registry/a", &object(1)).is_readable);
+        assert!(is_edit("/registry/a", &object(1), &object(2)));
+        assert!(kubernetes::is_marked(&object(1)));
     }
 }

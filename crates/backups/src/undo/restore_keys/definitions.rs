@@ -1,8 +1,9 @@
 //! Whether a CustomResourceDefinition can get another value without making its stored objects unreadable. Pure.
 
-use serde_json::Value;
+use serde::Deserialize;
 
-use crate::undo::keys::kubernetes::Content;
+use crate::undo::keys::json;
+use crate::undo::keys::kubernetes::{Content, is_readable};
 
 /// How a replacement covers the versions in the current definition's `status.storedVersions`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,23 +17,24 @@ pub(super) enum StoredVersions {
     Unknown,
 }
 
+#[derive(Deserialize)]
+struct Version {
+    name: String,
+}
+
 pub(super) fn stored_versions(current: &[u8], replacement: &[u8]) -> StoredVersions {
-    let [Some(current), Some(replacement)] = [current, replacement].map(|value| Content::of(value)?.json())
-    else {
+    let contents = [current, replacement].map(|value| Content::of(value).filter(|_| is_readable(value)));
+    let [Some(Content::Json(current)), Some(Content::Json(replacement))] = contents else {
         return StoredVersions::Unknown;
     };
-    let stored = items(&current["status"]["storedVersions"]);
-    let defined = items(&replacement["spec"]["versions"]);
-    let listed = items(&replacement["status"]["storedVersions"]);
+    let [stored, listed]: [Vec<String>; 2] = [current, replacement]
+        .map(|text| json::field(text, &["status", "storedVersions"]).unwrap_or_default());
+    let defined: Vec<Version> = json::field(replacement, &["spec", "versions"]).unwrap_or_default();
     if stored.iter().all(|version| listed.contains(version)) {
         StoredVersions::Kept
-    } else if stored.iter().all(|version| defined.iter().any(|it| it["name"] == *version)) {
+    } else if stored.iter().all(|version| defined.iter().any(|it| it.name == *version)) {
         StoredVersions::Unlisted
     } else {
         StoredVersions::Undefined
     }
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
