@@ -65,7 +65,7 @@ fn database(bytes: &[u8]) {
 fn fields(bytes: &[u8]) {
     let (one, other) = bytes.split_at(bytes.len() / 2);
     let line = fields::describe(b"key", one, other);
-    assert_eq!(line, fields::describe(b"key", other, one));
+    assert_eq!(line.is_some(), fields::describe(b"key", other, one).is_some());
     assert!(line.is_none_or(|line| line.len() < 2000 && !line.contains(char::is_control)));
 }
 

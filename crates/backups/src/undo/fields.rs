@@ -1,25 +1,20 @@
 //! Names the fields in which two values of a key differ, and never shows a value. Pure.
-//!
-//! List items are compared by position. An added or removed field is named without the fields inside it, except that an
-//! object's labels and annotations are always named one by one.
 
+mod diff;
 mod protobuf;
 mod schema;
-
-use std::collections::BTreeSet;
+mod text;
 
 use serde_json::{Map, Value};
 
 use super::keys::json::{self, FIELDS_MAX};
 use super::keys::kubernetes::{self, Content};
-use super::keys::selection::shown;
 use super::keys::summary::STATUS_ANNOTATIONS;
 
-/// A difference below this depth, or below a path of this length, is reported for the enclosing field.
+/// A difference below this depth is reported for the enclosing field.
 const DEPTH_MAX: usize = 24;
-const PATH_BYTES_MAX: usize = 300;
-/// Once a key's paths have this length, further paths are only counted.
-const TEXT_BYTES_MAX: usize = 400;
+/// A longer number may lose digits when it is parsed.
+const DIGITS_MAX: usize = 15;
 
 /// The API server and kubectl update these as a side effect of other changes.
 const BOOKKEEPING_METADATA: &[&str] =
@@ -39,18 +34,26 @@ pub(super) fn may_have_fields(value: &[u8]) -> bool {
     value.starts_with(b"k8s") || matches!(value.trim_ascii_start().first(), Some(b'{' | b'['))
 }
 
-/// One line with the paths that differ, or the reason why they are unknown; `None` for values without fields. The order
-/// of the two values does not matter.
-pub fn describe(key: &[u8], one: &[u8], other: &[u8]) -> Option<String> {
-    if kubernetes::is_encrypted(one) || kubernetes::is_encrypted(other) {
+/// One line with the paths that an edit has added, removed or changed, or the reason why they are unknown; `None` for
+/// values without fields.
+pub fn describe(key: &[u8], before: &[u8], after: &[u8]) -> Option<String> {
+    describe_with("", key, before, after)
+}
+
+/// Like [`describe`], for a preview. There, a bare "added" could be mistaken for what the restore will do.
+pub(super) fn describe_since(key: &[u8], then: &[u8], now: &[u8]) -> Option<String> {
+    describe_with(" since", key, then, now)
+}
+
+fn describe_with(suffix: &str, key: &[u8], before: &[u8], after: &[u8]) -> Option<String> {
+    if kubernetes::is_encrypted(before) || kubernetes::is_encrypted(after) {
         return Some("(encrypted, so the fields are unknown)".to_owned());
     }
-    match (decode(key, one), decode(key, other)) {
-        (Ok(one), Ok(other)) => {
-            let mut paths = Paths::default();
-            paths.compare("", Some(&one), Some(&other), 0);
-            Some(paths.into_text())
-        }
+    match (decode(key, before), decode(key, after)) {
+        (Ok(before), Ok(after)) => Some(match diff::between(&before, &after) {
+            Some(difference) => text::line(&difference, suffix),
+            None => "(no difference apart from status, bookkeeping or formatting)".to_owned(),
+        }),
         (Err(Unreadable::Unstructured), _) | (_, Err(Unreadable::Unstructured)) => None,
         _ => Some("(too large to compare the fields)".to_owned()),
     }
@@ -66,7 +69,8 @@ fn decode(key: &[u8], value: &[u8]) -> Result<Value, Unreadable> {
     if json::is_too_large(value) {
         return Err(Unreadable::TooLarge);
     }
-    let json: Value = serde_json::from_slice(value).map_err(|_| Unreadable::Unstructured)?;
+    let json: Value =
+        serde_json::from_slice(&quote_long_numbers(value)).map_err(|_| Unreadable::Unstructured)?;
     let is_kubernetes = key.starts_with(kubernetes::REGISTRY) || json.get("apiVersion").is_some();
     Ok(if is_kubernetes { without_bookkeeping(json) } else { json })
 }
@@ -84,63 +88,22 @@ fn without_bookkeeping(mut object: Value) -> Value {
     object
 }
 
-#[derive(Default)]
-struct Paths {
-    named: Vec<String>,
-    bytes: usize,
-    omitted: usize,
-}
-
-impl Paths {
-    fn compare(&mut self, path: &str, one: Option<&Value>, other: Option<&Value>, depth: usize) {
-        match (one, other) {
-            _ if one == other => {}
-            _ if depth == DEPTH_MAX || path.len() >= PATH_BYTES_MAX => self.add(path),
-            (Some(Value::Object(one)), Some(Value::Object(other))) => {
-                for name in BTreeSet::from_iter(one.keys().chain(other.keys())) {
-                    self.compare(&child_path(path, name), one.get(name), other.get(name), depth + 1);
-                }
-            }
-            (Some(Value::Array(one)), Some(Value::Array(other))) => {
-                for index in 0..one.len().max(other.len()) {
-                    self.compare(&format!("{path}[{index}]"), one.get(index), other.get(index), depth + 1);
-                }
-            }
-            _ if path.is_empty() => self.add("(the whole value)"),
-            _ => self.add(path),
-        }
-    }
-
-    fn add(&mut self, path: &str) {
-        if self.bytes < TEXT_BYTES_MAX {
-            self.bytes += path.len() + ", ".len();
-            self.named.push(path.to_owned());
+/// Turns the long numbers in JSON into strings, so that all of their digits are compared.
+fn quote_long_numbers(text: &[u8]) -> Vec<u8> {
+    let is_numeric = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+    let mut quoted = Vec::with_capacity(text.len());
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    for token in text.chunk_by(|one, next| is_numeric(one) && is_numeric(next)) {
+        if token.len() > DIGITS_MAX && !is_in_string {
+            quoted.extend([b"\"number ", token, b"\""].concat());
         } else {
-            self.omitted += 1;
+            quoted.extend(token);
         }
+        is_in_string ^= token == b"\"" && !is_escaped;
+        is_escaped = token == b"\\" && !is_escaped;
     }
-
-    fn into_text(self) -> String {
-        match self.omitted {
-            _ if self.named.is_empty() => {
-                "(no difference apart from status, bookkeeping or formatting)".to_owned()
-            }
-            0 => self.named.join(", "),
-            omitted => format!("{}, and {omitted} more", self.named.join(", ")),
-        }
-    }
-}
-
-fn child_path(parent: &str, name: &str) -> String {
-    let name = shown(name.as_bytes());
-    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_#".contains(&byte));
-    if !is_plain || name.is_empty() {
-        format!("{parent}[\"{name}\"]")
-    } else if parent.is_empty() {
-        name
-    } else {
-        format!("{parent}.{name}")
-    }
+    quoted
 }
 
 #[cfg(test)]
@@ -170,23 +133,29 @@ mod tests {
             |api_version| describe(b"a", &deployment(api_version, 1), &deployment(api_version, 2)).unwrap();
         assert_eq!(
             paths("apps/v1"),
-            "metadata.labels[\"a.io/b\"], spec.#99, spec.replicas, spec.template.spec.containers[1].image, \
-             spec.template.spec.volumes[0].hostPath.path"
+            "metadata.labels[\"a.io/b\"] (changed), spec.#99 (changed), spec.replicas (changed), \
+             spec.template.spec.containers[1].image (changed), spec.template.spec.volumes[0].hostPath.path (changed)"
         );
-        assert_eq!(paths("apps/v9"), "#2, #3, metadata.labels[\"a.io/b\"]");
+        assert_eq!(paths("apps/v9"), "#2 (changed), #3 (changed), metadata.labels[\"a.io/b\"] (changed)");
     }
 
     #[test]
     fn a_difference_in_a_malformed_message_is_not_hidden() {
         let service = |spec: &[u8]| envelope("v1", "Service", &field(2, spec));
-        assert_eq!(describe(b"a", &service(b"\x0f1"), &service(b"\x0f2")).unwrap(), "spec");
+        assert_eq!(describe(b"a", &service(b"\x0f1"), &service(b"\x0f2")).unwrap(), "spec (changed)");
     }
 
     #[test]
     fn only_kubernetes_objects_have_their_status_ignored() {
-        assert_eq!(of_json(&json!({ "status": 1, "a": null }), &json!({ "status": 2 })), "a, status");
+        assert_eq!(
+            of_json(&json!({ "status": 1, "a": null }), &json!({ "status": 2 })),
+            "a (removed), status (changed)"
+        );
         let labeled = json!({ "apiVersion": "v1", "metadata": { "labels": { "pool": "a" } }, "status": 1 });
-        assert_eq!(of_json(&labeled, &json!({ "apiVersion": "v1", "metadata": {} })), "metadata.labels.pool");
+        assert_eq!(
+            of_json(&labeled, &json!({ "apiVersion": "v1", "metadata": {} })),
+            "metadata.labels.pool (removed)"
+        );
     }
 
     #[test]
@@ -197,12 +166,59 @@ mod tests {
 
     #[test]
     fn the_output_is_escaped_and_bounded() {
-        assert_eq!(of_json(&json!({ "a\n\u{1b}\"": 1 }), &json!({})), r#"["a\n\u{1b}\""]"#);
+        assert_eq!(of_json(&json!({ "a\n\u{1b}\"": 1 }), &json!({})), r#"["a\n\u{1b}\""] (removed)"#);
         let deep = |leaf: u8| (0..100).fold(json!(leaf), |inner, _| json!([inner]));
-        assert_eq!(of_json(&deep(1), &deep(2)), "[0]".repeat(DEPTH_MAX));
-        assert!(of_json(&json!(vec![0; 1000]), &json!([])).ends_with("[68], and 931 more"));
+        assert_eq!(of_json(&deep(1), &deep(2)), "[0]".repeat(DEPTH_MAX) + " (changed)");
+        assert!(of_json(&json!(vec![0; 1000]), &json!([])).ends_with("value (1000 fields removed)"));
         assert!(of_json(&json!(vec![0; FIELDS_MAX + 1]), &json!([])).contains("too large"));
         let huge = envelope("v1", "Service", &field(9, "").repeat(FIELDS_MAX + 1));
         assert!(describe(b"a", &huge, b"{}").unwrap().contains("too large"));
+    }
+
+    fn variables(names: &str, value: u8) -> Value {
+        names.chars().map(|name| json!({ "name": name, "value": value })).collect()
+    }
+
+    #[test]
+    fn list_items_are_matched_by_name() {
+        let from_abcd = |names| of_json(&variables("abcd", 1), &variables(names, 1));
+        assert_eq!(from_abcd("xabcyd"), "[0] (added), [4] (added)");
+        assert_eq!(from_abcd("bc"), "[0] (removed), [3] (removed)");
+        assert_eq!(from_abcd("abbcd"), "[2] (added)");
+        assert_eq!(from_abcd("acbd"), "the whole value (reordered)");
+        assert_eq!(of_json(&variables("a", 1), &variables("xa", 2)), "[0] (added), [1].value (changed)");
+    }
+
+    #[test]
+    fn equal_items_at_both_ends_of_a_list_are_skipped() {
+        assert_eq!(of_json(&json!([1, 2, 3, 4]), &json!([1, 3, 4])), "[1] (removed)");
+        assert_eq!(of_json(&json!([1, 1]), &json!([1, 1, 1])), "[2] (added)");
+        assert_eq!(of_json(&json!([1, 2, 3]), &json!([1, 8, 9, 3])), "[1] (changed), [2] (added)");
+    }
+
+    #[test]
+    fn many_fields_are_counted_under_their_parent_and_hide_no_other() {
+        let pod = |it| json!({ "containers": [{ "env": variables("abcdefghijklmnopqrstu", it), "image": it }], "z": it });
+        assert_eq!(
+            of_json(&pod(1), &pod(2)),
+            "containers[0].env (21 fields changed), containers[0].image (changed), z (changed)"
+        );
+    }
+
+    #[test]
+    fn the_first_annotation_of_a_template_is_named() {
+        let restarted = json!({ "template": { "metadata": { "annotations": { "restartedAt": 1 } } } });
+        assert_eq!(
+            of_json(&json!({ "template": {} }), &restarted),
+            "template.metadata.annotations.restartedAt (added)"
+        );
+    }
+
+    #[test]
+    fn every_digit_of_a_long_number_counts() {
+        let value = |last: u8| {
+            format!(r#"{{"a":"\"1234567890123456789\\","b":1234567890123456789012{last}}}"#).into_bytes()
+        };
+        assert_eq!(describe(b"a", &value(1), &value(2)).unwrap(), "b (changed)");
     }
 }

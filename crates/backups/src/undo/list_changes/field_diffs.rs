@@ -71,7 +71,9 @@ impl FieldDiffs {
                 }
                 State::Pending { revision: pending, value: other } if *pending != revision => {
                     self.pending_bytes -= other.len();
-                    *state = State::Compared(fields::describe(key, other, value));
+                    let (before, after) =
+                        if revision == versions.after { (&other[..], value) } else { (value, &other[..]) };
+                    *state = State::Compared(fields::describe(key, before, after));
                 }
                 _ => {}
             }

@@ -83,7 +83,7 @@ impl Preview {
         let names = self.outcomes.entry(outcome).or_default();
         match now {
             Some(now) if outcome.has_differences() => {
-                names.add_detailed(&then.key, || fields::describe(&then.key, &then.value, &now.value))
+                names.add_detailed(&then.key, || fields::describe_since(&then.key, &then.value, &now.value))
             }
             _ => names.add(&then.key),
         }

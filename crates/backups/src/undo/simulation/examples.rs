@@ -330,11 +330,11 @@ fn each_edit_is_listed_with_its_own_fields_and_the_preview_with_all_that_will_ch
     example.write(Thing { key: WEB.to_owned(), edits: 1, replicas: 3, ..Thing::default() });
     example.put(PASSWORD, 1, None);
     let found = example.run("list-changes");
-    assert_says(&found, &format!("by kubectl-set\n    {WEB}: spec.template\n"));
-    assert_says(&found, &format!("{WEB}: spec.replicas\n    {PASSWORD}: (encrypted"));
-    assert_says(&example.run(&format!("list-changes key={WEB}")), "by kubectl-set: spec.template;");
+    assert_says(&found, &format!("by kubectl-set\n    {WEB}: spec.template (changed)\n"));
+    assert_says(&found, &format!("{WEB}: spec.replicas (changed)\n    {PASSWORD}: (encrypted"));
+    assert_says(&example.run(&format!("list-changes key={WEB}")), "by kubectl-set: spec.template (changed);");
     let preview = example.run("restore-keys revision=5 through=7 edits=true");
-    assert_says(&preview, &format!("{WEB}: spec.replicas, spec.template\n"));
+    assert_says(&preview, &format!("{WEB}: spec.replicas (changed since), spec.template (changed since)\n"));
 }
 
 #[test]
@@ -370,7 +370,7 @@ fn a_later_write_does_not_hide_the_fields_of_an_edit_that_a_controller_may_have_
     put(&mut example, json!({ "labels": { "pool": "a", "os": "linux" }, "annotations": { "ip": "1" } }));
     put(&mut example, json!({ "labels": { "os": "linux" }, "annotations": { "ip": "1" } }));
     put(&mut example, json!({ "labels": { "os": "linux" }, "annotations": { "ip": "2" } }));
-    assert_says(&example.run("list-changes"), "metadata.labels.pool");
+    assert_says(&example.run("list-changes"), "metadata.labels.pool (removed)");
 }
 
 #[test]

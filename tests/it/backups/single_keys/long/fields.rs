@@ -12,6 +12,8 @@ use crate::sim::{Kubernetes, wait_until};
 
 /// Each case has an object's key, its manifest without metadata, and a JSON merge patch.
 const CASES: &str = include_str!("fields.json");
+/// JSON omits these fields while they are false, but protobuf stores them.
+const ALWAYS_STORED: [&str; 2] = [".spec.paused", ".spec.unschedulable"];
 
 /// The paths that differ between two JSON values. This shares no code with the charm.
 fn differences(path: &str, before: &Value, after: &Value, found: &mut BTreeSet<String>) {
@@ -23,12 +25,30 @@ fn differences(path: &str, before: &Value, after: &Value, found: &mut BTreeSet<S
             }
         }
         (Value::Array(one), Value::Array(other)) => {
-            for index in 0..one.len().max(other.len()) {
-                differences(&format!("{path}[{index}]"), &before[index], &after[index], found);
+            // An item without a name is identified by its position.
+            let counterpart = |list: &[Value], index: usize, item: &Value| match item.get("name") {
+                Some(name) => list.iter().find(|it| it["name"] == *name).cloned(),
+                None => list.get(index).cloned(),
+            };
+            for (index, item) in other.iter().enumerate() {
+                let earlier = counterpart(one, index, item).unwrap_or_default();
+                differences(&format!("{path}[{index}]"), &earlier, item, found);
+            }
+            for (index, item) in one.iter().enumerate() {
+                if counterpart(other, index, item).is_none() {
+                    differences(&format!("{path}[{index}]"), item, &Value::Null, found);
+                }
             }
         }
         _ if before == after => {}
-        _ => found.extend([path.trim_start_matches('.').to_owned()]),
+        _ => {
+            let change = match (before, after) {
+                (Value::Null, _) if !ALWAYS_STORED.contains(&path) => "added",
+                (_, Value::Null) => "removed",
+                _ => "changed",
+            };
+            found.insert(format!("{} ({change})", path.trim_start_matches('.')));
+        }
     }
 }
 
@@ -59,7 +79,10 @@ fn create_objects(kubernetes: &Kubernetes, cases: &[Value]) {
 
 fn printed_paths(output: &str, key: &str) -> BTreeSet<String> {
     let line = output.lines().find_map(|line| line.strip_prefix(&format!("    /registry/{key}: ")));
-    line.unwrap_or_else(|| panic!("no fields of {key} in\n{output}")).split(", ").map(str::to_owned).collect()
+    line.unwrap_or_else(|| panic!("no fields of {key} in\n{output}"))
+        .split(", ")
+        .map(|it| it.replace(" since)", ")"))
+        .collect()
 }
 
 #[test]
