@@ -102,7 +102,8 @@ impl Tool {
     }
 
     pub fn is_control_plane(&self) -> bool {
-        let names = ["kube-controller-manager", "kube-scheduler", "kubelet"];
+        // k3s and MicroK8s run all components in one program, whose name they record.
+        let names = ["kube-controller-manager", "kube-scheduler", "kubelet", "k3s", "kubelite"];
         names.iter().chain(MAINTAINERS).any(|name| *name == self.0)
     }
 }
@@ -342,5 +343,18 @@ mod tests {
         assert!(!Summary::of(b"/registry/a", &object(1)).is_readable);
         assert!(is_edit("/registry/a", &object(1), &object(2)));
         assert!(kubernetes::is_marked(&object(1)));
+    }
+
+    #[test]
+    fn a_step_of_the_autoscaler_is_not_an_edit_in_any_distribution() {
+        for (manager, expected) in
+            [("kube-controller-manager", false), ("k3s", false), ("kubelite", false), ("kubectl", true)]
+        {
+            let metadata =
+                serde_json::json!({ "managedFields": [{ "manager": manager, "subresource": "scale" }] });
+            let scaled =
+                |to: u8| format!(r#"{{"metadata":{metadata},"spec":{{"replicas":{to}}}}}"#).into_bytes();
+            assert_eq!(is_edit("/registry/a", &scaled(2), &scaled(3)), expected, "{manager}");
+        }
     }
 }
