@@ -67,6 +67,10 @@ const STATUS_TAINTS: &[&str] = &[
 /// These rewrite objects that have no owner, often several times in one second.
 const MAINTAINERS: &[&str] = &["clusterrole-aggregation-controller", "kube-apiserver"];
 
+/// The field managers of Argo CD and Flux.
+const GITOPS: &[&str] =
+    &["argocd-application-controller", "argocd-controller", "helm-controller", "kustomize-controller"];
+
 /// A program that writes objects, by the name that it has as their field manager.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub(crate) struct Tool(String);
@@ -86,14 +90,8 @@ impl Tool {
 
     /// Whether it writes many objects from manifests, and may then delete those that the manifests lack.
     pub fn applies_manifests(&self) -> bool {
-        let names = [
-            "kubectl",
-            "kubectl-client-side-apply",
-            "kubectl-replace",
-            "argocd-controller",
-            "kustomize-controller",
-        ];
-        self.is_helm() || names.contains(&self.0.as_str())
+        let names = ["kubectl", "kubectl-client-side-apply", "kubectl-replace"];
+        self.is_helm() || names.iter().chain(GITOPS).any(|name| *name == self.0)
     }
 
     /// Whether the tool writes what a person has typed or committed.
@@ -130,6 +128,8 @@ pub(crate) struct Summary {
     pub fingerprint: Fingerprint,
     /// The object has an owner, or one of the [`MAINTAINERS`] holds a part of its content.
     pub is_managed: bool,
+    /// Argo CD or Flux holds a part of the content.
+    pub is_synced_from_git: bool,
     /// The value is an object whose status could be left out.
     pub is_readable: bool,
     /// The manager that has last taken a field outside the status.
@@ -270,6 +270,7 @@ impl Summary {
 
     fn note_manager(&mut self, name: &[u8], subresource: &[u8], seconds: u32) {
         self.is_managed |= subresource.is_empty() && is_among(name, MAINTAINERS);
+        self.is_synced_from_git |= subresource.is_empty() && is_among(name, GITOPS);
         match subresource {
             b"scale" if name == b"kubectl" => self.scaler = Some(Tool::named(b"kubectl scale")),
             b"scale" => self.scaler = Some(Tool::named(name)),

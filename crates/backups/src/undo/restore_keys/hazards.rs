@@ -6,6 +6,7 @@ use super::definitions::{StoredVersions, stored_versions};
 use super::outcome::KeyOutcome;
 use crate::undo::detect::helm::{Record, Status};
 use crate::undo::keys::kubernetes::{Content, Object, encryption_key};
+use crate::undo::keys::summary::Summary;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(super) enum Hazard {
@@ -39,6 +40,10 @@ pub(super) enum Hazard {
         "these Helm release records are encrypted; if helm status does not say deployed afterwards, run helm rollback"
     )]
     UnreadableRelease,
+    #[display(
+        "Argo CD or Flux manages these objects, and will repeat any change that came from Git; suspend its sync or fix Git first"
+    )]
+    SyncedFromGit,
 }
 
 /// The hazards of putting `then` in the place of `now`.
@@ -66,6 +71,10 @@ pub(super) fn of(
             StoredVersions::Unknown => hazards.push(Hazard::MayBeEdited),
             StoredVersions::Kept => {}
         }
+    }
+    // A prune or a removed field does not record its tool, so the earlier value counts too.
+    if now.into_iter().chain([then]).any(|it| Summary::of(&it.key, &it.value).is_synced_from_git) {
+        hazards.push(Hazard::SyncedFromGit);
     }
     let earlier_key = encryption_key(&then.value);
     if earlier_key.is_some() && now.is_some_and(|now| encryption_key(&now.value) != earlier_key) {

@@ -538,3 +538,21 @@ fn the_command_for_the_whole_deletion_still_reverts_the_selected_edits() {
     let preview = example.run("restore-keys revision=5 through=7 edits=true");
     assert_eq!(example.confirm(&preview["whole-deletion"])["put"], "3");
 }
+
+#[test]
+fn the_preview_warns_that_gitops_will_repeat_an_edit_or_a_prune() {
+    for (tool, expected) in
+        [("argocd-controller", true), ("kustomize-controller", true), ("kubectl-set", false)]
+    {
+        let mut example = Example::new(Encrypted::Nothing);
+        let warns = |example: &mut Example| {
+            let revision = example.etcd.revision() - 1;
+            let preview = example.run(&format!("restore-keys revision={revision} through=latest edits=true"));
+            preview["output"].contains(&format!("fix Git first:\n    {WEB}"))
+        };
+        example.put(WEB, 1, Some(tool));
+        assert_eq!(warns(&mut example), expected, "{tool}");
+        example.delete(WEB);
+        assert_eq!(warns(&mut example), expected, "{tool}");
+    }
+}
