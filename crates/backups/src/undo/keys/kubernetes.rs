@@ -365,6 +365,11 @@ pub(crate) fn is_readable(value: &[u8]) -> bool {
     }
 }
 
+/// Whether an object's value is neither readable nor encrypted, such as CBOR.
+pub(crate) fn has_unknown_format(value: &[u8]) -> bool {
+    !is_encrypted(value) && !is_readable(value)
+}
+
 pub(crate) fn is_encrypted(value: &[u8]) -> bool {
     value.starts_with(ENCRYPTED)
 }

@@ -20,6 +20,8 @@ use crate::undo::detect::values::Baseline;
 use crate::undo::keys::selection::{Selection, shown};
 
 const UNCHANGED: &str = "nothing was changed";
+pub(super) const UNKNOWN_FORMAT: &str =
+    "the charm cannot read the format of some objects; after the restore, check them for a deletionTimestamp";
 
 /// What the operator has asked for.
 #[derive(Debug)]
@@ -120,7 +122,7 @@ impl<B: Backend> Run<'_, B> {
         match read {
             Err(error) if target.through.is_none() => {
                 let warning = format!("the keys could not be checked against the log: {error:#}");
-                results.insert("warning".to_owned(), warning);
+                add_warning(results, &warning);
             }
             read => read?,
         }
@@ -196,6 +198,9 @@ impl<B: Backend> Run<'_, B> {
         let affected = self.inspect(target, results).await.context(UNCHANGED)?;
         let preview = self.preview(&affected).await.context(UNCHANGED)?;
         results.insert("output".to_owned(), preview.describe(target, &affected, *confirm));
+        if preview.has_unknown_formats() {
+            add_warning(results, UNKNOWN_FORMAT);
+        }
         let whole = affected.whole.as_ref().and_then(|whole| commands.restore_keys(whole, ""));
         results.extend(whole.map(|command| ("whole-deletion".to_owned(), command)));
         if preview.is_doomed {
@@ -330,6 +335,14 @@ impl<B: Backend> Run<'_, B> {
             "keys such as {key} exceed etcd's request size limit and were skipped; all other keys were written. Raise max-request-bytes and run the same command again"
         )
     }
+}
+
+pub(super) fn add_warning(results: &mut Results, warning: &str) {
+    let all = results.entry("warning".to_owned()).or_default();
+    if !all.is_empty() {
+        all.push_str("; ");
+    }
+    all.push_str(warning);
 }
 
 /// The result `changed`.

@@ -5,7 +5,7 @@ use etcd_charm_ports::etcd::Stored;
 use super::definitions::{StoredVersions, stored_versions};
 use super::outcome::KeyOutcome;
 use crate::undo::detect::helm::{Record, Status};
-use crate::undo::keys::kubernetes::{Content, Object, encryption_key};
+use crate::undo::keys::kubernetes::{Content, Object, encryption_key, has_unknown_format};
 use crate::undo::keys::summary::Summary;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
@@ -44,6 +44,10 @@ pub(super) enum Hazard {
         "Argo CD or Flux manages these objects, and will repeat any change that came from Git; suspend its sync or fix Git first"
     )]
     SyncedFromGit,
+    #[display(
+        "the charm cannot read the format of these objects (such as CBOR), so they may be restored with a mark for deletion. If kubectl shows a deletionTimestamp, restore an earlier revision; list-changes key= prints the commands"
+    )]
+    UnknownFormat,
 }
 
 /// The hazards of putting `then` in the place of `now`.
@@ -75,6 +79,9 @@ pub(super) fn of(
     // A prune or a removed field does not record its tool, so the earlier value counts too.
     if now.into_iter().chain([then]).any(|it| Summary::of(&it.key, &it.value).is_synced_from_git) {
         hazards.push(Hazard::SyncedFromGit);
+    }
+    if has_unknown_format(&then.value) {
+        hazards.push(Hazard::UnknownFormat);
     }
     let earlier_key = encryption_key(&then.value);
     if earlier_key.is_some() && now.is_some_and(|now| encryption_key(&now.value) != earlier_key) {

@@ -194,6 +194,10 @@ impl Preview {
             && !self.hazards.contains_key(&Hazard::MayLoseVersion)
     }
 
+    pub fn has_unknown_formats(&self) -> bool {
+        self.hazards.contains_key(&Hazard::UnknownFormat)
+    }
+
     pub fn is_under_way(&self) -> bool {
         self.count(|outcome| matches!(outcome, KeyOutcome::Spared | KeyOutcome::Doomed)) > 0
     }

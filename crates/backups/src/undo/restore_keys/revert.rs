@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use etcd_charm_ports::etcd::{Revision, Stored, Swap};
 
 use super::affected::Affected;
-use super::apply::{Pair, Run, changed};
+use super::apply::{Pair, Run, UNKNOWN_FORMAT, add_warning, changed};
 use super::backend::{Backend, growth};
 use super::definitions::{StoredVersions, stored_versions};
 use super::receipts::{self, AppliedChange, Receipts};
@@ -75,6 +75,7 @@ impl<B: Backend> Run<'_, B> {
         let mut earlier = Vec::new();
         let mut overwritten = Names::default();
         let mut bytes = 0;
+        let mut has_unknown_formats = false;
         for (seen, mut keys) in std::mem::take(&mut traces.overwritten) {
             let values = self.backend.rebuild_own(seen).await.context("nothing was changed")?;
             let note = async |batch: Vec<Stored>| {
@@ -91,6 +92,8 @@ impl<B: Backend> Run<'_, B> {
                     } else {
                         overwritten.add(&then.key);
                         bytes += growth(&then);
+                        has_unknown_formats |=
+                            roots.object(&then.key).is_some() && kubernetes::has_unknown_format(&then.value);
                     }
                 }
                 Ok(())
@@ -99,6 +102,9 @@ impl<B: Backend> Run<'_, B> {
             earlier.push(Earlier { values, keys });
         }
         results.insert("output".to_owned(), describe(revision, &traces, &overwritten));
+        if has_unknown_formats {
+            add_warning(results, UNKNOWN_FORMAT);
+        }
         let wanted = traces.created.total + overwritten.total;
         ensure!(
             wanted > 0,
@@ -181,7 +187,7 @@ impl<B: Backend> Run<'_, B> {
             // Without edits=true, the receipts alone identify most keys.
             Err(error) if !self.request.target.edits => {
                 let warning = format!("objects whose status has changed will be skipped: {error:#}");
-                results.insert("warning".to_owned(), warning);
+                add_warning(results, &warning);
                 HashMap::new()
             }
             written => written?,

@@ -556,3 +556,20 @@ fn the_preview_warns_that_gitops_will_repeat_an_edit_or_a_prune() {
         assert_eq!(warns(&mut example), expected, "{tool}");
     }
 }
+
+#[test]
+fn an_object_in_an_unknown_format_is_restored_with_a_warning() {
+    const WIDGET: &str = "/registry/example.org/widgets/shop/one";
+    const CBOR: &[u8] = b"\xd9\xd9\xf7\xa0";
+    for (key, value, warns) in
+        [(WIDGET, CBOR, true), (WIDGET, b"{", true), (WIDGET, b"{}", false), ("/app/one", CBOR, false)]
+    {
+        let mut example = Example::new(Encrypted::Nothing);
+        example.etcd.commit(vec![etcd::put(key, value.to_vec(), 0)]);
+        example.etcd.now_ms += 600_000;
+        example.delete(key);
+        let done = example.undo_next();
+        assert_eq!(example.value(key), value);
+        assert_eq!([done.contains_key("warning"), done["output"].contains("CBOR")], [warns; 2], "{done:?}");
+    }
+}
