@@ -179,11 +179,20 @@ impl<'a> Burst<'a> {
     }
 }
 
-/// The keys of these deletions.
+/// The keys of these deletions: first what was deleted directly, then its contents, and last what controllers had created.
 pub(crate) fn names<'a>(deletions: impl IntoIterator<Item = &'a Deletion>) -> Names {
+    let rank = |deletion: &&Deletion| (deletion.is_derived, deletion.parent.is_some());
+    let mut deletions = Vec::from_iter(deletions);
+    deletions.sort_by_key(rank);
+    // A key may be recreated and deleted again.
+    let mut seen = HashSet::new();
+    deletions.retain(|it| it.count > 1 || seen.insert(&it.key));
     let mut names = Names::default();
-    for deletion in deletions {
-        names.add_many(&deletion.key, deletion.count);
+    for group in deletions.chunk_by(|one, next| rank(one) == rank(next)) {
+        for deletion in group {
+            names.add_many(&deletion.key, deletion.count);
+        }
+        names.start_next_rank();
     }
     names
 }

@@ -53,6 +53,8 @@ impl fmt::Display for Tally {
 pub(crate) struct Names {
     pub total: u64,
     directories: BTreeMap<Vec<u8>, Directory>,
+    /// The rank of the next new directory.
+    rank: u8,
     text_bytes: usize,
     /// The lines of the keys that have details. These keys are not in `directories`.
     detailed: Vec<String>,
@@ -60,6 +62,8 @@ pub(crate) struct Names {
 
 #[derive(Debug, Clone, Default)]
 struct Directory {
+    /// Directories of a lower rank are shown first.
+    rank: u8,
     count: u64,
     names: Vec<String>,
 }
@@ -100,12 +104,18 @@ impl Names {
         }
     }
 
+    /// Shows the directories that were added so far before all that are added from now on.
+    pub fn start_next_rank(&mut self) {
+        self.rank += 1;
+    }
+
     fn count(&mut self, directory: &[u8], count: u64) -> Option<&mut Directory> {
         self.total += count;
         let has_room = self.directories.len() < DIRECTORIES_MAX && self.text_bytes < TEXT_MAX;
         if has_room && !self.directories.contains_key(directory) {
             self.text_bytes += shown(directory).len();
-            self.directories.insert(directory.to_vec(), Directory::default());
+            self.directories
+                .insert(directory.to_vec(), Directory { rank: self.rank, ..Directory::default() });
         }
         let entry = self.directories.get_mut(directory)?;
         entry.count += count;
@@ -116,12 +126,12 @@ impl Names {
     /// the rest. The keys with details come first.
     pub fn lines(&self, most: usize) -> Vec<String> {
         let mut largest = Vec::from_iter(&self.directories);
-        largest.sort_by_key(|(_, directory)| Reverse(directory.count));
+        largest.sort_by_key(|(_, directory)| (directory.rank, Reverse(directory.count)));
         largest.truncate(most);
-        largest.sort_by_key(|(path, _)| *path);
+        largest.sort_by_key(|(path, directory)| (directory.rank, *path));
         let mut lines = self.detailed.clone();
         let mut rest = self.total - lines.len() as u64;
-        for (path, Directory { count, names }) in largest {
+        for (path, Directory { count, names, .. }) in largest {
             let path = shown(path);
             let more = count - names.len() as u64;
             lines.push(match (&names[..], more) {

@@ -13,9 +13,9 @@ use crate::undo::detect::helm::Verb;
 use crate::undo::keys::counts::Names;
 use crate::undo::restore_keys::receipts;
 
-/// The most directories that are shown of a burst's deletions, and of its edits.
+/// The most directories that are shown of a burst's own changes, and of the changes beside it.
+pub(super) const BURST_DIRECTORIES_SHOWN: usize = 8;
 pub(super) const DIRECTORIES_SHOWN: usize = 4;
-pub(super) const EDITED_DIRECTORIES_SHOWN: usize = 8;
 
 const UNKNOWN_RELEASE: &str = "  The log does not show which release was deployed before. Find it with the helm history command above, and roll back to it with Helm.";
 const ROLLBACK_LIMITS: &str =
@@ -60,8 +60,8 @@ impl<'a> Entry<'a> {
         let burst = self.burst;
         let edited = diffs.names(&burst.edits);
         let mut lines = vec![self.heading(edited.total)];
-        lines.extend(bursts::names(burst.deletions.iter().copied()).lines(DIRECTORIES_SHOWN));
-        lines.extend(edited.lines(EDITED_DIRECTORIES_SHOWN));
+        lines.extend(bursts::names(burst.deletions.iter().copied()).lines(BURST_DIRECTORIES_SHOWN));
+        lines.extend(edited.lines(BURST_DIRECTORIES_SHOWN));
         lines.extend(self.command(wording).map(|it| format!("  {it}")));
         if let Some(Verb::Upgrade(from)) = burst.helm.map(|it| it.verb) {
             lines.extend(self.upgrade_advice(from, wording));

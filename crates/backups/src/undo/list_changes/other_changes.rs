@@ -1,6 +1,6 @@
 //! Lists the changes that get no undo command: creations, and edits that a controller may have made. Pure.
 
-use super::entry::{EDITED_DIRECTORIES_SHOWN, names};
+use super::entry::{BURST_DIRECTORIES_SHOWN, names};
 use super::field_diffs::FieldDiffs;
 use super::report::period;
 use crate::undo::command::Wording;
@@ -24,7 +24,7 @@ pub(super) fn creations(edits: &Edits) -> Vec<String> {
         .chunk_by(|newer, older| newer.tool == older.tool && newer.first.at <= older.first.at + PAUSE);
     for created in commands.by_ref().take(COMMANDS_SHOWN) {
         lines.extend(heading(created));
-        lines.extend(names(created).lines(EDITED_DIRECTORIES_SHOWN));
+        lines.extend(names(created).lines(BURST_DIRECTORIES_SHOWN));
     }
     let rest = Vec::from_iter(commands.flatten().copied().chain(others));
     let keys = if by_people.is_empty() { "Keys" } else { "Other keys" };

@@ -573,3 +573,22 @@ fn an_object_in_an_unknown_format_is_restored_with_a_warning() {
         assert_eq!([done.contains_key("warning"), done["output"].contains("CBOR")], [warns; 2], "{done:?}");
     }
 }
+
+#[test]
+fn a_burst_names_what_a_person_created_before_the_pods_and_each_key_once() {
+    let mut example = Example::new(Encrypted::Nothing);
+    let [service, endpoints] = ["specs", "endpoints"].map(|it| format!("/registry/services/{it}/shop/web"));
+    let pods = ["a", "b"].map(|it| format!("/registry/pods/shop/web-1-{it}"));
+    let keys = [WEB, &pods[0], &pods[1], &service, &endpoints];
+    for key in keys {
+        example.put(key, 0, None);
+    }
+    example.etcd.now_ms += 600_000;
+    for key in keys {
+        example.delete(key);
+    }
+    example.put(&endpoints, 0, None);
+    example.delete(&endpoints);
+    let expected = [WEB, &service, "/registry/pods/shop/{web-1-a, web-1-b}", &endpoints].join("\n    ");
+    assert_says(&example.run("list-changes"), &format!("{expected}\n  juju run"));
+}
