@@ -169,10 +169,10 @@ impl KeyHistory {
 }
 
 impl Write {
-    /// `None` if the key was absent before.
+    /// `None` if the key was absent before, or had the same content.
     fn way_back(&self, key: &[u8], wording: &dyn Wording) -> Option<String> {
         let (through, overwrite) = match self.kind {
-            Kind::Created(_) => return None,
+            Kind::Created(_) | Kind::Status(_) | Kind::Same(_) => return None,
             Kind::Marked | Kind::Deleted => (Some(Through::Revision(self.point.revision)), false),
             _ => (None, true),
         };

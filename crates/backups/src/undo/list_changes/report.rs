@@ -420,6 +420,9 @@ impl Writes {
 }
 
 pub(super) fn period(first: Point, last: Point) -> String {
+    if first.revision == last.revision {
+        return format!("{}  revision {}", first.at, first.revision);
+    }
     let lasted = times::lasting(last.at.since(first.at).as_secs());
     format!("{} for {lasted}  revisions {} to {}", first.at, first.revision, last.revision)
 }
