@@ -14,6 +14,7 @@ use super::backend::{Backend, growth};
 use super::definitions::{StoredVersions, stored_versions};
 use super::receipts::{self, AppliedChange, Receipts};
 use crate::undo::command::Target;
+use crate::undo::detect::values::KEYS_MAX;
 use crate::undo::keys::counts::Names;
 use crate::undo::keys::kubernetes::{self, Content, Roots};
 use crate::undo::keys::summary::Summary;
@@ -31,6 +32,8 @@ struct Traces {
     overwritten: BTreeMap<i64, Revisions>,
     /// The keys that they have put, and clients have written since.
     adopted: Names,
+    /// The keys that they have put, and that no longer exist.
+    deleted: Names,
     /// The objects that only `kubectl` should delete.
     kept: Names,
     /// The objects that have lost a mark, or may have.
@@ -54,6 +57,10 @@ fn differs_only_in_status(then: &Stored, now: &Stored) -> bool {
     present.is_readable
         && !kubernetes::is_marked(&now.value)
         && !present.is_edited_since(Summary::of(&then.key, &then.value).fingerprint)
+}
+
+fn may_have_status(key: &[u8], affected: &Affected) -> bool {
+    affected.roots.object(key).is_some() || affected.edited.last(key).is_some()
 }
 
 fn is_protected(key: &[u8], roots: &Roots) -> bool {
@@ -157,7 +164,7 @@ impl<B: Backend> Run<'_, B> {
         is_suspect && then.created == now.created && kubernetes::is_encrypted(&then.value)
     }
 
-    /// The hashes of the objects and edited keys that the runs have written, each with the revision that has its
+    /// The hashes of the keys that the runs have written, each with the revision that has its
     /// previous value. Controllers update the status right after such a write, and then only the log shows it.
     async fn written(&self, receipts: &Receipts, affected: &Affected) -> Result<HashMap<u64, i64>> {
         let mut keys = HashMap::new();
@@ -165,12 +172,13 @@ impl<B: Backend> Run<'_, B> {
         if !self.request.is_own_log {
             return Ok(keys);
         }
-        let is_relevant =
-            |key: &[u8]| affected.roots.object(key).is_some() || affected.edited.last(key).is_some();
         let note = |revision: &Revision| {
             let Some(seen) = receipts.seen_before(revision.number) else { return };
-            let relevant = revision.changes.iter().filter(|it| is_relevant(&it.key));
-            keys.extend(relevant.map(|it| (hashed(&it.key), seen)));
+            for change in &revision.changes {
+                if keys.len() < KEYS_MAX || may_have_status(&change.key, affected) {
+                    keys.insert(hashed(&change.key), seen);
+                }
+            }
         };
         self.backend.read_log(batches.start() - 1, *batches.end(), note).await?;
         Ok(keys)
@@ -195,7 +203,12 @@ impl<B: Backend> Run<'_, B> {
         let mut traces = Traces::default();
         let note = async |pairs: Vec<Pair>| {
             for Pair { then, now } in pairs {
-                let Some(now) = now else { continue };
+                let Some(now) = now else {
+                    if written.contains_key(&hashed(&then.key)) {
+                        traces.deleted.add(&then.key);
+                    }
+                    continue;
+                };
                 let object = roots.object(&now.key);
                 let is_claim = object.is_some_and(|it| it.is_claim());
                 if is_claim && Content::of(&now.value).is_none_or(|claim| claim.has_owner()) {
@@ -217,7 +230,11 @@ impl<B: Backend> Run<'_, B> {
                     }
                     None if receipts.has_created(&now) => traces.adopted.add(&now.key),
                     None => match written.get(&hashed(&now.key)) {
-                        Some(seen) if now.created <= *seen && differs_only_in_status(&then, &now) => {
+                        Some(seen)
+                            if now.created <= *seen
+                                && may_have_status(&now.key, affected)
+                                && differs_only_in_status(&then, &now) =>
+                        {
                             traces.overwritten.entry(*seen).or_default().insert(now.key, now.revision);
                         }
                         Some(_) => traces.adopted.add(&now.key),
@@ -269,6 +286,7 @@ fn describe(revision: i64, traces: &Traces, overwritten: &Names) -> String {
         (&traces.created, "will be deleted (absent before the restore)"),
         (overwritten, "will be reverted (overwritten by the restore)"),
         (&traces.adopted, "will be skipped (changed since the restore)"),
+        (&traces.deleted, "will be skipped (deleted since the restore)"),
         (&traces.spared, "will be skipped (possibly marked for deletion before the restore)"),
         (
             &traces.incompatible,

@@ -592,3 +592,20 @@ fn a_burst_names_what_a_person_created_before_the_pods_and_each_key_once() {
     let expected = [WEB, &service, "/registry/pods/shop/{web-1-a, web-1-b}", &endpoints].join("\n    ");
     assert_says(&example.run("list-changes"), &format!("{expected}\n  juju run"));
 }
+
+#[test]
+fn undo_names_the_overwritten_keys_that_it_skips() {
+    let mut example = Example::new(Encrypted::Nothing);
+    for value in ["good", "bad"] {
+        example.etcd.commit(["/app/a", "/app/b", "/app/c"].map(|key| etcd::put(key, value.into(), 0)).into());
+    }
+    let revision = example.etcd.revision() - 1;
+    let done =
+        example.run(&format!("restore-keys prefix=/app/ revision={revision} overwrite=true confirm=true"));
+    example.etcd.commit(vec![etcd::put("/app/b", "later".into(), 0)]);
+    example.delete("/app/c");
+    let undone = example.confirm(&done["undo"]);
+    assert_says(&undone, "skipped (changed since the restore):\n    /app/b");
+    assert_says(&undone, "skipped (deleted since the restore):\n    /app/c");
+    assert_eq!([example.value("/app/a"), example.value("/app/b")], [&b"bad"[..], b"later"]);
+}
