@@ -21,7 +21,7 @@ const ARCHIVES: &[(&str, &str, &str)] = &[
     (
         "a format that is not read, such as xz, zstd, bzip2, 7z, age, GnuPG or base64",
         "xz.gz",
-        "the snapshot resource is compressed with xz, which restore cannot read: unpack it (xz -dc <FILE >snapshot.gz), and attach the result under a name that ends in .gz",
+        "the snapshot resource is compressed with xz, which restore cannot read: unpack it (xz -dc <FILE >FILE.gz), and attach the result under a name that ends in .gz",
     ),
     (
         "half of an archive",

@@ -21,7 +21,8 @@ pub(super) enum Kind {
 /// A format that is not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unread {
-    /// What it is, and the command that unpacks it.
+    /// What it is, and the command that unpacks it. The output is named after the input, which may be the output of
+    /// another such command.
     Packed(&'static str, &'static str),
     /// What it is, and what to do instead.
     Mistaken(&'static str),
@@ -29,29 +30,29 @@ pub(super) enum Unread {
 
 use Unread::{Mistaken, Packed};
 
-const AGE: Unread = Packed("encrypted with age", "age -d -i KEY <FILE >snapshot.gz");
-const GPG: Unread = Packed("encrypted with GnuPG", "gpg -d <FILE >snapshot.gz");
-const ZSTD: Unread = Packed("compressed with zstd", "zstd -dc <FILE >snapshot.gz");
+const AGE: Unread = Packed("encrypted with age", "age -d -i KEY <FILE >FILE.gz");
+const GPG: Unread = Packed("encrypted with GnuPG", "gpg -d <FILE >FILE.gz");
+const ZSTD: Unread = Packed("compressed with zstd", "zstd -dc <FILE >FILE.gz");
 const PAGE: Unread = Mistaken(
     "a web page or an XML document, perhaps the error page of a failed download; download the snapshot again",
 );
 
 const SIGNATURES: &[(&[u8], Unread)] = &[
-    (b"\xfd7zXZ\0", Packed("compressed with xz", "xz -dc <FILE >snapshot.gz")),
+    (b"\xfd7zXZ\0", Packed("compressed with xz", "xz -dc <FILE >FILE.gz")),
     (b"\x28\xb5\x2f\xfd", ZSTD),
     // pzstd starts with a frame that others skip.
     (b"\x50\x2a\x4d\x18", ZSTD),
-    (b"BZh", Packed("compressed with bzip2", "bzip2 -dc <FILE >snapshot.gz")),
-    (b"\x04\x22\x4d\x18", Packed("compressed with lz4", "lz4 -dc <FILE >snapshot.gz")),
+    (b"BZh", Packed("compressed with bzip2", "bzip2 -dc <FILE >FILE.gz")),
+    (b"\x04\x22\x4d\x18", Packed("compressed with lz4", "lz4 -dc <FILE >FILE.gz")),
     (b"7z\xbc\xaf\x27\x1c", Packed("a 7z archive", "7z x FILE")),
     (b"Rar!\x1a\x07", Packed("a RAR archive", "unrar x FILE")),
     (b"age-encryption.org/", AGE),
     (b"-----BEGIN AGE ENCRYPTED FILE-----", AGE),
     (b"-----BEGIN PGP MESSAGE-----", GPG),
-    (b"Salted__", Packed("encrypted with OpenSSL", "openssl enc -d -CIPHER -pbkdf2 <FILE >snapshot.gz")),
+    (b"Salted__", Packed("encrypted with OpenSSL", "openssl enc -d -CIPHER -pbkdf2 <FILE >FILE.gz")),
     (
         b"$ANSIBLE_VAULT;",
-        Packed("encrypted with Ansible Vault", "ansible-vault decrypt --output snapshot.gz FILE"),
+        Packed("encrypted with Ansible Vault", "ansible-vault decrypt --output FILE.gz FILE"),
     ),
     (b"SQLite format 3\0", Mistaken("a SQLite database, not an etcd database; attach an etcd snapshot")),
     (
@@ -78,9 +79,7 @@ impl Kind {
             [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => Kind::Zip,
             // OpenPGP has no signature: the packet with the session key, its length, and its version.
             [0x84 | 0x8c | 0xc1 | 0xc3, _, 3..=6, ..] | [0x85 | 0xc1, _, _, 3 | 6, ..] => Kind::Unread(GPG),
-            _ if is_base64(head) => {
-                Kind::Unread(Packed("encoded in base64", "base64 -di <FILE >snapshot.gz"))
-            }
+            _ if is_base64(head) => Kind::Unread(Packed("encoded in base64", "base64 -di <FILE >FILE.gz")),
             _ => {
                 let known = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
                 known.map_or(Kind::Other, |(_, unread)| Kind::Unread(*unread))
