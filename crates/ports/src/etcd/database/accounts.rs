@@ -17,6 +17,8 @@ const BYTES_MAX: usize = 16 << 20;
 pub struct Accounts {
     /// Each user's roles. The roles' permissions are not read.
     pub users: Users,
+    /// The names of all roles.
+    pub roles: BTreeSet<String>,
     /// The users that have a password.
     pub with_password: BTreeSet<String>,
 }
@@ -27,11 +29,17 @@ pub fn accounts(database: &Path) -> io::Result<Accounts> {
     let mut accounts = Accounts::default();
     accounts.users.is_on = has_users(database)?;
     let mut bytes = 0;
-    Pages::open(database)?.walk_bucket(b"authUsers", &mut |item| {
-        bytes += item.key.len() + item.value.len();
-        if bytes > BYTES_MAX {
-            return Err(damaged("it has too many users"));
-        }
+    let mut count = |more: usize| {
+        bytes += more;
+        if bytes > BYTES_MAX { Err(damaged("it has too many users or roles")) } else { Ok(()) }
+    };
+    let pages = Pages::open(database)?;
+    pages.walk_bucket(b"authRoles", &mut |item| {
+        accounts.roles.insert(text(item.key));
+        count(item.key.len())
+    })?;
+    pages.walk_bucket(b"authUsers", &mut |item| {
+        count(item.key.len() + item.value.len())?;
         let user: User = decode(item.value).map_err(|_| damaged("a user cannot be read"))?;
         if !user.password.is_empty() {
             accounts.with_password.insert(text(item.key));

@@ -28,7 +28,7 @@ const RELEASED: &str = "etcd-charm/released";
 /// die between the two. The user's name follows.
 const ADDING: &str = "etcd-charm/adding-";
 /// A role that exists while the charm has turned users and roles on.
-const SWITCH: &str = "etcd-charm/enabled";
+pub(crate) const SWITCH: &str = "etcd-charm/enabled";
 /// The prefix of the role that permits a confined user its keys. The user's name follows.
 const KEYS_OF: &str = "etcd-charm/keys-of-";
 

@@ -7,12 +7,16 @@ use etcd_charm_ports::lists::abridged;
 use super::restore_plan::Plan;
 use super::revision::LUA_MAX;
 use crate::decide::access::listing::{self, Rights};
+use crate::decide::access::users::SWITCH;
 use crate::relations::access::Holder;
 use crate::world::{Reading, World};
 
 /// One line for each client, or kind of client, that will not work as it does now. `accounts` are the users of the
 /// data that is built, so they include those that the charm adds.
 pub fn affected_clients(w: &World, plan: &Plan, accounts: &Accounts) -> Vec<String> {
+    // Without `by_role`, the next hooks disable the authentication that the charm had enabled in the snapshot.
+    let disabled = Accounts::default();
+    let accounts = if accounts.roles.contains(SWITCH) && !is_by_role(w) { &disabled } else { accounts };
     let mut lines = Vec::new();
     for client in listing::clients(w, &Reading::Known(accounts.users.clone())) {
         let shared = if client.holder == Holder::Shared { " (the shared certificate)" } else { "" };
@@ -50,7 +54,7 @@ fn password_logins(w: &World, accounts: &Accounts) -> Vec<String> {
         return Vec::new();
     }
     let remedy = if !accounts.users.is_on {
-        "authentication is disabled in the restored data; create its user and run etcdctl auth enable, or remove the password from the client"
+        "authentication will be disabled after the restore; create its user and run etcdctl auth enable, or remove the password from the client"
     } else if accounts.with_password.is_empty() {
         "the restored data has no user with a password; create its user with etcdctl user add and etcdctl user grant-role"
     } else {
@@ -105,5 +109,8 @@ mod tests {
         ];
         assert_eq!(lines.len(), starts.len(), "{lines:?}");
         assert!(lines.iter().zip(starts).all(|(line, start)| line.starts_with(start)), "{lines:?}");
+
+        accounts.roles.insert(SWITCH.to_owned());
+        assert_eq!(affected_clients(&w, &plan, &accounts), lines[4..], "authentication will be disabled");
     }
 }
