@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Error, Result, ensure};
-use etcd_charm_backups::snapshot::restoring::{v2, v3};
+use etcd_charm_backups::snapshot::restoring::{large_values, v2, v3};
 use etcd_charm_ports::etcd::{self, quota_bytes};
 use etcd_charm_ports::host;
 use etcd_charm_ports::juju::Tools;
@@ -38,10 +38,15 @@ pub(super) struct Prepared {
 }
 
 pub(super) async fn run(world: &World, attached: &Attached, tools: &Tools) -> Preflight {
-    let (prepared, keys) = tokio::join!(Box::pin(prepare(world, attached, tools)), count_keys(attached));
+    let (prepared, keys, too_large) = tokio::join!(
+        Box::pin(prepare(world, attached, tools)),
+        count_keys(attached),
+        check_value_sizes(world, attached)
+    );
     let configured = quota_bytes(world.host.valid_config().map_or(0, |file| file.quota_backend_bytes));
     let mut results = describe(attached, prepared.as_ref().map_or(configured, |it| it.plan.quota));
     let mut warnings = attached.warnings(world);
+    warnings.extend(too_large);
     if let Some(keys) = keys {
         if matches!(keys, Ok(0)) {
             warnings.push("the snapshot has no keys, so the cluster will be empty (a snapshot never contains keys of the v2 API)".to_owned());
@@ -75,6 +80,15 @@ async fn count_keys(attached: &Attached) -> Option<Result<u64>> {
     let database = attached.database();
     let counting = tokio::task::spawn_blocking(move || etcd::count_keys(&database));
     Some(async { Ok(counting.await??) }.await)
+}
+
+async fn check_value_sizes(world: &World, attached: &Attached) -> Option<String> {
+    if attached.v2_store().is_some() {
+        return None;
+    }
+    let limit = world.host.valid_config().map_or(0, |file| file.max_request_bytes);
+    let warning = large_values::warning(attached.database(), limit).await;
+    warning.unwrap_or_else(|error| Some(format!("the sizes of the values could not be checked: {error:#}")))
 }
 
 fn describe(attached: &Attached, quota: u64) -> Results {

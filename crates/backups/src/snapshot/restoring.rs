@@ -8,6 +8,7 @@
 
 pub mod archive;
 mod bounded;
+pub mod large_values;
 pub mod swap;
 pub mod v2;
 pub mod v3;
