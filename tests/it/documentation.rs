@@ -72,7 +72,6 @@ readings! {
     how_to_upgrade_etcd: ["docs/how-to/upgrade-etcd.md"],
     how_to_recover_lost_quorum: ["docs/how-to/recover-lost-quorum.md"],
     how_to_migrate_from_the_debian_package: ["docs/how-to/migrate-from-the-debian-package.md"],
-    how_to_migrate_an_existing_cluster: ["docs/how-to/migrate-an-existing-cluster.md"],
     how_to_refresh: ["docs/how-to/refresh.md"],
 }
 
@@ -125,7 +124,7 @@ fn the_bundle_has_the_options_and_relations_of_its_page() {
 
 #[test]
 fn every_page_with_commands_is_run() {
-    let mut run = RUN.to_vec();
+    let mut run = [RUN, &[plain_etcd::PAGE]].concat();
     run.sort_unstable();
     let pages = pages::all();
     let with_commands: Vec<&str> =

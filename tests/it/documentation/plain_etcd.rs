@@ -4,8 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use super::read_in_turn;
+use crate::pages;
 use crate::sim::{DATA, Model, given, wait_until};
 
+pub const PAGE: &str = "docs/how-to/migrate-an-existing-cluster.md";
 /// Its charm is not related to anything, and only provides a machine.
 const UNIT: &str = "consumer/0";
 const URL: &str = "https://127.0.0.1:2379";
@@ -13,7 +16,7 @@ const URL: &str = "https://127.0.0.1:2379";
 const ETCDCTL: &str =
     "./etcdctl --endpoints $(cat endpoints) --cacert ca.crt --cert client.crt --key client.key";
 
-/// Starts etcd, and puts an `etcdctl` into `bin` that saves a snapshot on that machine and fetches it.
+/// Starts etcd, and puts an `etcdctl` into `bin` that runs on that machine.
 pub fn start(model: &Model, bin: &Path) {
     model.deploy_charm("consumer", "consumer");
     model.wait_all_idle();
@@ -27,20 +30,58 @@ pub fn start(model: &Model, bin: &Path) {
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=old \
             -addext subjectAltName=IP:127.0.0.1 -keyout client.key -out client.crt && cp client.crt ca.crt &&
         setsid -f sh -c 'echo $$ > etcd.pid && exec ./etcd --listen-client-urls {URL} --advertise-client-urls {URL} \
-            --cert-file client.crt --key-file client.key --trusted-ca-file ca.crt' > etcd.log 2>&1"
+            --cert-file client.crt --key-file client.key --trusted-ca-file ca.crt --max-request-bytes 4000000' > etcd.log 2>&1"
     );
     model.shell(UNIT, &start);
     let put = format!("cd {DATA} && {ETCDCTL} put /shop/mode open");
     wait_until("the old etcd to serve", || model.attempt(&["ssh", UNIT, &put]).status.success());
     let etcdctl = bin.join("etcdctl");
-    fs::write(
-        &etcdctl,
-        format!(
-            "#!/bin/sh\njuju ssh {UNIT} 'cd {DATA} && {ETCDCTL} '\"$*\" && juju scp {UNIT}:{DATA}/$3 .\n"
-        ),
-    )
-    .unwrap();
+    let script = format!(
+        r#"#!/bin/sh -e
+        case $1 in
+            --endpoints=*192.0.2.*) echo "the example addresses were not replaced"; exit 1 ;;
+            --endpoints=*)
+                for file in ca.crt client.crt client.key; do juju scp $file {UNIT}:/root/; done
+                juju ssh {UNIT} "cd /root && {DATA}/etcdctl $*" ;;
+            *) juju ssh {UNIT} 'cd {DATA} && {ETCDCTL} '"$*" ;;
+        esac
+        [ "$1" != snapshot ] || juju scp {UNIT}:{DATA}/$3 .
+        "#
+    );
+    fs::write(&etcdctl, script).unwrap();
     fs::set_permissions(&etcdctl, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+#[test]
+fn a_migration_after_a_rehearsal_has_all_the_data() {
+    let mut reader = read_in_turn(&[PAGE], |_| ());
+    reader.model.etcdctl("etcd/0", "put /rehearsal only");
+    let writes = format!(
+        "cd {DATA} && for key in large shrunk deleted; do head -c 1800000 /dev/zero | {ETCDCTL} put /shop/$key; done &&
+        {ETCDCTL} put /shop/shrunk small && {ETCDCTL} del /shop/deleted"
+    );
+    reader.model.shell(UNIT, &writes);
+
+    let mut page = pages::all().into_iter().find(|page| page.path == PAGE).unwrap();
+    let downtime = page.steps.iter().position(|step| step.command.contains("endpoint status")).unwrap();
+    page.steps.drain(..downtime);
+    reader.printed.clear();
+    reader.read(&page);
+    assert_eq!(reader.mismatches, [""; 0]);
+
+    let noted = reader.printed[0].split_whitespace().last().unwrap();
+    let check = reader.printed.iter().find(|output| output.contains("hash-checked")).unwrap();
+    let check = Vec::from_iter(check.split_whitespace()).join(" ");
+    assert!(check.contains(&format!(" revision: \"{noted}\"")), "{noted}: {check}");
+    assert!(check.contains("bytes: /shop/large; add max-request-bytes=2MiB"), "{check}");
+    let model = &reader.model;
+    model.settle(3);
+    let everything = "get --prefix / | sha256sum";
+    let expected = model.shell(UNIT, &format!("cd {DATA} && {ETCDCTL} {everything}"));
+    for unit in model.units("etcd") {
+        assert_eq!(model.etcdctl(&unit, everything), expected, "{unit}");
+    }
+    model.assert_no_hook_failed();
 }
 
 #[cfg(target_arch = "x86_64")]
@@ -48,7 +89,6 @@ mod long {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::documentation::read_in_turn;
     use crate::sim::kubernetes::{CURL, SERVER, install_api_server, start_api_server};
 
     fn curl(model: &Model, arguments: &str) -> String {
@@ -92,7 +132,7 @@ mod long {
     #[test]
     fn kubernetes_serves_the_same_objects_after_the_migration() {
         let mut before = Vec::new();
-        let reader = read_in_turn(&["docs/how-to/migrate-an-existing-cluster.md"], |model| {
+        let reader = read_in_turn(&[PAGE], |model| {
             install_api_server(model, "");
             with_api_server(model, || {
                 create(model, "before");
