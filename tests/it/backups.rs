@@ -9,12 +9,12 @@ mod way_back;
 mod without_juju;
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use self::without_juju::{Moment, read_only_keys};
-use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
+use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, assert_at_most, run_script, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const NAGIOS: &str = "/usr/local/lib/nagios/plugins/check_etcd_backups /run/etcd-backup/nagios; echo $?";
@@ -98,6 +98,18 @@ struct Lost {
     moment: Moment,
 }
 
+fn reports_do_not_wait_for_an_unreachable_store(model: &Model) {
+    model.shell(S3, "systemctl stop s3-server");
+    let begun = Instant::now();
+    let checks = &model.run_action("etcd/0", &["checkup"])["checks"];
+    let (listed, failure) = model.action("etcd/0", &["list-backups"]);
+    assert_at_most(Duration::from_secs(17), begun.elapsed(), "checkup and list-backups");
+    assert!(text(&checks["backups-encrypted"]).contains("refused"), "{checks}");
+    assert_eq!(checks["same-data"], "ok");
+    assert!(failure.unwrap().contains("refused") && listed["store"].is_string(), "{listed}");
+    model.shell(S3, "systemctl start s3-server");
+}
+
 fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     let model = cluster(PRESENT, 3, &[&format!("backup_recipients={recipient}")]);
     model.deploy_charm("nrpe", "nrpe");
@@ -105,6 +117,7 @@ fn the_old_model(recipient: &str, objects: &Path) -> Lost {
     model.settle(3);
     put(&model, "first 1");
     model.await_backups("etcd/0", "restorable");
+    reports_do_not_wait_for_an_unreachable_store(&model);
 
     model.run(&["config", "s3", "secret-key=another-key"]);
     model.wait_active("s3");
