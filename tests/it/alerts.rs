@@ -96,7 +96,7 @@ const CASES: &[Case] = &[
     ("EtcdSlowCommits", 20, COMMITS, "0.256", "0.25"),
     ("EtcdDatabaseFilling", 20, SIZE, "810", "790"),
     ("EtcdDatabaseNearlyFull", 20, SIZE, "960", "940"),
-    ("EtcdDatabaseFullSoon", 20, SIZE, "500+2", "500+1"),
+    ("EtcdDatabaseFullSoon", 20, SIZE, "510+2", "510+1"),
     ("EtcdDatabaseFullSoon", 20, SIZE, "0 510", "0 490"),
     ("EtcdDatabaseFragmented", 20, UNUSED, "1010000000", "990000000"),
     ("EtcdNeverCompacted", 60, HISTORY, "5x60", "5x50 9x9"),
