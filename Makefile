@@ -25,6 +25,7 @@ export SEAWEEDFS := $(CURDIR)/.cache/weed/bin/weed
 export AZURITE := $(CURDIR)/.cache/azurite/azurite.tar
 export PROMETHEUS := $(CURDIR)/.cache/prometheus/prometheus
 export PROMTOOL := $(CURDIR)/.cache/prometheus/promtool
+export BENCH_IMPACT := $(CURDIR)/.cache/impact/impact
 export NEXTEST_PROGRAM := $(CURDIR)/.cache/cargo-nextest/bin/cargo-nextest
 export JUJU_SIM := $(TARGET_DIR)/debug/juju-sim
 export JUJU_SIM_SNAPS := $(CURDIR)/.cache/snaps
@@ -167,7 +168,7 @@ advisories: needs-advisories ## check the dependencies against the RustSec advis
 release-check: ## run everything that must pass before a release: the dependency checks, make test-all and the long tests
 	@$(MAKE) --keep-going deny advisories test-all integration test-versions test-full faults
 
-bench: machines needs-bench sim ## measure deployments, backups, restores, memory and size (BENCH=footprint runs one part)
+bench: machines needs-bench sim ## measure deployments, backups, restores, the impact on clients, memory and size (BENCH=footprint runs one part)
 	@$(MAKE) charm PLATFORM=$(ARCHITECTURE)
 	@scripts/bench $(BENCH)
 

@@ -224,3 +224,23 @@ need_azurite() {
         lacks "Node.js 20 or later with npm (https://nodejs.org), for Azurite"
     fi
 }
+
+# Go may be installed only for the duration of the setup, so the sources are also linted here: build_impact_tools RECIPE
+build_impact_tools() {
+    # With the flags of etcd's build, the libraries that both use are compiled only once.
+    local flags=(-trimpath -gcflags all=-dwarf=false) unformatted
+    [ -n "${go:-}" ] || find_go
+    go_in tests/impact build "${flags[@]}" -o "$cache/impact/impact" || die "cannot build tests/impact: see go's message above"
+    go_in tests/impact vet "${flags[@]}" || die "go vet has found problems in tests/impact"
+    unformatted=$(go_in tests/impact run cmd/gofmt -l .)
+    [ -z "$unformatted" ] || die "run gofmt on these files in tests/impact: $unformatted"
+    echo "$1" >"$cache/impact/.recipe"
+}
+
+need_impact_tools() {
+    local recipe
+    need_packages python3-venv
+    recipe=$(cat tests/impact/{*.go,go.mod,go.sum} | sha256sum)
+    [ "$(cat "$cache/impact/.recipe" 2>/dev/null)" = "$recipe" ] ||
+        plan "the tools of the impact benchmark in .cache/impact, built with Go" build_impact_tools "$recipe"
+}

@@ -12,6 +12,8 @@ mod cost;
 mod deploying;
 mod footprint;
 #[cfg(target_arch = "x86_64")]
+mod impact;
+#[cfg(target_arch = "x86_64")]
 mod log;
 mod snapshots;
 

@@ -21,6 +21,8 @@ pub struct Model {
     pub(super) kind: Kind,
     /// The snap store.
     snaps: PathBuf,
+    /// The `PATH` of juju-sim, if it differs from the test's.
+    search_path: Option<String>,
     /// For the table of a long run.
     pub(super) ledger: Ledger,
 }
@@ -32,8 +34,18 @@ impl Model {
 
     /// With its own snap store, in the layout that juju-sim expects.
     pub fn with_store(kind: Kind, snaps: PathBuf) -> Model {
+        Model::create(kind, snaps, None)
+    }
+
+    /// juju-sim looks for the host's programs in this directory first.
+    pub fn with_host_programs(kind: Kind, directory: &str) -> Model {
+        let search_path = format!("{directory}:{}", std::env::var("PATH").unwrap());
+        Model::create(kind, given("JUJU_SIM_SNAPS"), Some(search_path))
+    }
+
+    fn create(kind: Kind, snaps: PathBuf, search_path: Option<String>) -> Model {
         let home = tempfile::Builder::new().prefix("juju-sim-").tempdir().unwrap();
-        let model = Model { home, kind, snaps, ledger: Ledger::default() };
+        let model = Model { home, kind, snaps, search_path, ledger: Ledger::default() };
         model.run(&["add-model", "default"]);
         // The regular check would come at a moment that the load decides, and could hide a unit that is stuck.
         model.run(&["model-config", "update-status-hook-interval=60m"]);
@@ -52,6 +64,9 @@ impl Model {
         command.env("JUJU_SIM_HOME", self.home.path()).env("JUJU_SIM_SNAPS", &self.snaps);
         command.args(["--juju-version", self.kind.juju]).args(arguments).stdin(Stdio::null());
         self.ledger.note_command(arguments);
+        if let Some(search_path) = &self.search_path {
+            command.env("PATH", search_path);
+        }
         if let Some(machines) = self.kind.machines {
             command.env("JUJU_SIM_MACHINES", machines);
         }

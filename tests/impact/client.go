@@ -1,0 +1,149 @@
+// The client behaves like an API server: it uses etcd's own library with all endpoints, keeps watches open, and has no
+// short timeout.
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/connectivity"
+)
+
+const (
+	requestInterval = 20 * time.Millisecond
+	requestTimeout  = time.Minute
+	loadTimeout     = 30 * time.Minute
+	watches         = 6
+	loadKeys        = 100
+
+	fillWriters  = 32
+	fillAttempts = 5
+	// etcd keeps thousands of recent transactions in memory, so they must be small.
+	valuesPerTxn = 8
+	// Each value takes one 4 KiB page of the database.
+	valuesPerMiB = 256
+)
+
+func connect(endpoints string) *clientv3.Client {
+	files := transport.TLSInfo{
+		CertFile:      os.Getenv("ETCDCTL_CERT"),
+		KeyFile:       os.Getenv("ETCDCTL_KEY"),
+		TrustedCAFile: os.Getenv("ETCDCTL_CACERT"),
+	}
+	// The keepalive settings are those of kube-apiserver.
+	return must(clientv3.New(clientv3.Config{
+		Endpoints:            strings.Split(endpoints, ","),
+		TLS:                  must(files.ClientConfig()),
+		DialKeepAliveTime:    30 * time.Second,
+		DialKeepAliveTimeout: 10 * time.Second,
+	}))
+}
+
+// value returns data that compresses to a third of its size.
+func value(size int) string {
+	data := make([]byte, size)
+	must(rand.Read(data[:size/3]))
+	return string(data)
+}
+
+func send(client *clientv3.Client, op clientv3.Op) (clientv3.OpResponse, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	return client.Do(ctx, op)
+}
+
+func fill(endpoints, prefix string, mib int) {
+	client := connect(endpoints)
+	var writers sync.WaitGroup
+	for writer := range fillWriters {
+		writers.Go(func() {
+			for txn := writer; txn < mib*valuesPerMiB/valuesPerTxn; txn += fillWriters {
+				check(putValues(client, fmt.Sprintf("%s%d/", prefix, txn)))
+			}
+		})
+	}
+	writers.Wait()
+}
+
+func putValues(client *clientv3.Client, prefix string) (err error) {
+	var puts []clientv3.Op
+	for index := range valuesPerTxn {
+		puts = append(puts, clientv3.OpPut(fmt.Sprint(prefix, index), value(3700)))
+	}
+	for range fillAttempts {
+		if _, err = send(client, clientv3.OpTxn(nil, puts, nil)); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// load prints an empty line once it is connected. Its requests do not wait for each other.
+func load(endpoints, stopFile string) {
+	client := connect(endpoints)
+	var observed history
+	for endpoint := range strings.SplitSeq(endpoints, ",") {
+		member := connect(endpoint)
+		must(send(member, clientv3.OpGet("/load/0")))
+		go reportStops(member, &observed)
+	}
+	for index := range watches {
+		go func() {
+			for range clientv3.NewWatcher(client).Watch(context.Background(), fmt.Sprint("/load/", index)) {
+			}
+		}()
+	}
+	fmt.Println()
+
+	var pending sync.WaitGroup
+	begun := time.Now()
+	for number := 0; !exists(stopFile) && time.Since(begun) < loadTimeout; number++ {
+		// Latency counts from the scheduled time, so that a stall of this process hides nothing.
+		start := begun.Add(time.Duration(number) * requestInterval)
+		time.Sleep(time.Until(start))
+		pending.Go(func() { measure(client, number, start, &observed) })
+	}
+	pending.Wait()
+	check(json.NewEncoder(os.Stdout).Encode(observed.summarize()))
+}
+
+// measure sends one request. Writes and linearizable reads alternate.
+func measure(client *clientv3.Client, number int, start time.Time, observed *history) {
+	key := fmt.Sprint("/load/", number/2%loadKeys)
+	op := clientv3.OpGet(key)
+	if number%2 == 0 {
+		op = clientv3.OpPut(key, value(500))
+	}
+	response, err := send(client, op)
+	done := request{start: start, end: time.Now(), failed: err != nil}
+	if done.isNoticed() {
+		log.Printf("a request took %v; error: %v", done.latency(), err)
+	}
+	observed.addRequest(done)
+	if err == nil && op.IsPut() {
+		observed.addTerm(response.Put().Header.RaftTerm)
+	}
+}
+
+// reportStops records each time that the member closes its connection.
+func reportStops(member *clientv3.Client, observed *history) {
+	connection := member.ActiveConnection()
+	for {
+		connection.Connect()
+		state := connection.GetState()
+		connection.WaitForStateChange(context.Background(), state)
+		if state == connectivity.Ready {
+			observed.addStop()
+		}
+	}
+}

@@ -1,0 +1,207 @@
+//! Measures what a client notices of maintenance, on three members whose disks have the speed of a basic cloud volume.
+//! The client and the disks are in `tests/impact/`.
+
+use std::io::Read as _;
+use std::process::Child;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::backups::seconds;
+use super::{figure, tell};
+use crate::sim::{Bucket, Model, given, wait_until, wait_within};
+use crate::{NEXT, PROJECT};
+
+const LIVE_MIB: u64 = 1024;
+/// Deleted data, which makes the files fragmented enough for `defrag_window`.
+const DELETED_MIB: u64 = 920;
+const DATABASE: &str = "/var/snap/etcd/current/member/snap/db";
+const CLIENT_UNIT: &str = "etcd/0";
+const TOOL: &str = "/root/impact";
+const STOP_FILE: &str = "/run/stop-load";
+const IDLE_TIME: Duration = Duration::from_secs(20);
+/// The client continues for this long after an operation, whose writes may still be on their way to the disk.
+const TRAILING_TIME: Duration = Duration::from_secs(3);
+const DEFRAGMENTATION_TIMEOUT: Duration = Duration::from_secs(900);
+
+/// The headings of the client's figures, with their keys in its summary.
+const FIGURES: [(&str, &str); 7] = [
+    ("requests", "requests"),
+    ("failed", "failed"),
+    ("over 1 s", "slow"),
+    ("99th percentile (ms)", "p99_ms"),
+    ("maximum (ms)", "max_ms"),
+    ("interrupted", "interrupted"),
+    ("elections", "elections"),
+];
+
+#[test]
+fn a_client_is_timed_during_each_kind_of_maintenance() {
+    let model = &deploy();
+    let mut bench = Bench { model, endpoints: endpoints(model), rows: Vec::new() };
+    bench.fill();
+    figure("speed of the limited disk", &disk_speed(model));
+    let leader = || model.raft_leader(&model.units("etcd"));
+
+    bench.measure("idle", || std::thread::sleep(IDLE_TIME));
+    let scheduled = bench.measure("defragmentation in `defrag_window`", || defragment_on_schedule(model));
+    let baseline = bench.measure("baseline: `etcdctl defrag --cluster`", || {
+        model.etcdctl(CLIENT_UNIT, "--command-timeout=5m defrag --cluster");
+    });
+    figure("defragmentation", &headline(&scheduled));
+    figure("defragmentation, beside", &headline(&baseline));
+
+    let unit = leader();
+    let checkup = || assert_eq!(model.run_action(&unit, &["checkup"])["checks"]["same-data"], "ok");
+    bench.measure("comparison (`checkup`)", checkup);
+    evict_database(model, &unit);
+    bench.measure_as_is("comparison, with the leader's database not cached", checkup);
+    bench.measure("snapshot", || drop(model.run_action(&unit, &["snapshot"])));
+
+    add_backup_store(model);
+    let unit = leader();
+    bench.measure("full backup", || drop(model.run_action(&unit, &["create-backup"])));
+    bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
+    bench.measure("rolling restart", || model.configure("snapshot_count=2001").settle(3));
+    bench.measure("a fourth unit joins", || model.add_units(1).settle(4));
+
+    let columns = [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading)].concat();
+    tell("impact", &columns, &bench.rows);
+}
+
+struct Bench<'a> {
+    model: &'a Model,
+    endpoints: String,
+    rows: Vec<Vec<String>>,
+}
+
+impl Bench<'_> {
+    fn client_command(&self, command: &str, arguments: &str) -> String {
+        format!(". /etc/profile.d/etcd.sh; {TOOL} {command} {} {arguments}", self.endpoints)
+    }
+
+    fn fill(&self) {
+        let model = self.model;
+        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/deleted/ {DELETED_MIB}")));
+        model.shell(CLIENT_UNIT, &self.client_command("fill", &format!("/live/ {LIVE_MIB}")));
+        model.etcdctl(CLIENT_UNIT, "--command-timeout=5m del --prefix /deleted/");
+        model.run_action(CLIENT_UNIT, &["compact", "physical=true"]);
+        wait_until("all members to finish the compaction", || {
+            model.etcdctl(CLIENT_UNIT, "put /load/0 0");
+            are_small(model, "dbSizeInUse")
+        });
+    }
+
+    /// Measures with all databases in the page cache, from which some hosts evict idle pages within minutes.
+    fn measure(&mut self, name: &str, operation: impl FnOnce()) -> Value {
+        for unit in self.model.units("etcd") {
+            self.model.shell(&unit, &format!("cat {DATABASE} >/dev/null"));
+        }
+        self.measure_as_is(name, operation)
+    }
+
+    /// Adds a row to the table, and returns the client's summary.
+    fn measure_as_is(&mut self, name: &str, operation: impl FnOnce()) -> Value {
+        let (duration, output) = with_limited_disks(self.model, || {
+            let client = self.start_client();
+            let duration = seconds(operation);
+            std::thread::sleep(TRAILING_TIME);
+            self.model.shell(CLIENT_UNIT, &format!("touch {STOP_FILE}"));
+            (duration, client.wait_with_output().unwrap())
+        });
+        let log = self.model.shell(CLIENT_UNIT, "grep -v '^{' /run/load.log | head -n 20");
+        let summary: Value = serde_json::from_slice(&output.stdout).expect(&log);
+        eprintln!("{name}: {duration:.0} s, {summary}\n{log}");
+        let mut row = vec![name.to_owned(), format!("{duration:.0}")];
+        row.extend(FIGURES.map(|(_, key)| summary[key].to_string()));
+        self.rows.push(row);
+        summary
+    }
+
+    fn start_client(&self) -> Child {
+        let command =
+            format!("rm -f {STOP_FILE}; {} 2>/run/load.log", self.client_command("load", STOP_FILE));
+        let mut client = self.model.start(&["ssh", CLIENT_UNIT, &command]);
+        client.stdout.as_mut().unwrap().read_exact(&mut [0]).expect("the client did not connect");
+        client
+    }
+}
+
+fn deploy() -> Model {
+    let model = Model::with_host_programs(NEXT, &format!("{PROJECT}/tests/impact/path"));
+    model.run(&["model-config", "disks=ext4"]);
+    let options = [
+        "certificate_authority=internal",
+        "quota_backend_bytes=4294967296",
+        "backup_schedule=yearly",
+        // With the default, the members would keep more of their logs in memory than one machine has.
+        "snapshot_count=2000",
+    ];
+    model.deploy_etcd_with(3, options.map(|option| ["--config", option]).as_flattened());
+    model.settle(3);
+    for unit in model.units("etcd") {
+        model.run(&["scp", &given("BENCH_IMPACT").display().to_string(), &format!("{unit}:{TOOL}")]);
+        model.shell(&unit, &format!("chmod 755 {TOOL}"));
+    }
+    model
+}
+
+/// Like a real bucket, the store uses none of the limited disks.
+fn add_backup_store(model: &Model) {
+    model.run(&["model-config", "disks=memory"]);
+    model.make_bucket(Bucket::MinioOnTrack2, None);
+    model.await_backups(CLIENT_UNIT, "restorable");
+    model.await_backups(CLIENT_UNIT, "last drill passed");
+    model.run(&["model-config", "disks=ext4"]);
+}
+
+fn statuses(model: &Model) -> Vec<Value> {
+    serde_json::from_str(&model.etcdctl(CLIENT_UNIT, "endpoint status --cluster -w json")).unwrap()
+}
+
+fn endpoints(model: &Model) -> String {
+    Vec::from_iter(statuses(model).iter().map(|member| member["Endpoint"].as_str().unwrap())).join(",")
+}
+
+/// Whether this size is about that of the live data on every member.
+fn are_small(model: &Model, size: &str) -> bool {
+    statuses(model).iter().all(|member| member["Status"][size].as_u64().unwrap() >> 20 < LIVE_MIB * 21 / 20)
+}
+
+fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
+    let on_host = |line| assert!(model.host_shell(line).status().unwrap().success());
+    on_host(r#"sync && touch "$JUJU_SIM_HOME/limit-disks""#);
+    let result = work();
+    on_host(r#"rm "$JUJU_SIM_HOME/limit-disks""#);
+    result
+}
+
+/// A busy host makes the disks slower than their limit, so the results include their real speed.
+fn disk_speed(model: &Model) -> String {
+    let write = "dd if=/dev/zero of=/root/zeros bs=1M count=500 conv=fsync && rm /root/zeros";
+    let duration = with_limited_disks(model, || seconds(|| model.shell(CLIENT_UNIT, write)));
+    format!("{:.0} MiB/s", 500.0 / duration)
+}
+
+fn defragment_on_schedule(model: &Model) {
+    assert!(!are_small(model, "dbSize"));
+    model.configure("defrag_window=hourly").settle(3);
+    wait_within("all files to shrink", DEFRAGMENTATION_TIMEOUT, || {
+        model.check_all().settle(3);
+        are_small(model, "dbSize")
+    });
+}
+
+fn evict_database(model: &Model, unit: &str) {
+    let server = model.server_pid(unit);
+    let evict = format!("{TOOL} evict {} {DATABASE}", server.trim());
+    wait_until("the database to leave the page cache", || {
+        let cached_bytes: u64 = model.shell(unit, &evict).trim().parse().unwrap();
+        cached_bytes >> 20 < LIVE_MIB / 10
+    });
+}
+
+fn headline(summary: &Value) -> String {
+    let longest_s = summary["max_ms"].as_f64().unwrap() / 1000.0;
+    format!("{} failed requests, longest wait {longest_s:.1} s", summary["failed"])
+}
