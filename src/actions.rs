@@ -33,6 +33,7 @@ mod retry_change;
 mod snap_upgrade;
 mod snapshot;
 mod upgrade;
+mod usage;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use etcd_charm_ports::juju::{Context, Tools};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::etcd::{AlarmKind, Client, Share, Taken, largest_prefixes, patience, quota_bytes};
+use etcd_charm_ports::etcd::{AlarmKind, Client, Taken, patience, quota_bytes};
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::retry::poll;
 use etcd_charm_rules::world::limits::FILLING_PERCENT;
@@ -12,22 +12,28 @@ use etcd_charm_rules::world::limits::FILLING_PERCENT;
 use super::alarms::{disarm_all, in_words, of_kind};
 use super::cluster::{Cluster, Exclusive};
 use super::report::{Report, Results};
-use super::{compact, defrag};
+use super::{compact, defrag, usage};
 use crate::observe::Local;
 
 /// etcd removes old revisions in batches, with shorter pauses than this between them.
 const PAUSE: Duration = Duration::from_millis(500);
-const PREFIXES_SHOWN: usize = 10;
+/// Clients may be unable to write meanwhile, so the search for the cause must not take long.
+const USAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
-    let mut report = maintain(&cluster, unit, tools).await?;
+    // The compaction discards the revisions that show which keys have filled the database.
+    let usage = usage::with_history(&look.host, USAGE_TIMEOUT, tools).await;
+    let maintained = maintain(&cluster, unit, tools).await;
+    let mut report = maintained.unwrap_or_else(|error| Report::ended(Results::new(), Err(error)));
+    report.results.extend(usage);
     // Only a run that has got as far as the alarms has freed all that it can.
     let percent =
         if report.results.contains_key("disarmed") { percent_used(&cluster, look).await } else { None };
     if let Some(percent) = percent.filter(|percent| *percent >= FILLING_PERCENT) {
-        tools.progress("finding the key prefixes that use the most space").await;
-        report.results.insert("largest-prefixes".to_owned(), prefixes(look).await);
+        let prefixes =
+            usage::live_prefixes(&look.host, patience(look.host.disk.room.database_bytes), tools).await;
+        report.results.insert("largest-prefixes".to_owned(), prefixes);
         let advice = format!(
             "live keys use {percent}% of the quota: delete keys or raise quota_backend_bytes, then run the \
              action again"
@@ -50,29 +56,6 @@ pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<
 async fn percent_used(cluster: &Cluster, look: &Local) -> Option<u64> {
     let bytes = cluster.client.status().await.ok()?.db_size_bytes.unsigned_abs();
     Some(bytes.saturating_mul(100) / quota_bytes(look.host.valid_config()?.quota_backend_bytes))
-}
-
-/// A line for each of the largest prefixes in this unit's database, or why they are unknown.
-async fn prefixes(look: &Local) -> String {
-    let database = look.host.disk.place.database();
-    let read = tokio::task::spawn_blocking(move || largest_prefixes(&database, PREFIXES_SHOWN)).await;
-    let found = match read.unwrap_or_else(|error| Err(error.into())) {
-        Ok(found) => found,
-        Err(error) => return format!("unknown: {error}"),
-    };
-    let mut lines = Vec::new();
-    for (prefix, Share { bytes, records }) in &found.largest {
-        let prefix = if prefix.is_empty() { "(no prefix)" } else { prefix };
-        lines.push(format!("{prefix}: {:.1} MiB, keys: {records}", *bytes as f64 / f64::from(1 << 20)));
-    }
-    if found.cut_short.is_some() {
-        lines.push(
-            "the newest keys are not counted: the database file could not be read to the end while etcd was \
-             writing to it"
-                .to_owned(),
-        );
-    }
-    lines.join("\n")
 }
 
 pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) -> Result<Report> {

@@ -56,9 +56,9 @@ pub use damage::{Exit, damage, damage_in_wal, failed_startup_check, last_exit, w
 #[cfg(any(test, feature = "testing"))]
 pub use database::fixtures;
 pub use database::{
-    Accounts, ByteOrder, Contents, Prefixes, Rebuilt, Roster, Share, Survey, accounts, byte_order,
+    Accounts, ByteOrder, Contents, Rebuilt, Roster, Share, Survey, Usage, accounts, byte_order,
     consistent_index, content_digest, count_keys, describe, each_batch, has_users, has_v3_store,
-    largest_prefixes, raise_revision, removed_member, roster, starts_like_database, storage_version, verify,
+    raise_revision, removed_member, roster, starts_like_database, storage_version, usage, verify,
 };
 pub use error::Error;
 pub use hash::Hash;

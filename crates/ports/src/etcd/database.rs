@@ -16,10 +16,10 @@ pub mod fixtures;
 mod keys;
 mod order;
 mod pages;
-mod prefixes;
 mod rebuild;
 mod revisions;
 mod roster;
+mod usage;
 mod writer;
 
 pub use accounts::{Accounts, accounts};
@@ -27,10 +27,10 @@ pub use digest::content_digest;
 pub use keys::{count_keys, each_batch, verify};
 pub use order::ByteOrder;
 pub use pages::starts_like_database;
-pub use prefixes::{Prefixes, Share, largest_prefixes};
 pub use rebuild::{Rebuilt, Survey};
 pub use revisions::raise_revision;
 pub use roster::{Roster, roster};
+pub use usage::{Share, Usage, usage};
 
 use std::io;
 use std::path::Path;
