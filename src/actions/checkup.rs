@@ -16,7 +16,7 @@ use super::backups::Opened;
 use super::call::Call;
 use super::cluster::own_client;
 use super::report::{Report, Results};
-use super::{compact, comparing};
+use super::{compact, comparing, usage};
 use crate::reconcile::remembered;
 
 /// The kinds of network file systems, as `statfs` names them: NFS, SMB, CIFS, SMB 2 and Ceph.
@@ -25,6 +25,8 @@ const SHARED: [u32; 5] = [0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x00c3_6400]
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The time limit for listing the backup store.
 const LISTING: Duration = Duration::from_secs(300);
+/// Enough to scan a cached database of several GiB.
+const USAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
     let tools = call.tools;
@@ -34,16 +36,21 @@ pub(super) async fn run(call: Call<'_>, world: &World) -> Report {
         Some(Location::Directory(path)) => Ok(SHARED.contains(&(rustix::fs::statfs(path)?.f_type as u32))),
         Some(Location::Bucket(_) | Location::Container(_)) | None => Ok(false),
     };
-    // The disk is timed before the comparison loads it.
-    let members = async { (measure(move || sync_time(&data)).await, compare(call, world).await) };
+    // The disk is timed before the comparison loads it, and the comparison leaves the database cached for the scan.
+    let members = async {
+        let sync = measure(move || sync_time(&data)).await;
+        let verdict = compare(call, world).await;
+        (sync, verdict, usage::with_history(&world.host, USAGE_TIMEOUT, tools).await)
+    };
     // One after another, the timeouts of an unreachable store and member would outlast `juju run`.
-    let ((sync, data), is_store_shared, stored, kubernetes) =
+    let ((sync, data, usage), is_store_shared, stored, kubernetes) =
         tokio::join!(Box::pin(members), measure(is_shared), stored(world, tools), kubernetes(world));
     let measured =
         Measured { sync, is_store_shared, stored: stored.into(), kubernetes: kubernetes.into(), data };
     let checks = checkup::all(world, &measured);
     let open = checks.iter().filter(|check| check.finding.is_some()).count();
     let mut results = Results::from([("not-ok".to_owned(), open.to_string())]);
+    results.extend(usage);
     // Juju sorts the keys of results, so only a single value can show an order.
     results.extend(checkup::steps(&checks).map(|steps| ("steps".to_owned(), steps)));
     for Check { topic, finding } in checks {

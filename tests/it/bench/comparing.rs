@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use super::footprint::peaks;
 use super::{median, tell};
 use crate::PRESENT;
 use crate::backups::cluster;
@@ -45,6 +46,7 @@ fn the_comparison_of_members_is_timed_beside_etcdctl() {
         format!("{action:.2}"),
         format!("{by_hand:.2}"),
         format!("{:.2}", action / by_hand),
+        format!("{:.0} MiB", peaks(&model)["action checkup"]),
     ];
-    tell("comparing", &["databases", "`checkup` (s)", "by hand (s)", "ratio"], &[row]);
+    tell("comparing", &["databases", "`checkup` (s)", "by hand (s)", "ratio", "memory"], &[row]);
 }
