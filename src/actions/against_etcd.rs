@@ -213,7 +213,7 @@ fn a_full_cluster_takes_writes_again_after_maintenance() {
     let pki = Pki::new();
     on_every_version(async |binaries| {
         let small = |settings| Settings { quota_backend_bytes: 4_000_000, ..settings };
-        let servers = trio(&binaries, &pki, small).await;
+        let mut servers = trio(&binaries, &pki, small).await;
         let cluster = cluster(&servers, &pki);
         fill(&servers, |_| "key".to_owned()).await;
         let home = tempfile::tempdir().unwrap();
@@ -226,6 +226,17 @@ fn a_full_cluster_takes_writes_again_after_maintenance() {
         // With nothing to fix, the action simply runs again.
         let report = maintain::maintain(&cluster, &unit("etcd/1"), &no_tools()).await.unwrap();
         assert_eq!((report.failure, report.results["disarmed"].as_str()), (None, "none"));
+
+        // With a member down, only a full database is maintained.
+        servers[2].kill().await;
+        eventually(|| servers[0].client.put(b"key", b"after the election")).await.unwrap();
+        let refusal = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap_err();
+        assert!(refusal.to_string().contains("etcd2 is not responding"), "{refusal}");
+        fill(&servers, |_| "key".to_owned()).await;
+        let report = maintain::maintain(&cluster, &unit("etcd/0"), &no_tools()).await.unwrap();
+        assert_eq!(report.failure, None, "{:?}", report.results);
+        assert!(report.results["skipped"].starts_with("etcd2 is not responding"), "{:?}", report.results);
+        servers[0].client.put(b"key", &[7; 50_000]).await.unwrap();
     });
 }
 

@@ -11,7 +11,7 @@ use etcd_charm_ports::etcd::{
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_rules::decide;
 use etcd_charm_rules::step::Defragmentation;
-use etcd_charm_rules::world::{Attempts, Host, OwnServer, World};
+use etcd_charm_rules::world::{Attempts, Health, Host, OwnServer, World};
 
 use crate::act;
 use crate::observe::{self, Facts, Local};
@@ -102,13 +102,27 @@ impl Cluster {
         self.client.confirm_quorum().await.context("cannot confirm a quorum")?;
         let members = self.client.members().await.context("cannot list the members")?;
         let asked = members.into_iter().map(|member| async {
-            let status = match self.client_of(&member) {
-                Ok(client) => client.status().await.map_err(|error| error.to_string()),
-                Err(error) => Err(error.to_string()),
-            };
+            let status = self.status_of(&member).await.map_err(|error| error.to_string());
             (member, status)
         });
         Ok(futures_util::future::join_all(asked).await)
+    }
+
+    /// A voter that does not keep up counts as not responding.
+    async fn status_of(&self, member: &Member) -> Result<MemberStatus> {
+        let client = self.client_of(member)?;
+        let status = client.status().await?;
+        let should_serve = !member.learner && status.raft_leader.is_some();
+        if should_serve && observe::voter_health(&client).await != Health::Healthy {
+            bail!("it reports its status, but serves no reads");
+        }
+        Ok(status)
+    }
+
+    /// The member among `candidates` that should become the raft leader.
+    pub async fn next_leader(&self, candidates: &[&Member]) -> Option<MemberId> {
+        let first = candidates.first()?.id;
+        Some(observe::fastest(candidates, &self.credentials).await.unwrap_or(first))
     }
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.
@@ -180,17 +194,41 @@ pub(super) async fn own_client(host: &Host, cluster: Option<ClusterId>) -> Resul
     Ok(Servers::local(host, cluster).own_voter(&credentials).await?)
 }
 
-/// Why the cluster cannot do without one of its members for a while.
-pub(super) fn why_not_busy(surveyed: &[Surveyed]) -> Option<String> {
-    surveyed.iter().find_map(|(member, status)| {
-        let name = name(member);
-        match status {
-            _ if member.learner || !member.is_started() => Some(format!("{name} is still joining")),
-            Err(why) => Some(format!("{name} is not responding: {why}")),
-            Ok(status) if status.raft_leader.is_none() => Some(format!("{name} sees no raft leader")),
-            Ok(_) => None,
+/// The members that maintenance covers.
+#[derive(Debug, Default)]
+pub(super) struct Targets {
+    pub members: Vec<Surveyed>,
+    /// Why each of the other members is left out.
+    pub skipped: Vec<String>,
+}
+
+impl Targets {
+    /// A member serves nothing while it is defragmented, so all others must be healthy. A full database is the
+    /// exception: its writes fail already, and only a defragmentation ends that.
+    pub fn choose(surveyed: Vec<Surveyed>, is_full: bool) -> Result<Targets, String> {
+        let mut targets = Targets::default();
+        for member in surveyed {
+            match why_unhealthy(&member) {
+                None => targets.members.push(member),
+                Some(why) if is_full => targets.skipped.push(why),
+                Some(why) => return Err(why),
+            }
         }
-    })
+        if targets.members.is_empty() {
+            return Err(targets.skipped.join("; "));
+        }
+        Ok(targets)
+    }
+}
+
+fn why_unhealthy((member, status): &Surveyed) -> Option<String> {
+    let name = name(member);
+    match status {
+        _ if member.learner || !member.is_started() => Some(format!("{name} is still joining")),
+        Err(why) => Some(format!("{name} is not responding: {why}")),
+        Ok(status) if status.raft_leader.is_none() => Some(format!("{name} sees no raft leader")),
+        Ok(_) => None,
+    }
 }
 
 /// The name that people know a member by.
@@ -253,9 +291,9 @@ mod tests {
     }
 
     #[test]
-    fn members_are_defragmented_only_while_all_others_are_healthy() {
+    fn members_are_defragmented_only_while_all_others_are_healthy_or_the_database_is_full() {
         let well = || surveyed("etcd0", false, Some(1));
-        assert_eq!(why_not_busy(&[well(), well()]), None);
+        assert_eq!(Targets::choose(vec![well(), well()], false).unwrap().members.len(), 2);
         let mute = (well().0, Err("cannot reach it".to_owned()));
         let cases = [
             (surveyed("etcd1", true, Some(1)), "etcd1 is still joining"),
@@ -264,7 +302,9 @@ mod tests {
             (mute, "etcd0 is not responding: cannot reach it"),
         ];
         for (sick, why) in cases {
-            assert_eq!(why_not_busy(&[well(), sick]).as_deref(), Some(why));
+            assert_eq!(Targets::choose(vec![well(), sick.clone()], false).unwrap_err(), why);
+            let targets = Targets::choose(vec![well(), sick], true).unwrap();
+            assert_eq!((targets.members.len(), targets.skipped), (1, vec![why.to_owned()]));
         }
     }
 

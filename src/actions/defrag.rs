@@ -1,16 +1,16 @@
 //! `defrag`: returns unused space in the databases to the disk. One member at a time and the raft leader
-//! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining,
-//! under the restart lock, and never while a snapshot streams from that member.
+//! last, since a member serves nothing meanwhile; only while all members are healthy and none is joining, unless
+//! the database is full; under the restart lock, and never while a snapshot streams from that member.
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
-use etcd_charm_ports::etcd::{Client, Error, Lock, Member, MemberId, MemberStatus};
+use anyhow::{Context as _, Result, anyhow, bail};
+use etcd_charm_ports::etcd::{AlarmKind, Client, Error, Lock, Member, MemberId, MemberStatus};
 use etcd_charm_ports::host::disk::human;
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::retry::insist;
 
-use super::cluster::{Cluster, Exclusive, Surveyed, name, release, why_no_room, why_not_busy};
+use super::cluster::{Cluster, Exclusive, Surveyed, Targets, name, release, why_no_room};
 use super::report::{Report, Results};
 use crate::act::{self, LOOK_FIRST};
 use crate::observe::Local;
@@ -50,39 +50,41 @@ async fn each(
     results: &mut Results,
     lines: &mut Vec<String>,
 ) -> Result<()> {
-    let mut heir = None;
-    let surveyed = all_well(cluster).await?;
+    let Targets { members: surveyed, skipped } = targets(cluster).await?;
+    if !skipped.is_empty() {
+        let advice =
+            "a skipped member may raise the alarm again when it returns: run the maintain action then";
+        results.insert("skipped".to_owned(), format!("{}\n{advice}", skipped.join("\n")));
+    }
     if let Some(why) = cluster.own.as_ref().and_then(|own| why_no_room(own, &surveyed)) {
         bail!("{why}");
     }
     for id in order(&surveyed) {
         let (member, status) = find(&surveyed, id)?;
         let lock = lock_database(cluster, member, status).await?;
-        let endpoint = in_turn(cluster, exclusive, tools, id, heir, results).await;
+        let endpoint = in_turn(cluster, exclusive, tools, id, results).await;
         release(lock).await;
         lines.push(format!("Finished defragmenting etcd member[{}]", endpoint?));
-        heir = Some(id);
     }
     Ok(())
 }
 
-/// Records the member's sizes and returns its endpoint. `heir`: who gets raft leadership, if this member has it.
+/// Records the member's sizes and returns its endpoint.
 async fn in_turn(
     cluster: &Cluster,
     exclusive: &Exclusive,
     tools: &Tools,
     id: MemberId,
-    heir: Option<MemberId>,
     results: &mut Results,
 ) -> Result<String> {
     exclusive.check(cluster).await?;
     // Checked again before each member: a minute-old answer protects nobody.
-    let surveyed = all_well(cluster).await?;
+    let surveyed = targets(cluster).await?.members;
     let (member, status) = find(&surveyed, id)?;
     let (name, before, client) = (name(member), status.db_size_bytes, cluster.client_of(member)?);
-    let mut others = surveyed.iter().map(|(member, _)| member.id).filter(|other| *other != id);
+    let others = Vec::from_iter(surveyed.iter().map(|(member, _)| member).filter(|other| other.id != id));
     if status.raft_leader == Some(id)
-        && let Some(heir) = heir.or(others.next())
+        && let Some(heir) = cluster.next_leader(&others).await
     {
         hand_over(&client, heir).await.with_context(|| {
             format!("cannot defragment {name}: it is still the raft leader; run the action again")
@@ -99,7 +101,7 @@ async fn in_turn(
 fn find(surveyed: &[Surveyed], id: MemberId) -> Result<(&Member, &MemberStatus)> {
     match surveyed.iter().find(|(member, _)| member.id == id) {
         Some((member, Ok(status))) => Ok((member, status)),
-        _ => bail!("member {id} has left the cluster; run the action again"),
+        _ => bail!("member {id} has left the cluster or stopped responding; run the action again"),
     }
 }
 
@@ -116,12 +118,11 @@ async fn lock_database(cluster: &Cluster, member: &Member, status: &MemberStatus
     }
 }
 
-pub(super) async fn all_well(cluster: &Cluster) -> Result<Vec<Surveyed>> {
+pub(super) async fn targets(cluster: &Cluster) -> Result<Targets> {
     let surveyed = cluster.survey().await?;
-    if let Some(why) = why_not_busy(&surveyed) {
-        bail!("cannot defragment now: {why}; {LOOK_FIRST}");
-    }
-    Ok(surveyed)
+    let alarms = cluster.client.alarms().await.context("cannot list the alarms")?;
+    let is_full = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace && alarm.fenced_by().is_none());
+    Targets::choose(surveyed, is_full).map_err(|why| anyhow!("cannot defragment now: {why}; {LOOK_FIRST}"))
 }
 
 /// By name, with the raft leader last.

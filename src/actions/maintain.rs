@@ -73,7 +73,7 @@ pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) 
         );
     }
     // Checked before anything changes: do not start what cannot be finished.
-    defrag::all_well(cluster).await?;
+    defrag::targets(cluster).await?;
     let exclusive = cluster.exclusively(unit).await?;
     let outcome = under_lock(cluster, &exclusive, tools).await;
     exclusive.release().await;
@@ -83,7 +83,7 @@ pub(super) async fn maintain(cluster: &Cluster, unit: &UnitName, tools: &Tools) 
 async fn under_lock(cluster: &Cluster, exclusive: &Exclusive, tools: &Tools) -> Result<Report> {
     tools.progress("compacting").await;
     let (compacted, warning) = compact::once_recorded(cluster, None, true, tools).await?;
-    for (member, _) in cluster.survey().await? {
+    for (member, _) in defrag::targets(cluster).await?.members {
         space_is_freed_inside(&cluster.client_of(&member)?).await?;
     }
     let Report { mut results, failure } = defrag::roll(cluster, exclusive, tools).await;
