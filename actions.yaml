@@ -233,8 +233,9 @@ checkup:
     space. Each check reports either `ok` or what to run to fix it. The `steps` result lists these commands in the order
     to run them.
 
-    The action also compares the members' data, which reads each database once. If the data differs, the units report
-    this in their status. Nothing else is changed.
+    The action also compares the members' data, which reads each database. If the data differs, the units report this in
+    their status. Nothing else is changed. The `usage` result shows the largest key prefixes and the keys with the most
+    revisions, without their values.
   additionalProperties: false
 cis-benchmark:
   description: |
@@ -479,15 +480,17 @@ compact:
   additionalProperties: false
 defrag:
   description: |
-    Defragment the databases of all members, one at a time. A member does not respond while it is being defragmented, so
-    the raft leader goes last, after transferring its leadership. The action runs only if all members are healthy and no
-    member is joining.
+    Defragment the databases of all members while they run, one at a time and with the raft leader last. Requests to a
+    member wait or fail while it is being defragmented; with three or more members, `restart defrag=true` avoids this.
+    The action runs only if all members are healthy and no member is joining, or if the database is full.
   params: {}
   additionalProperties: false
 maintain:
   description: |
     Free up space in a full database. The action compacts to the current revision, defragments the members one at a time
-    with the raft leader last, and disarms the NOSPACE alarm. It is safe to run again.
+    with the raft leader last, and disarms the NOSPACE alarm. While that alarm is active, it skips members that are down.
+    The `usage` result shows the largest key prefixes and the keys with the most revisions before the compaction. It is
+    safe to run again.
   params: {}
   additionalProperties: false
 recover-quorum:
@@ -550,7 +553,13 @@ restart:
     Restart this unit's member as soon as all other members are healthy, and wait until it has caught up. If you run the
     action on several units, they restart one at a time. In a cluster of one or two members, a restart interrupts
     writes.
-  params: {}
+  params:
+    defrag:
+      type: boolean
+      default: false
+      description: |
+        Set to true to defragment the member's database while it is stopped. Clients use the other members meanwhile, so
+        their requests do not wait. This needs a healthy cluster of three or more members, and no alarm.
   additionalProperties: false
 retry-change:
   description: |

@@ -187,7 +187,8 @@ options:
       The schedule for automatic defragmentation, as a cron expression or a systemd calendar expression in UTC, such as
       `Sun 03:00`. Within an hour after each scheduled time, the charm defragments each member whose database file is at
       least 100 MiB and at least 45% unused. Members are defragmented one at a time, with the raft leader last, and only
-      if the cluster is healthy and has more than one member. If empty, there is no automatic defragmentation.
+      if the cluster is healthy and has more than one member. With three or more members, each one is stopped meanwhile,
+      so that clients use the others. If empty, there is no automatic defragmentation.
   enable_v2:
     type: string
     default: auto

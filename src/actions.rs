@@ -27,6 +27,7 @@ mod redact;
 mod remove_old_data;
 mod replace_data;
 mod report;
+mod restart;
 mod restore;
 mod restore_keys;
 mod retry_change;
@@ -77,7 +78,7 @@ pub(crate) enum Action {
     RecoverQuorum(recover_quorum::Parameters),
     RemoveOldData(remove_old_data::Parameters),
     ReplaceData(replace_data::Parameters),
-    Restart,
+    Restart(restart::Parameters),
     Restore(restore::Parameters),
     RestoreKeys(restore_keys::Parameters),
     Resume,
@@ -106,7 +107,7 @@ impl Action {
         match self {
             AlarmDisarm | Install | Maintain | RecoverQuorum(_) | RemoveOldData(_) | SnapUpgrade(_)
             | RevokeClient(_) | Pause(_) | Resume => Follows::Hook,
-            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart | ReplaceData(_) => {
+            PackageClientCredentials(_) | Restore(_) | RetryChange | Restart(_) | ReplaceData(_) => {
                 Follows::OwnHook
             }
             AlarmList | Compact(_) | CreateBackup(_) | Debug | ListBackups(_) | VerifyBackup(_) | Defrag
@@ -148,7 +149,10 @@ impl Action {
                 report
             }
             Action::Debug => debug::run(context, &machine().await, tools).await,
-            Action::Defrag => defrag::run(unit, &machine().await?, tools).await,
+            Action::Defrag => {
+                let world = world.as_ref().ok().map(|seen| &seen.world);
+                defrag::run(unit, &machine().await?, world, tools).await
+            }
             Action::Downgrade(given) => {
                 let leader = call.on_leader(world?, "downgrade the cluster", "", given.check)?;
                 downgrade::run(&leader, &given, tools).await
@@ -177,7 +181,7 @@ impl Action {
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::ReplaceData(given) => replace_data::run(call, &world?, &given).await,
-            Action::Restart => pause::restart(call, &world?).await,
+            Action::Restart(given) => restart::run(call, &world?, &given).await,
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
             Action::Resume => pause::resume(call, &world?.world).await,

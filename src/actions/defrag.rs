@@ -9,6 +9,8 @@ use etcd_charm_ports::etcd::{AlarmKind, Client, Error, Lock, Member, MemberId, M
 use etcd_charm_ports::host::disk::human;
 use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::retry::insist;
+use etcd_charm_rules::decide::server::defragmentation;
+use etcd_charm_rules::world::World;
 
 use super::cluster::{Cluster, Exclusive, Surveyed, Targets, name, release, why_no_room};
 use super::report::{Report, Results};
@@ -19,11 +21,22 @@ use crate::servers::ClusterLock;
 /// Time for an election.
 const SETTLE: Duration = Duration::from_secs(60);
 
-pub(super) async fn run(unit: &UnitName, look: &Local, tools: &Tools) -> Result<Report> {
+pub(super) async fn run(
+    unit: &UnitName,
+    look: &Local,
+    world: Option<&World>,
+    tools: &Tools,
+) -> Result<Report> {
     let cluster = Cluster::reach_to_defragment(look).await?;
     let exclusive = cluster.exclusively(unit).await?;
-    let report = roll(&cluster, &exclusive, tools).await;
+    let mut report = roll(&cluster, &exclusive, tools).await;
     exclusive.release().await;
+    if let Some(command) = world.and_then(defragmentation::offline_command) {
+        let advice =
+            "requests to a member wait while this action defragments it; offline-command avoids that";
+        report.results.insert("advice".to_owned(), advice.to_owned());
+        report.results.insert("offline-command".to_owned(), command);
+    }
     Ok(report)
 }
 

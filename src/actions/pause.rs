@@ -1,4 +1,4 @@
-//! `pause`, `resume` and `restart`, and the two hooks around an upgrade of Ubuntu, which pause and resume too.
+//! `pause` and `resume`, and the two hooks around an upgrade of Ubuntu, which pause and resume too.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ use crate::observe;
 use crate::reconcile::remembered;
 
 /// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
-const TURN_MAX: Duration = Duration::from_secs(90);
+pub(super) const TURN_MAX: Duration = Duration::from_secs(90);
 const INTERVAL: Duration = Duration::from_secs(1);
 
 const NOT_BACK: &str = "this unit is not paused, but its member is not serving requests yet";
@@ -55,7 +55,7 @@ async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
     } else {
         let refusal =
             |why| pause_plan::unless_forced(&seen.world, &format!("cannot take the restart lock: {why}"));
-        Some(in_turn(call, take).await.map_err(refusal).map_err(Error::msg)?)
+        Some(in_turn(call, TURN_MAX, take).await.map_err(refusal).map_err(Error::msg)?)
     };
     let stopped = async {
         if !is_forced && let Err(why) = act::compare_before(Planned::Stop, &seen.world).await {
@@ -111,31 +111,13 @@ pub(super) async fn come_back(call: Call<'_>, world: &World) -> Result<Report> {
     }
 }
 
-pub(super) async fn restart(call: Call<'_>, seen: &Seen) -> Result<Report> {
-    pause_plan::restart(&seen.world).map_err(Error::msg)?;
-    let restart = async || {
-        let world = current_world(&seen.facts, call.tools).await?;
-        let step = pause_plan::restart(&world).map_err(StepError::Retry)?;
-        Box::pin(act::perform(&step, &world, call.tools)).await
-    };
-    let restarted = in_turn(call, restart).await;
-    // After a failure this also releases the lock.
-    call.tell_what_stands_now().await;
-    match restarted {
-        Ok(()) => Ok(output(format!("{} has restarted and caught up", seen.world.member_name()))),
-        Err(StepError::Retry(why)) => {
-            bail!("etcd was not restarted: {why}; retry once all units are active")
-        }
-        Err(why) => bail!("{why}; see the unit's status"),
-    }
-}
-
 /// Repeats an attempt while other members hold it up.
 pub(super) async fn in_turn<T>(
     call: Call<'_>,
+    timeout: Duration,
     attempt: impl AsyncFn() -> Result<T, StepError>,
 ) -> Result<T, StepError> {
-    let deadline = Instant::now() + TURN_MAX;
+    let deadline = Instant::now() + timeout;
     let mut told = String::new();
     loop {
         let why = match attempt().await {
@@ -158,7 +140,7 @@ async fn tell(call: Call<'_>, progress: &str) {
     }
 }
 
-fn output(text: String) -> Report {
+pub(super) fn output(text: String) -> Report {
     Report::of([("output".to_owned(), text)].into())
 }
 

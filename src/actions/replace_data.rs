@@ -40,7 +40,8 @@ async fn replace(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Repo
     for step in &steps {
         tools.progress(&step.to_string()).await;
         let performed =
-            pause::in_turn(call, async || Box::pin(act::perform(step, &world, tools)).await).await;
+            pause::in_turn(call, pause::TURN_MAX, async || Box::pin(act::perform(step, &world, tools)).await)
+                .await;
         performed.with_context(|| step.to_string())?;
     }
     if world.event.is_leaving() {

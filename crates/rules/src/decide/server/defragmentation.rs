@@ -22,6 +22,13 @@ fn mode(w: &World) -> Defragmentation {
     if w.last_known().len() >= 3 { Defragmentation::Offline } else { Defragmentation::Online }
 }
 
+/// The command that defragments all members while they are stopped, if this cluster can do that now.
+pub fn offline_command(w: &World) -> Option<String> {
+    on_request(w).ok()?;
+    let units = Vec::from_iter(w.peers.expected.iter().flatten().map(ToString::to_string));
+    Some(format!("juju run {} restart defrag=true --wait=30m", units.join(" ")))
+}
+
 /// Why `restart defrag=true` is refused at once. Members that are down are no reason: they may be restarting too.
 pub fn why_refused(w: &World) -> Option<String> {
     let unit = &w.unit;
@@ -94,6 +101,7 @@ mod tests {
     /// The first member is the raft leader, and it is 03:33.
     fn fragmented(own: u32, members: &[etcd_charm_ports::etcd::Member]) -> World {
         let mut w = settled(own, members);
+        w.peers.own.insert("member-id".into(), member(own, false).id.to_string());
         w.juju.options.as_mut().unwrap().defrag_window = Calendar::parse("03:00");
         w.etcd.fragmented = members.iter().map(|one| one.id).collect();
         w.etcd.versions = members.iter().map(|one| (one.id, "3.4.23".parse().unwrap())).collect();
