@@ -19,7 +19,7 @@ use etcd_charm_rules::world::{
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use crate::servers::Servers;
+use crate::servers::{ClusterLock, Servers};
 
 /// A healthy server answers in milliseconds, even on a busy machine.
 const PATIENCE: Duration = Duration::from_millis(2500);
@@ -40,6 +40,7 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         versions: BTreeMap::new(),
         largest_database_bytes: None,
         fragmented: BTreeSet::new(),
+        maintained_by: None,
         rivals: BTreeSet::new(),
         divergence: None,
         raft_leader: None,
@@ -67,6 +68,8 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         alarms = Reading::Unknown(error.to_string());
         None
     });
+    let has_unhealthy = health.values().any(|health| *health != Health::Healthy);
+    let maintained_by = maintained_by(asked.filter(|_| has_unhealthy)).await;
     let mut healthy = statuses.values().filter(|status| health.get(&status.member) == Some(&Health::Healthy));
     Etcd {
         raft_leader: healthy.find_map(|status| status.raft_leader),
@@ -77,10 +80,16 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
         fragmented: statuses.values().filter(|one| one.is_fragmented()).map(|one| one.member).collect(),
         alarms,
         divergence,
+        maintained_by,
         membership,
         permission,
         ..unasked
     }
+}
+
+/// If the lock cannot be read, the member that is down is reported as unhealthy.
+async fn maintained_by(client: Option<Client>) -> Option<UnitName> {
+    client?.lock_holder(ClusterLock::Maintenance.name()).await.ok()??.parse().ok()
 }
 
 /// Units that claim to be members of this very cluster, are not listed by its quorum here, and confirm a

@@ -145,7 +145,7 @@ impl Client {
 
     /// The current value of the lock `name`: its holder's name if it is held.
     pub async fn lock_holder(&self, name: &str) -> Result<Option<String>> {
-        Ok(self.found(name).await?.map(|found| found.by))
+        Ok(self.found(name).await?.filter(|found| found.lease != 0).map(|found| found.by))
     }
 
     async fn found(&self, name: &str) -> Result<Option<Found>> {

@@ -14,6 +14,11 @@ reasons! {
         Active: "paused: {units}",
         meaning: "The other members are serving, but the cluster can tolerate fewer failures.",
         remedy: "[Resume that unit](../how-to/reboot.md) when the work on its machine is done.";
+    InMaintenance { unit: String = "etcd/1" }
+        Active: "{unit} is down for maintenance",
+        meaning: "That unit is defragmenting its member. The other members are serving, but the cluster can \
+            tolerate fewer failures.",
+        remedy: "Wait. The warning clears at the first `update-status` after the member is back.";
     Crashing { count: u32 = "6", how: String = ", killed by SIGKILL, possibly because the machine ran out of memory", service: &'static str = "snap.etcd.etcd" }
         Active: "etcd has exited {count} times, most recently within the last hour{how}: see journalctl -u {service}",
         meaning: "etcd is serving, but systemd has had to restart it repeatedly. The warning clears after an \

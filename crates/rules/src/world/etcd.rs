@@ -29,6 +29,8 @@ pub struct Etcd {
     pub largest_database_bytes: Option<u64>,
     /// The members whose database files are worth a defragmentation.
     pub fragmented: BTreeSet<MemberId>,
+    /// The unit that holds the maintenance lock. The lock is read only while a member is unhealthy.
+    pub maintained_by: Option<UnitName>,
     /// Units whose servers prove a quorum of this very cluster with their members, while this unit's own server
     /// proves one without them.
     pub rivals: BTreeSet<UnitName>,

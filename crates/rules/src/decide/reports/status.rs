@@ -87,7 +87,7 @@ fn of(w: &World) -> Reason {
     }
     moving
         .or_else(|| without_quorum(w))
-        .or_else(|| sick_members(w))
+        .or_else(|| sick_members(w).filter(|_| defragmentation::stopped_unit(w).is_none()))
         .or_else(|| alarms(w))
         .or_else(|| startup_check::status(w))
         .or_else(|| certificates::not_renewed(w))
@@ -210,6 +210,7 @@ pub fn warnings(w: &World) -> Vec<Warning> {
         (filling.is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
         crashing(&w.host),
         paused::note(w),
+        defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() }),
         // Data or clients are at risk.
         backups::note(w),
         access::note(w),

@@ -99,6 +99,7 @@ pub fn first_hook(number: u32) -> World {
             versions: BTreeMap::new(),
             largest_database_bytes: None,
             fragmented: BTreeSet::new(),
+            maintained_by: None,
             rivals: BTreeSet::new(),
             divergence: None,
             raft_leader: None,

@@ -5,6 +5,8 @@
 //! etcd's clients keep sending requests to a member that is busy, but not to one that is stopped. So the member is
 //! stopped whenever the others have a quorum without it.
 
+use etcd_charm_ports::juju::UnitName;
+
 use crate::decide::Next;
 use crate::decide::members::pause_plan;
 use crate::reason::Warning;
@@ -80,6 +82,14 @@ pub(crate) fn opens_s(w: &World) -> Option<u64> {
     w.options.as_ref().ok()?.defrag_window.as_ref()?.window_s(w.now_s)
 }
 
+/// The other unit whose maintenance explains why its member, and no other, is unhealthy. If that unit fails, its lock
+/// expires within a minute.
+pub(crate) fn stopped_unit(w: &World) -> Option<&UnitName> {
+    let unit = w.etcd.maintained_by.as_ref().filter(|unit| **unit != w.unit)?;
+    let unhealthy = Vec::from_iter(w.members()?.iter().filter(|member| !w.is_healthy(member.id)));
+    matches!(unhealthy[..], [member] if member.name == unit.member_name()).then_some(unit)
+}
+
 /// Another unit's turn is no trouble.
 pub(crate) fn note(w: &World) -> Option<Warning> {
     let why =
@@ -135,6 +145,17 @@ mod tests {
         assert_eq!(why_refused(&w), None);
         w.etcd.alarms = Reading::Known(vec![Alarm { member: Some(MemberId(100)), kind: AlarmKind::NoSpace }]);
         assert!(why_refused(&w).unwrap().ends_with("juju run etcd/0 maintain --wait=30m"));
+    }
+
+    #[test]
+    fn only_the_member_that_is_being_defragmented_may_be_down_in_a_healthy_cluster() {
+        let mut w = fragmented(0, &three());
+        w.etcd.health.insert(MemberId(102), Health::Unhealthy("unreachable".into()));
+        w.etcd.maintained_by = "etcd/2".parse().ok();
+        let Next::Done(reason) = crate::decide::next(&w) else { panic!("the hook waits") };
+        assert_eq!(reason.to_string(), "Healthy with 3 known peers (etcd/2 is down for maintenance)");
+        w.etcd.maintained_by = "etcd/1".parse().ok();
+        assert!(matches!(crate::decide::next(&w), Next::Wait(waiting) if waiting.reason().is_unhealthy()));
     }
 
     #[test]

@@ -80,6 +80,7 @@ pub(super) const TOLD: [Twist; 36] = [
     twist("some of a monitor service is there", |w| w.host.daemons.monitor = Some(Default::default())),
     twist("the window for defragmentation is open, and this member needs one", |w| {
         w.etcd.fragmented.extend(w.own_status().map(|own| own.member));
+        w.etcd.maintained_by = w.peers.units.keys().next().cloned();
         if let Ok(options) = &mut w.juju.options {
             options.defrag_window = crate::options::Calendar::parse("hourly");
         }
