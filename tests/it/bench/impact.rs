@@ -62,8 +62,8 @@ fn a_client_is_timed_during_each_kind_of_maintenance() {
     let unit = leader();
     bench.measure("full backup", || drop(model.run_action(&unit, &["create-backup"])));
     bench.measure("drill", || drop(model.run_action(&unit, &["verify-backup"])));
-    bench.measure("rolling restart", || model.configure("snapshot_count=2001").settle(3));
-    bench.measure("a fourth unit joins", || model.add_units(1).settle(4));
+    bench.measure("rolling restart", || await_healthy(model.configure("snapshot_count=2001"), 3));
+    bench.measure("a fourth unit joins", || await_healthy(model.add_units(1), 4));
 
     let columns = [&["operation", "duration (s)"][..], &FIGURES.map(|(heading, _)| heading)].concat();
     tell("impact", &columns, &bench.rows);
@@ -170,7 +170,10 @@ fn are_small(model: &Model, size: &str) -> bool {
 
 fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
     let on_host = |line| assert!(model.host_shell(line).status().unwrap().success());
-    on_host(r#"sync && touch "$JUJU_SIM_HOME/limit-disks""#);
+    for unit in model.units("etcd") {
+        model.shell(&unit, &format!("sync --file-system {DATABASE}"));
+    }
+    on_host(r#"touch "$JUJU_SIM_HOME/limit-disks""#);
     let result = work();
     on_host(r#"rm "$JUJU_SIM_HOME/limit-disks""#);
     result
@@ -185,10 +188,20 @@ fn disk_speed(model: &Model) -> String {
 
 fn defragment_on_schedule(model: &Model) {
     assert!(!are_small(model, "dbSize"));
-    model.configure("defrag_window=hourly").settle(3);
+    model.configure("defrag_window=hourly");
     wait_within("all files to shrink", DEFRAGMENTATION_TIMEOUT, || {
-        model.check_all().settle(3);
+        model.check_all().wait_idle("etcd");
         are_small(model, "dbSize")
+    });
+}
+
+/// A unit whose hook has stopped waiting for a slow member continues at its next `update-status`.
+fn await_healthy(model: &Model, members: usize) {
+    let healthy = format!("active Healthy with {members} known peers");
+    wait_until("all units to be healthy", || {
+        model.wait_idle("etcd");
+        model.check_all();
+        model.units("etcd").iter().all(|unit| model.shown(unit).starts_with(&healthy))
     });
 }
 
