@@ -3,7 +3,7 @@
 //! calls.
 
 use crate::sim::{Kind, Model, Writer};
-use crate::{COMING, OLD, PRESENT, certificates, on_kinds, restoring, upgrading};
+use crate::{COMING, OLD, PRESENT, certificates, defragmenting, on_kinds, restoring, upgrading};
 
 on_kinds!(killed_at_every_call_while_a_cluster_forms_and_grows: COMING; OLD, PRESENT, NEXT);
 
@@ -106,6 +106,16 @@ mod long {
                     "{unit}: {runs}"
                 );
             }
+        });
+    }
+
+    #[test]
+    fn killed_at_every_call_while_the_members_are_defragmented() {
+        killed_while(PRESENT, |model| {
+            model.spare_hooks();
+            defragmenting::fragment(model);
+            model.kill_every_hook(&model.units("etcd"), STEP);
+            defragmenting::on_schedule(model, 50);
         });
     }
 

@@ -47,6 +47,7 @@ mod long {
 
     use super::*;
     use crate::certificates::{authorities, changed};
+    use crate::defragmenting;
     use crate::sim::DATA;
     use crate::walking::move_to;
 
@@ -67,6 +68,20 @@ mod long {
         changed(&model, &before);
         model.assert_known_by_their_own(&["consumer"]);
         kubernetes.finish("a change of the CA", 3);
+        model.assert_no_hook_failed();
+    }
+
+    #[test]
+    fn kubernetes_accepts_writes_through_a_scheduled_defragmentation() {
+        let model = Model::with_cluster(PRESENT, 3);
+        defragmenting::fragment(&model);
+        let kubernetes = Kubernetes::deploy(&model);
+        let before = kubernetes.refusals().len();
+        defragmenting::on_schedule(&model, 50);
+        // The client sends one write at a time, and the transfer of raft leadership may interrupt one of them.
+        let refused = &kubernetes.refusals()[before..];
+        assert!(refused.lines().count() <= 1, "{refused}");
+        kubernetes.finish("a scheduled defragmentation", 3);
         model.assert_no_hook_failed();
     }
 

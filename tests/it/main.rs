@@ -29,6 +29,7 @@ mod checkup;
 mod crashes;
 mod csr;
 mod dashboards;
+mod defragmenting;
 mod deploying;
 mod diverging;
 mod documentation;

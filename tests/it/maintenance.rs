@@ -4,8 +4,8 @@ use std::process::Child;
 
 use serde_json::Value;
 
-use crate::on_kinds;
 use crate::sim::{ETCDCTL, Kind, Model, Writer};
+use crate::{defragmenting, on_kinds};
 
 on_kinds!(a_healthy_cluster_is_maintained: COMING_ETCD; OLD, PRESENT, NEXT);
 on_kinds!(a_full_database_takes_a_larger_quota: OLD; PRESENT, NEXT, COMING_ETCD);
@@ -97,6 +97,8 @@ fn a_full_database_is_cured_by_maintain(kind: Kind) {
     let results = model.run_action("etcd/1", &["maintain"]);
     assert!(results["disarmed"].as_str().unwrap().contains("NOSPACE on member "), "{results}");
     assert!(results["advice"].as_str().unwrap().contains("auto_compaction_retention"), "{results}");
+    assert!(results["usage"]["most-revised-keys"].as_str().unwrap().starts_with("key: 1"), "{results}");
+    assert!(!results.to_string().contains("xxxx"), "a value is shown: {results}");
     for name in ["etcd0", "etcd1", "etcd2"] {
         let size = |key: &str| results["members"][name][key].as_str().unwrap().parse::<u64>().unwrap();
         assert!(size("after-bytes") < size("before-bytes") / 2, "{results}");
@@ -145,6 +147,8 @@ fn a_full_database_takes_a_larger_quota(kind: Kind) {
     assert!(acknowledged < 40, "it took {acknowledged} of them");
     let alarms = || model.run_action("etcd/1", &["alarm-list"])["alarms"].to_string();
     assert!(alarms().contains("NOSPACE"));
+    let usage = &model.run_action("etcd/0", &["checkup"])["usage"];
+    assert!(usage["largest-prefixes"].as_str().unwrap().starts_with("(no prefix): "), "{usage}");
     // A write that timed out may have been stored as well.
     let held = || {
         model.etcdctl("etcd/0", "get key --prefix --keys-only | grep -c key").trim().parse::<u32>().unwrap()
@@ -198,6 +202,7 @@ fn defragmenting_does_not_stop_clients(model: &Model) {
     assert_eq!(results["members"].as_object().unwrap().len(), 3, "{results}");
     assert_ne!(model.raft_leader(&model.units("etcd")), leader, "leadership was handed over");
     model.run_action(&leader, &["maintain"]);
+    defragmenting::on_request(model, results["offline-command"].as_str().unwrap());
     writer.stop(GAP_MS);
 }
 
@@ -252,7 +257,6 @@ fn a_support_bundle_has_no_secrets(model: &Model) {
 mod long {
     use super::*;
     use crate::PRESENT;
-    use crate::sim::wait_until;
 
     /// An election is called after at most twice `election_timeout`.
     const ELECTION_MS: u64 = 2000;
@@ -268,20 +272,15 @@ mod long {
         }
         model.run_action("etcd/0", &["compact", "physical=true"]);
         let units = model.units("etcd");
-        let mib = |unit: &String| {
-            let size = model.shell(unit, "stat -c %s /var/snap/etcd/current/member/snap/db");
-            size.trim().parse::<u64>().unwrap() >> 20
-        };
         let writer = Writer::deploy(&model);
         model.check_all().settle(3);
-        assert!(units.iter().all(|unit| mib(unit) >= 500), "the option is off by default");
+        assert!(
+            units.iter().all(|unit| defragmenting::database_mib(&model, unit) >= 500),
+            "the option is off by default"
+        );
         let leader = model.raft_leader(&units);
 
-        model.configure("defrag_window=hourly").settle(3);
-        wait_until("all files to shrink", || {
-            model.check_all();
-            units.iter().all(|unit| mib(unit) < 150)
-        });
+        defragmenting::on_schedule(&model, 150);
         writer.stop(ELECTION_MS);
         // A hook sends its log when it ends, several lines in one entry: the leader's handover comes first in its own.
         model.settle(3);

@@ -139,7 +139,7 @@ impl<'a> Kubernetes<'a> {
     }
 
     /// The writer's notes about writes that the API server did not accept.
-    fn refusals(&self) -> String {
+    pub fn refusals(&self) -> String {
         self.model.shell(UNIT, &format!("grep -F 127.0.0.1:6443 {DATA}/kubernetes/refused || true"))
     }
 

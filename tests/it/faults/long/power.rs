@@ -96,6 +96,23 @@ fn the_power_fails_at_every_sync_while_an_option_restarts_all_members() {
 }
 
 #[test]
+fn the_power_fails_at_every_sync_while_a_stopped_member_is_defragmented() {
+    let model = cluster(3, &[]);
+    let writer = Writer::deploy(&model);
+    let members = model.member_ids(UNIT);
+    for_each_sync(&model, |sync| {
+        let ending = cut_before(&model, sync, &["run", UNIT, "restart", "defrag=true", "--wait", "10m"]);
+        assert_eq!(model.member_ids(UNIT), members, "the member was replaced");
+        writer.wait_for(writer.acknowledged());
+        ending
+    });
+    assert!(model.log().contains("defragmented before_bytes="));
+    writer.pause().verify();
+    assert_eq!(model.run_action(UNIT, &["checkup"])["checks"]["same-data"], "ok");
+    model.assert_no_hook_failed();
+}
+
+#[test]
 fn the_power_fails_at_every_sync_while_the_only_member_gets_another_etcd() {
     let model = cluster(1, &[]);
     let writer = Writer::deploy(&model);

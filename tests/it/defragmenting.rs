@@ -1,0 +1,99 @@
+//! A member is defragmented while it is stopped, on schedule or on request. Other modules run these steps on their models.
+
+use crate::sim::{Model, wait_until};
+use crate::snapshots::fill;
+
+pub const RESTART: [&str; 2] = ["restart", "defrag=true"];
+const DATA: &str = "/var/snap/etcd/current";
+/// More than the size below which `defrag_window` skips a member.
+const UNUSED_MIB: u64 = 110;
+
+/// Leaves enough unused space in every database for `defrag_window`.
+pub fn fragment(model: &Model) {
+    fill(model, 0..UNUSED_MIB, "bytes(1 << 20)");
+    model.etcdctl("etcd/0", "del large --prefix");
+    model.run_action("etcd/0", &["compact", "physical=true"]);
+    assert!(model.units("etcd").iter().all(|unit| database_mib(model, unit) >= UNUSED_MIB));
+}
+
+pub fn database_mib(model: &Model, unit: &str) -> u64 {
+    let bytes = model.shell(unit, &format!("stat -c %s {DATA}/member/snap/db"));
+    bytes.trim().parse::<u64>().unwrap() >> 20
+}
+
+/// Opens the window, and waits until every member has been stopped and has a file below this size.
+pub fn on_schedule(model: &Model, below_mib: u64) {
+    let units = model.units("etcd");
+    let servers = Vec::from_iter(units.iter().map(|unit| model.server_pid(unit)));
+    model.configure("defrag_window=hourly").settle(units.len());
+    wait_until("all files to shrink", || {
+        // The command fails if the test kills this hook.
+        model.attempt(&["lab", "update-status", "etcd"]);
+        units.iter().all(|unit| database_mib(model, unit) < below_mib)
+    });
+    model.settle(units.len());
+    for (unit, before) in units.iter().zip(servers) {
+        assert_ne!(model.server_pid(unit), before, "{unit} was defragmented online");
+    }
+}
+
+/// Runs a printed command, which must replace the server and the database file of every unit.
+pub fn on_request(model: &Model, command: &str) {
+    let units = model.units("etcd");
+    let state = |unit: &String| (model.server_pid(unit), created(model, unit));
+    let before = Vec::from_iter(units.iter().map(state));
+    model.paste(command);
+    for (unit, (server, file)) in units.iter().zip(before) {
+        let (new_server, new_file) = state(unit);
+        assert!(new_server != server && new_file != file, "{unit} was not defragmented offline");
+    }
+    model.check_all().settle(units.len());
+}
+
+/// The identity of the database file.
+fn created(model: &Model, unit: &str) -> String {
+    model.shell(unit, &format!("stat -c '%i %W' {DATA}/member/snap/db"))
+}
+
+mod long {
+    use super::*;
+    use crate::on_kinds;
+    use crate::sim::{Kind, RESTART_MS, Writer};
+
+    const UNIT: &str = "etcd/1";
+    const LIVE_MIB: u64 = 100;
+
+    on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
+
+    fn a_member_comes_back_from_an_interrupted_defragmentation(kind: Kind) {
+        let model = &Model::with_cluster(kind, 3);
+        fill(model, 0..LIVE_MIB, "bytes(1 << 20)");
+        let writer = Writer::deploy(model);
+        let is_copying = format!("compgen -G \"{DATA}/defrag.new/member/snap/db.tmp*\" >/dev/null");
+
+        let mut killer = model.kill_when(UNIT, &is_copying);
+        model.failing_action(UNIT, &RESTART);
+        assert!(killer.wait().unwrap().success());
+        model.check(UNIT).check_all().settle(3);
+        // This also removes what the killed run has left.
+        model.run_action(UNIT, &RESTART);
+        model.shell(UNIT, &format!("test ! -e {DATA}/defrag.new"));
+
+        // The filler is in the scratch directory, so the disk is full only until the charm gives up.
+        let fill_disk = format!(
+            "fallocate -l $(($(stat -f -c '%a * %S' {DATA}/) - {LIVE_MIB} * 1024 * 1024 / 4)) {DATA}/defrag.new/filler"
+        );
+        let signal_tool = |signal| format!("pkill -{signal} -f '^[^ ]*etcd[uc]tl defrag'");
+        let (stop, resume) = (signal_tool("STOP"), signal_tool("CONT"));
+        let mut filler =
+            model.watch(UNIT, &format!("within '{is_copying}' && {stop} && {fill_disk}; {resume}"));
+        let failure = model.failing_action(UNIT, &RESTART);
+        assert!(failure.contains("the database is unchanged"), "{failure}");
+        assert!(filler.wait().unwrap().success());
+        model.check_all().settle(3);
+
+        writer.stop(RESTART_MS);
+        assert_eq!(model.run_action(UNIT, &["checkup"])["checks"]["same-data"], "ok");
+        model.assert_no_hook_failed();
+    }
+}
