@@ -181,7 +181,7 @@ fn with_limited_disks<T>(model: &Model, work: impl FnOnce() -> T) -> T {
 
 /// A busy host makes the disks slower than their limit, so the results include their real speed.
 fn disk_speed(model: &Model) -> String {
-    let write = "dd if=/dev/zero of=/root/zeros bs=1M count=500 conv=fsync && rm /root/zeros";
+    let write = "dd if=/dev/zero of=/root/zeros bs=4M count=125 oflag=direct && rm /root/zeros";
     let duration = with_limited_disks(model, || seconds(|| model.shell(CLIENT_UNIT, write)));
     format!("{:.0} MiB/s", 500.0 / duration)
 }
