@@ -71,12 +71,12 @@ async fn rolling(
         // The server has just answered, so a connection that closes during the request means that it is
         // restarting.
         Err(error @ etcd::Error::TlsRefused { .. }) => return Err(StepError::Retry(error.to_string())),
-        // The others' databags, which say whose turn it is, are read once per run; when they change, the next
-        // hook runs.
-        Err(etcd::Error::NoSpace) => match why_not_without_lock(world) {
-            Some(why) => return Err(StepError::Failed(why)),
-            None => None,
-        },
+        Err(etcd::Error::NoSpace) => {
+            check_turn_without_lock(world)?;
+            // A unit that was skipped because it was unhealthy may be back, and then it goes first.
+            check_turn_without_lock(&check_others(world, kind).await?)?;
+            None
+        }
         Err(error) => return Err(error.into()),
     };
     // While this unit waited for the lock, another member may have restarted and not come back.
@@ -92,6 +92,11 @@ async fn rolling(
         restart_lock::release(world).await;
     }
     outcome
+}
+
+/// The others' databags, which say whose turn it is, are read once per run; when they change, the next hook runs.
+fn check_turn_without_lock(world: &World) -> Result<(), StepError> {
+    why_not_without_lock(world).map_or(Ok(()), |why| Err(StepError::Failed(why)))
 }
 
 /// The last look at the others before this unit's server goes down, and the transfer of raft leadership. It

@@ -1,10 +1,16 @@
 //! A larger quota for a full database. It needs a restart of every member, but a full database grants no
 //! restart lock. So the units take turns in the order of their numbers: each publishes its server's quota,
 //! and restarts once all units before it have published the new one.
+//!
+//! Members that stay unhealthy are skipped. A restart beside them may interrupt reads, but writes already fail.
 
-use etcd_charm_ports::etcd::quota_bytes;
+use etcd_charm_ports::etcd::{AlarmKind, quota_bytes};
 
-use super::{World, quota};
+use super::{Peer, World, quota};
+use crate::step::StepKind;
+
+/// How long a hook waits for an unhealthy member, in seconds, in case that member is only restarting.
+const GRACE_S: u64 = 20;
 
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
 /// published value.
@@ -18,23 +24,38 @@ pub fn quota(w: &World) -> Option<i64> {
 /// Why this unit may not restart its server now without a lock, or `None` if it may. A unit publishes its new
 /// quota when its server serves again, so at most one unit may restart at any time.
 pub fn why_not_without_lock(w: &World) -> Option<String> {
-    let larger = w.options.as_ref().ok().map(|options| quota::wanted(w, options.quota_backend_bytes));
-    // Earlier revisions of the charm did not publish their quota.
-    let is_raised = |larger| w.own_record().quota.is_none_or(|own| quota_bytes(larger) > quota_bytes(own));
-    if w.host.server.restart_due.is_none() || !larger.is_some_and(is_raised) {
+    let Some(larger) = pending_increase(w) else {
         let why = "the database is full: run the maintain action, or raise quota_backend_bytes";
         return Some(why.to_owned());
-    }
-    let mut before = w.staying_before();
-    let (behind, _) = before.find(|(_, peer)| peer.may_be_member() && peer.record.quota != larger)?;
+    };
+    let is_unhealthy = |peer: &Peer| peer.record.member.is_some_and(|id| w.why_unhealthy(id).is_some());
+    let mut before = w.staying_before().filter(|(_, peer)| peer.may_be_member() && !is_unhealthy(peer));
+    let (behind, _) = before.find(|(_, peer)| peer.record.quota != Some(larger))?;
     Some(format!("the database is full: waiting until {behind} has its larger quota"))
+}
+
+/// The larger quota that the pending restart will apply.
+fn pending_increase(w: &World) -> Option<i64> {
+    w.host.server.restart_due?;
+    let wanted = quota::wanted(w, w.options.as_ref().ok()?.quota_backend_bytes);
+    // Earlier revisions of the charm did not publish their quota.
+    let is_larger = w.own_record().quota.is_none_or(|own| quota_bytes(wanted) > quota_bytes(own));
+    is_larger.then_some(wanted)
+}
+
+/// Whether this unit's restart is needed to end a NOSPACE alarm, and has waited long enough for unhealthy members.
+pub(super) fn is_urgent(w: &World) -> bool {
+    let is_full = w.etcd.alarms.known().into_iter().flatten().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+    let has_waited = w.attempts.refused(StepKind::RestartService) && w.attempts.run_age_s >= GRACE_S;
+    is_full && has_waited && pending_increase(w).is_some()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::decide::rig::worlds::{settled, three};
-    use crate::world::{Peer, RestartDue};
+    use crate::world::restart_safety::{RestartKind, restart_blocker};
+    use crate::world::{Health, Reading, RestartDue};
 
     /// Unit `number` of three, whose configuration already has the new quota.
     fn told(number: u32, published: Option<i64>, wanted: i64) -> World {
@@ -62,6 +83,25 @@ mod tests {
         assert_eq!(take("etcd/0"), waits("etcd/0"));
         assert_eq!(take("etcd/1"), waits("etcd/1"));
         assert_eq!(take("etcd/1"), None);
+    }
+
+    #[test]
+    fn only_a_larger_quota_for_a_full_database_stops_waiting_for_a_member_that_is_down() {
+        let may_restart = |kind, change: fn(&mut World)| {
+            let mut w = told(1, Some(0), 4 << 30);
+            w.etcd.health.insert(three()[0].id, Health::Unhealthy("unreachable".into()));
+            let alarm = etcd_charm_ports::etcd::Alarm { member: None, kind: AlarmKind::NoSpace };
+            w.etcd.alarms = Reading::Known(vec![alarm]);
+            w.attempts.refused.insert(StepKind::RestartService);
+            w.attempts.run_age_s = GRACE_S;
+            change(&mut w);
+            restart_blocker(&w, kind).is_none()
+        };
+        assert!(may_restart(RestartKind::Plain, |_| {}));
+        assert!(!may_restart(RestartKind::Change, |_| {}));
+        assert!(!may_restart(RestartKind::Plain, |w| w.attempts.run_age_s -= 1), "it may be restarting");
+        assert!(!may_restart(RestartKind::Plain, |w| w.etcd.alarms = Reading::Known(vec![])));
+        assert!(!may_restart(RestartKind::Plain, |w| w.options.as_mut().unwrap().quota_backend_bytes = 0));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use etcd_charm_ports::juju::UnitName;
 
 use super::history::is_superseded;
 use super::naming::{called, name_and_address};
-use super::{Membership, OwnServer, Peer, World, quorum};
+use super::{Membership, OwnServer, Peer, World, quorum, quota_restart};
 use crate::relations::ca_trust::UnitTrust;
 
 /// After this many seconds without a raft leader, no election is going on any more.
@@ -86,7 +86,8 @@ pub fn why_not_restart(w: &World) -> Option<String> {
 
 /// Like [`why_not_restart`], but allows a plain restart beside unhealthy members if that cannot stop any writes.
 pub fn restart_blocker(w: &World, kind: RestartKind) -> Option<String> {
-    if kind == RestartKind::Plain && w.etcd.divergence.is_none() && lags_behind_quorum(w) {
+    let stops_no_writes = lags_behind_quorum(w) || quota_restart::is_urgent(w);
+    if kind == RestartKind::Plain && w.etcd.divergence.is_none() && stops_no_writes {
         return None;
     }
     why_not_restart(w)

@@ -11,6 +11,7 @@
 //! - no status has advised giving up a member that shows a sign of life (`barriers`);
 //! - a diverged member costs neither the quorum nor the right data, and is not forgotten (`diverging`);
 //! - no planned change relies on a lagging member, and no status calls it healthy (`lagging`);
+//! - with a quorum, a NOSPACE alarm can be ended while members are down (`full_database`);
 //! - every removed unit is gone, and every remaining one votes and reports that it is healthy;
 //! - the operator gets there by the printed remedies alone, with the most data that can be had (`settling`).
 
@@ -27,6 +28,7 @@ mod disk;
 mod diverging;
 mod excuses;
 mod following;
+mod full_database;
 mod hooks;
 mod lagging;
 mod model;
@@ -50,6 +52,7 @@ use proptest::prelude::*;
 use self::barriers::Barrier;
 use self::deed::{Deed, Pausing};
 use self::disk::{Damage, Difference};
+use self::full_database::Filler;
 use self::model::{Life, Model};
 use self::raft::{Line, Machine};
 use self::rejection::Flaw;
@@ -89,6 +92,11 @@ pub(crate) enum Op {
     Obstruct(usize, Option<Barrier>),
     FillDisk(usize),
     FreeDisk(usize),
+    /// The database reaches its quota, and etcd raises NOSPACE.
+    FillDatabase(Filler),
+    RaiseQuota,
+    /// The operator follows the how-to for a full database, and repairs nothing else.
+    FreeDatabase,
     LoseMachine(usize),
     /// All machines except this one.
     LoseTheOthers(usize),
@@ -241,6 +249,9 @@ fn happen(model: &mut Model, op: Op) {
         Op::SwitchOn(place) => pick(place).into_iter().for_each(|unit| model.switch_on(unit)),
         Op::FillDisk(place) => pick(place).into_iter().for_each(|unit| model.fill_disk(unit)),
         Op::FreeDisk(place) => pick(place).into_iter().for_each(|unit| model.free_disk(unit)),
+        Op::FillDatabase(filler) => model.full_of = Some(filler),
+        Op::RaiseQuota => model.raise_quota(),
+        Op::FreeDatabase => model.free_database(),
         Op::SlowDown(place) => pick(place).into_iter().for_each(|unit| model.slow_down(unit)),
         Op::FallBehind(place) => pick(place).into_iter().for_each(|unit| model.fall_behind(unit)),
         Op::Hurry(place) => pick(place).into_iter().for_each(|unit| model.hurry(unit)),

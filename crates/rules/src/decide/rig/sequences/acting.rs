@@ -72,8 +72,9 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             Err(StepError::Retry("another unit holds the lock".into()))
         }
         Step::RestartService => {
+            model.check_turn_without_lock(w)?;
             check_others(w, RestartKind::Plain)?;
-            let stops_no_writes = model.lags(number);
+            let stops_no_writes = model.lags(number) || model.needs_larger_quota(number);
             assert!(stops_no_writes || model.servers.down_beside(number) == 0, "two members restart at once");
             check_turn(model, number, w)?;
             model.before_stop(number, w)?;

@@ -40,6 +40,7 @@ impl Model {
             leadership: self.leadership(number),
             peers: peers(self, unit),
             heartbeat_ms: self.heartbeat_ms,
+            quota: self.quota,
             peer_port: self.peer_port,
             binds_to_all: self.binds_to_all,
             address: unit.address.clone(),

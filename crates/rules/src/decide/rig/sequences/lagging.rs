@@ -50,7 +50,9 @@ impl Model {
     /// Tries a change that the charm is about to make to the cluster of this machine.
     pub fn watch_lag(&mut self, number: Machine, name: &str, change: impl FnOnce(&mut Servers)) {
         let Some(disk) = self.servers.disk(number) else { return };
-        if !disk.voters().into_iter().any(|voter| self.servers.is_lagging(voter)) {
+        if self.needs_larger_quota(number)
+            || !disk.voters().into_iter().any(|voter| self.servers.is_lagging(voter))
+        {
             return;
         }
         let mut afterwards = self.servers.clone();

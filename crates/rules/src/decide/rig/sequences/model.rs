@@ -11,6 +11,7 @@ use super::clients::Clients;
 use super::deed::Deed;
 use super::disk::Disk;
 use super::following::Answer;
+use super::full_database::Filler;
 use super::raft::{Line, Machine, Servers};
 use super::rejection::{Flaw, Trials};
 use crate::decide::disasters::recovery_plan::Consent;
@@ -65,6 +66,8 @@ pub(super) struct Unit {
     pub host: Host,
     /// The version that its server was started with.
     pub version: String,
+    /// The quota that its server was started with.
+    pub quota: i64,
     pub bag: Databag,
     pub run: Option<Run>,
     /// The action in progress.
@@ -95,6 +98,10 @@ pub(super) struct Model {
     pub application: Databag,
     pub settings: Databag,
     pub heartbeat_ms: u64,
+    /// The option `quota_backend_bytes`.
+    pub quota: i64,
+    /// What fills the database while NOSPACE is raised.
+    pub full_of: Option<Filler>,
     pub now_s: u64,
     /// The revision of the snap that the store offers.
     pub store: Installed,
@@ -143,6 +150,8 @@ impl Model {
             application: Databag::new(),
             settings: Databag::new(),
             heartbeat_ms: HEARTBEAT_MS,
+            quota: 0,
+            full_of: None,
             now_s: 2_000_000_000,
             store: Installed { revision: "230".into(), version: "3.4.23".into() },
             snapshot: (BTreeSet::new(), 1),
@@ -204,6 +213,7 @@ impl Model {
                 host
             },
             version: self.store.version.clone(),
+            quota: self.quota,
             bag: Databag::new(),
             run: None,
             deed: None,
@@ -298,6 +308,7 @@ impl Model {
         if self.servers.all.get(&number).is_none_or(|server| !server.runs && !server.is_starting) {
             unit.host.server.lifetime.started_us += 1;
             unit.started_s = self.now_s;
+            unit.quota = unit.host.valid_config().map_or(0, |file| file.quota_backend_bytes);
             unit.is_stalled = unit.has_flaw(Flaw::Isolates) || unit.host.member.is_log_blank;
         }
         let config = unit.host.config_text().unwrap_or_default();
@@ -425,6 +436,7 @@ pub(super) struct Run {
     pub peers: Peers,
     /// The options as they were when the hook began.
     pub heartbeat_ms: u64,
+    pub quota: i64,
     pub peer_port: u16,
     pub binds_to_all: bool,
     /// The machine's address when the hook began.

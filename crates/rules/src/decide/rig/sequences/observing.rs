@@ -67,6 +67,7 @@ pub(super) fn world(model: &Model, number: Machine, run: &Run) -> World {
     w.now_s = model.now_s;
     if let Ok(options) = &mut w.options {
         options.heartbeat_interval_ms = run.heartbeat_ms;
+        options.quota_backend_bytes = run.quota;
         options.management_port = run.peer_port;
         options.bind_to_all_interfaces = run.binds_to_all;
         options.channel = WantedChannel::Named(CHANNEL.parse().expect("a channel"));
@@ -210,7 +211,9 @@ fn etcd(model: &Model, unit: &Unit, juju: &JujuFacts, host: &Host, quiet: Etcd) 
     let mut quorums = model.servers.all.keys().filter_map(|at| Some(model.servers.quorum_of(*at)?.1));
     let agreed = quorums.find(is_it).filter(|_| is_confirmed);
     let alarms = match agreed {
-        Some(disk) => Reading::Known(disk.fences().into_iter().map(Alarm::fence).collect()),
+        Some(disk) => Reading::Known(
+            disk.fences().into_iter().map(Alarm::fence).chain(model.no_space_alarm()).collect(),
+        ),
         None => Reading::Unknown("no quorum".into()),
     };
     let permission =

@@ -1,0 +1,107 @@
+//! A database at its quota while members are down or lagging. With a quorum, the operator must be able to end the alarm
+//! without repairing or removing a unit.
+
+use etcd_charm_ports::etcd::{Alarm, AlarmKind};
+use proptest::prelude::*;
+
+use super::acting::Outcome;
+use super::model::Model;
+use super::raft::Machine;
+use super::settling::run_hooks;
+use super::{Op, explore, play};
+use crate::relations::cluster::UnitRecord;
+use crate::step::StepError;
+use crate::world::World;
+use crate::world::quota_restart::why_not_without_lock;
+use crate::world::restart_safety::{Dependents, RestartKind, dependents};
+
+const LARGER_QUOTA: i64 = 4 << 30;
+
+/// What takes up the space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Filler {
+    OldRevisions,
+    /// A compaction frees nothing, so only a larger quota helps.
+    CurrentKeys,
+}
+
+impl Model {
+    pub fn no_space_alarm(&self) -> Option<Alarm> {
+        self.full_of.map(|_| Alarm { member: None, kind: AlarmKind::NoSpace })
+    }
+
+    pub fn raise_quota(&mut self) {
+        self.quota = LARGER_QUOTA;
+    }
+
+    /// Whether writes already fail, and this unit has yet to confirm the quota that will let them succeed.
+    pub fn needs_larger_quota(&self, number: Machine) -> bool {
+        let published = || UnitRecord::read(&self.units[&number].bag).quota;
+        self.full_of.is_some() && self.quota == LARGER_QUOTA && published() != Some(LARGER_QUOTA)
+    }
+
+    /// A full database grants no restart lock.
+    pub fn check_turn_without_lock(&self, w: &World) -> Outcome {
+        if self.full_of.is_none() || dependents(w, RestartKind::Plain) != Dependents::Others {
+            return Ok(());
+        }
+        why_not_without_lock(w).map_or(Ok(()), |why| Err(StepError::Failed(why)))
+    }
+
+    pub fn free_database(&mut self) {
+        self.maintain();
+        if self.full_of.is_some() {
+            self.raise_quota();
+            run_hooks(self);
+            self.maintain();
+        }
+        if self.full_of.take().is_some() {
+            self.fault.get_or_insert("neither maintain nor a larger quota ends NOSPACE".into());
+        }
+    }
+
+    /// The action `maintain` works on the members that respond. One that is still full raises the alarm again.
+    fn maintain(&mut self) {
+        let running =
+            Vec::from_iter(self.units.values().filter(|unit| self.servers.quorum_of(unit.number).is_some()));
+        let has_space = self.full_of == Some(Filler::OldRevisions)
+            || running.iter().all(|unit| unit.quota == LARGER_QUOTA);
+        if has_space && !running.is_empty() {
+            self.full_of = None;
+        }
+    }
+}
+
+#[test]
+fn a_quorum_can_always_end_nospace() {
+    let place = || 0..5usize;
+    let fault = prop_oneof![
+    3 => place().prop_map(Op::SwitchOff),
+    1 => place().prop_map(Op::LoseMachine),
+    1 => place().prop_map(Op::FillDisk),
+    1 => place().prop_map(|place| Op::Lag(place, true)),
+    ];
+    let filler = prop_oneof![1 => Just(Filler::OldRevisions), 4 => Just(Filler::CurrentKeys)];
+    let op = prop_oneof![
+    16 => place().prop_map(Op::Advance),
+    6 => place().prop_map(Op::Hook),
+    3 => Just(Op::RaiseQuota),
+    2 => place().prop_map(Op::KillHook),
+    1 => place().prop_map(Op::Reboot),
+    1 => place().prop_map(Op::Lead),
+    1 => Just(Op::ChangeOption),
+    1 => (1..90u64).prop_map(Op::Pass),
+    ];
+    let ops = (fault, filler, prop::collection::vec(op, 0..25)).prop_map(|(fault, filler, rest)| {
+        [vec![fault, Op::FillDatabase(filler)], rest, vec![Op::FreeDatabase]].concat()
+    });
+    explore(10, 3..6usize, ops);
+}
+
+#[test]
+fn a_larger_quota_is_applied_whichever_member_is_down() {
+    for down in 0..3 {
+        let ops = [Op::SwitchOff(down), Op::FillDatabase(Filler::CurrentKeys), Op::FreeDatabase];
+        assert_eq!(play(3, &ops), Ok(()), "{ops:?}");
+    }
+}
