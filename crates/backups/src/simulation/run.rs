@@ -13,11 +13,14 @@ use super::service::{Disk, Round, Service};
 use super::shelf::Shelf;
 use super::stage::{DAY, HOUR, Link, MINUTE, Stage, Supervision, TICK};
 use crate::catalog::retention::Expired;
+use crate::time::Timestamp;
 
 /// Even after several faults at once, the log is steady again within about this time.
 const SETTLING: Duration = Duration::from_secs(180);
 /// The log counts as steady once it has been current for this long.
 const STEADY: Duration = Duration::from_secs(40);
+/// `replace-data` ends only after the new member has served, and all members have been compared.
+const REPLACING: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -36,6 +39,8 @@ struct Run {
     copy: Option<DiskCopy>,
     /// In how many of ten ticks clients write.
     busy: u32,
+    /// When a diverged member last got new data.
+    replaced_at: Option<Timestamp>,
     mode: Mode,
 }
 
@@ -50,7 +55,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, mode: Mode) -> Verdicts
     let stage = Stage::new(scenario, defect);
     let services = (0..stage.machines.len()).map(Service::new).collect();
     let oracle = Oracle::new(scenario);
-    let mut run = Run { stage, services, oracle, copy: None, busy: 3, mode };
+    let mut run = Run { stage, services, oracle, copy: None, busy: 3, replaced_at: None, mode };
     for fault in &scenario.faults {
         run.suffer(*fault);
     }
@@ -196,7 +201,8 @@ impl Run {
             }
             Fault::Compact => stage.etcd.compact(),
             Fault::MissWrites(unit, writes) => {
-                if stage.etcd.diverged.is_none() && stage.quorum(living).len() == 3 {
+                let is_replacing = self.replaced_at.is_some_and(|at| stage.now < at + REPLACING);
+                if !is_replacing && stage.etcd.diverged.is_none() && stage.quorum(living).len() == 3 {
                     stage.machines[unit].restarts += 1;
                     stage.etcd.miss_writes(unit, writes, stage.now);
                 }
@@ -260,6 +266,7 @@ impl Run {
     fn replace_diverged_data(&mut self) {
         if let Some(diverged) = self.stage.etcd.diverged.take() {
             self.stage.machines[diverged.unit].restarts += 1;
+            self.replaced_at = Some(self.stage.now);
         }
     }
 

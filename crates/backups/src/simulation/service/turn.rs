@@ -340,6 +340,13 @@ impl<'a> Turn<'a> {
         }
         let source = self.shelf.list_to(Depth::LATEST);
         let member = self.member().unwrap();
+        // The service's last proof may be from before the cluster was set back.
+        let lineage = |newest: &Timeline| {
+            lineage::of(newest, &self.settings(), u32::MAX, shelf::answer(member, newest.tip()))
+        };
+        if source.timelines.last().map(lineage) == Some(Lineage::Foreign) {
+            return;
+        }
         let newest = history::newest(&source).unwrap();
         let plan = plan::to_revision(&newest, newest.last_restorable(), None).unwrap();
         if plan.revision < member.first {
