@@ -7,6 +7,7 @@
 //! - `role`: which unit writes the change log? This is the state machine; start here.
 //! - `divergence`: does this member have the same data as the others?
 //! - `recording` and `uploads`: what does the recorder record, and what of that goes to the store?
+//! - `lagging_member`: how does a unit whose member falls behind let another one take over?
 //! - `jobs`: who does the long work, and when?
 //! - `pruning`: what is deleted, and when?
 //! - `trouble` and `report`: how healthy are the backups?
@@ -16,6 +17,7 @@ mod divergence;
 mod findings;
 mod jobs;
 mod lag;
+mod lagging_member;
 pub mod lineage;
 mod listing_schedule;
 mod pruning;
@@ -39,6 +41,7 @@ use self::findings::Findings;
 pub(crate) use self::findings::{Found, ListingStart};
 pub(crate) use self::jobs::Job;
 use self::jobs::JobTimers;
+use self::lagging_member::MemberReads;
 pub(crate) use self::listing_schedule::Audit;
 use self::listing_schedule::ListingSchedule;
 use self::recording::Recorder;
@@ -77,6 +80,7 @@ pub(crate) struct Coordinator {
     member: Option<Member>,
     /// When the service started, or the member last failed to answer.
     member_absent_at: ServiceTime,
+    reads: MemberReads,
     /// How often the order of the voters has changed, or become known again.
     rank_changes: u64,
     /// This unit's last comparison of the members.
@@ -110,6 +114,7 @@ impl Coordinator {
             saved,
             clock,
             member: None,
+            reads: MemberReads::Succeeding,
             rank_changes: 0,
             compared: None,
             listings,
@@ -162,10 +167,14 @@ impl Coordinator {
             self.list_again();
         }
         self.member = Some(member);
+        self.reads = MemberReads::Succeeding;
     }
 
     pub fn member_fails(&mut self) {
-        self.member = None;
+        // Nobody can take over from the only voter.
+        if self.member.take().is_some_and(|member| member.voters.len() > 1) {
+            self.reads = MemberReads::Failing { since: self.now() };
+        }
         self.member_absent_at = self.now();
         self.vacant_since = None;
         self.proved_tip = None;

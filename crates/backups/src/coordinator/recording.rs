@@ -105,6 +105,7 @@ impl Coordinator {
 
     /// Notes that this segment is complete and waits on the unit for its upload.
     pub fn note_recorded(&mut self, segment: &Segment) {
+        self.reads.note_recorded(segment, self.now());
         self.saved.position = segment.tip().map(|tip| (segment.timeline, tip));
         if let Some(own) = self.saved.own_timelines.last_mut() {
             own.end = segment.last.revision;

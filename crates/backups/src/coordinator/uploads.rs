@@ -54,6 +54,7 @@ impl Coordinator {
         match self.saved.own_timelines.iter().find(|own| own.id() == segment.timeline) {
             Some(own) if segment.last.revision > own.end => Disposition::Delete,
             Some(own) if !own.is_published => Disposition::Keep,
+            _ if self.reads.holds_back(segment, self.now()) => Disposition::Keep,
             _ if self.may_write() && self.unsent_origins.is_empty() => Disposition::Upload,
             _ => Disposition::Keep,
         }

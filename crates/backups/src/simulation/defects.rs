@@ -45,6 +45,7 @@ pub enum Defect {
     /// The members are compared only once one of them contradicts the store.
     OtherVotersAreNotAsked,
     DivergenceIsNotRecorded,
+    LaggingMemberKeepsUploading,
 }
 
 /// Faults that bring a defect to light, and the lie that it then tells.
@@ -104,6 +105,9 @@ impl Trap {
             }
             Defect::DivergenceIsNotRecorded => {
                 Trap::new(Lie::HiddenDivergence, THREE_UNITS, &[busy(20), MissWrites(1, 3), busy(40)])
+            }
+            Defect::LaggingMemberKeepsUploading => {
+                Trap::new(Lie::HeldBack, THREE_UNITS, &[busy(5), Calm, Lag(0), busy(90), Calm])
             }
             Defect::WellUnlessCritical => Trap::new(Lie::FalseGreen, ONE_UNIT, &outage),
             Defect::CriticalUnlessWell => Trap::new(Lie::FalseRed, ONE_UNIT, &unrecorded),

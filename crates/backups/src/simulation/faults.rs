@@ -17,6 +17,8 @@ pub enum Fault {
     Replace(usize),
     MoveLeader(usize),
     Cut(usize),
+    /// This unit's member serves no linearizable reads, and its watches get the revisions later and later.
+    Lag(usize),
     Link(usize, Link),
     /// The same for all units.
     Store(Link),

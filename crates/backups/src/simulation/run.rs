@@ -170,6 +170,10 @@ impl Run {
             }
             Fault::MoveLeader(unit) => stage.etcd.clusters[stage.machines[unit].cluster].leader = unit,
             Fault::Cut(unit) => stage.machines[unit].is_cut = true,
+            Fault::Lag(unit) => {
+                stage.machines[unit].is_cut = true;
+                stage.machines[unit].is_lagging = true;
+            }
             Fault::Link(unit, link) => stage.machines[unit].link = link,
             Fault::Store(link) => {
                 for machine in &mut stage.machines {
@@ -337,6 +341,7 @@ impl Run {
             }
             let machine = &mut self.stage.machines[unit];
             machine.is_cut = false;
+            machine.is_lagging = false;
             machine.skew_ms = 0;
             machine.link = Link::Works;
             if !stays_stopped {

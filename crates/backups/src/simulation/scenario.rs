@@ -12,6 +12,7 @@ use super::run::{self, Mode};
 use super::stage::{DAY, MINUTE};
 
 const FAULTS: usize = 20;
+const FAULTS_DURING_LAG: usize = 3;
 /// With so many timings a shorter list of faults is tried.
 const TIMINGS: u64 = 3;
 
@@ -62,18 +63,30 @@ impl Deployment {
     }
 }
 
+/// Draws `count` faults with some time before each, and ends with a calm.
+fn draw_episode(random: &mut Rng, units: usize, count: usize) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for _ in 0..count {
+        let ticks = random.choice([0, 2, 10, 20, 45]).unwrap();
+        let busy = random.choice([0, 1, 5, 10]).unwrap();
+        faults.push(Fault::Pass { ticks, busy });
+        faults.push(faults::draw(random, units));
+    }
+    faults.push(Fault::Calm);
+    faults
+}
+
 impl Scenario {
     pub fn draw(seed: u64) -> Scenario {
         let mut random = Rng::with_seed(seed);
         let deployment = Deployment::draw(&mut random);
-        let mut faults = Vec::new();
-        for _ in 0..FAULTS {
-            let ticks = random.choice([0, 2, 10, 20, 45]).unwrap();
-            let busy = random.choice([0, 1, 5, 10]).unwrap();
-            faults.push(Fault::Pass { ticks, busy });
-            faults.push(faults::draw(&mut random, deployment.units));
+        let mut faults = draw_episode(&mut random, deployment.units, FAULTS);
+        // The oracle demands a takeover only while a lagging member is the only fault, so the lag begins in a calm.
+        if deployment.units > 1 && random.bool() {
+            faults.push(Fault::Lag(random.usize(..deployment.units)));
+            faults.push(faults::busy(random.u32(..50)));
+            faults.extend(draw_episode(&mut random, deployment.units, FAULTS_DURING_LAG));
         }
-        faults.push(Fault::Calm);
         Scenario { deployment, faults, timing: seed }
     }
 

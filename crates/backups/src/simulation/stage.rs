@@ -45,6 +45,8 @@ pub struct Machine {
     pub is_on: bool,
     /// Its member reaches no other.
     pub is_cut: bool,
+    /// Although its member counts as cut off, revisions still trickle in.
+    pub is_lagging: bool,
     pub link: Link,
     pub service: Supervision,
     /// How far its clock is ahead; negative if it is behind.
@@ -84,6 +86,7 @@ impl Stage {
             restarts: 0,
             is_on: true,
             is_cut: false,
+            is_lagging: false,
             link: Link::Works,
             service: Supervision::Runs,
             skew_ms: 0,
@@ -144,6 +147,13 @@ impl Stage {
             _ => &self.etcd.clusters[cluster],
         };
         (own.id == self.etcd.clusters[told].id && self.quorum(cluster).contains(&unit)).then_some(own)
+    }
+
+    /// The cluster whose revisions this unit's member receives late.
+    pub fn lagging_member(&self, unit: usize) -> Option<&Cluster> {
+        let machine = &self.machines[unit];
+        let lags = machine.is_lagging && self.member(unit).is_none() && !self.etcd.is_diverged(unit);
+        (lags && !self.quorum(machine.cluster).is_empty()).then(|| &self.etcd.clusters[machine.cluster])
     }
 
     pub fn is_living(&self, unit: usize) -> bool {

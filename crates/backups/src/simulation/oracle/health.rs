@@ -14,6 +14,10 @@ use crate::time::Timestamp;
 
 /// An object that is lost without a trace is missed within this time.
 const MISSED_WITHIN: Duration = Duration::from_secs(20 * 60);
+/// Another unit has taken over from a lagging member within this time.
+const TAKEOVER_WITHIN: Duration = Duration::from_secs(70);
+/// The 10 s that are promised for a write to reach the store.
+const STORED_WITHIN: Duration = Duration::from_secs(10);
 
 /// What has happened that a report may, or must, reflect.
 #[derive(Default)]
@@ -31,6 +35,8 @@ pub struct Troubles {
     does_copy_predate_loss: bool,
     /// No fault has followed the last calm.
     is_calm: bool,
+    /// Since when a member has lagged, if that is the only fault since the last calm.
+    only_lag_since: Option<Timestamp>,
     /// For each unit, when it last had a reason to be critical.
     troubled_at: Vec<Timestamp>,
     /// For each unit, when it was last a member of an earlier cluster, or its service believed so.
@@ -69,6 +75,7 @@ impl Troubles {
             _ => {}
         }
         self.does_copy_predate_loss |= self.is_loss_open;
+        self.only_lag_since = (self.is_calm && matches!(fault, Fault::Lag(_))).then_some(stage.now);
         self.is_calm = false;
     }
 
@@ -86,6 +93,9 @@ impl Oracle {
     /// Called after every tick.
     pub fn check_health(&mut self, stage: &Stage, services: &[Service]) {
         let lags: Vec<Duration> = stage.shelves.iter().map(|shelf| self.lag(stage, shelf)).collect();
+        if let [shared_store] = lags[..] {
+            self.check_takeover(stage, shared_store);
+        }
         for (unit, service) in services.iter().enumerate() {
             let machine = &stage.machines[unit];
             let lag = lags[stage.shelf_of(unit)];
@@ -107,6 +117,16 @@ impl Oracle {
             if report.is_critical && is_running {
                 self.check_red(stage, unit, &report, has_cause);
             }
+        }
+    }
+
+    fn check_takeover(&mut self, stage: &Stage, lag: Duration) {
+        let now = stage.now;
+        if self.troubles.only_lag_since.is_some_and(|since| now >= since + TAKEOVER_WITHIN) {
+            let verdict = Verdict::of(lag <= STORED_WITHIN)
+                .excuse(Excuse::ObjectJustLost, self.troubles.is_just_harmed(now));
+            self.verdicts
+                .record(Lie::HeldBack, verdict, || format!("at {now} a write has been missing for {lag:?}"));
         }
     }
 

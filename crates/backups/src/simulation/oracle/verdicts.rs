@@ -35,6 +35,8 @@ pub enum Lie {
     FalseGreen,
     /// The backups are reported as critical without a cause.
     FalseRed,
+    /// One lagging member keeps the change log behind, although the other units could record it.
+    HeldBack,
     /// All faults are over, but the backups do not work again.
     Stuck,
 }

@@ -236,9 +236,14 @@ impl<'a> Turn<'a> {
         if !self.is_still(servers) {
             return coordinator.end_recording(WatchEnd::Interrupted);
         }
-        for revision in last + 1..=self.member().map_or(last, Cluster::revision) {
-            let Some(state) =
-                self.member().unwrap().at(revision).filter(|it| !self.stage.etcd.huge.contains(it))
+        let lagging = self.stage.lagging_member(self.unit);
+        let member = self.member().or(lagging);
+        let mut received = member.map_or(last, Cluster::revision);
+        if lagging.is_some() {
+            received = received.min(last + i64::from(process.turns.is_multiple_of(2)));
+        }
+        for revision in last + 1..=received {
+            let Some(state) = member.unwrap().at(revision).filter(|it| !self.stage.etcd.huge.contains(it))
             else {
                 // What has arrived before it is kept first.
                 if open.is_empty() {
@@ -267,7 +272,9 @@ impl<'a> Turn<'a> {
             process.coordinator.note_sent(origin);
         }
         let mut due = self.spool();
-        due.retain(|segment| process.coordinator.disposition(segment) == Disposition::Upload);
+        let ignores_lag =
+            self.stage.has(Defect::LaggingMemberKeepsUploading) && self.stage.machines[self.unit].is_lagging;
+        due.retain(|segment| ignores_lag || process.coordinator.disposition(segment) == Disposition::Upload);
         // A backlog takes a while.
         for segment in due.into_iter().take(10) {
             let existed = self.shelf.stored_at(Expired::Segment(segment)).is_some();
