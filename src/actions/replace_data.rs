@@ -33,6 +33,15 @@ async fn replace(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Repo
     let before = compare(&seen.world, tools).await?;
     let mut results = Results::from([("before".to_owned(), before.lines())]);
     let world = current_world(&seen.facts, tools).await?;
+    // The wrong value may have been overwritten and compacted since the finding.
+    if seen.world.etcd.divergence.is_some()
+        && world.etcd.divergence.is_none()
+        && before.verdict() == Verdict::Same
+    {
+        let output = "all members have the same data again, so nothing was replaced";
+        let concluded = conclude(output, &world, &mut results).await;
+        return Ok(Report::ended(results, concluded));
+    }
     let steps = match divergence::plan(&world, &before, given.force) {
         Ok(steps) => steps,
         Err(why) => return Ok(Report { results, failure: Some(format!("nothing was changed: {why}")) }),
@@ -63,7 +72,7 @@ async fn replace(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Repo
     Ok(Report::ended(results, confirmed))
 }
 
-/// Compares again, and lets the cluster take writes if etcd's own check had stopped them.
+/// Compares the members again after the replacement.
 async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<()> {
     match compare(world, tools).await?.verdict() {
         Verdict::Same => {}
@@ -74,12 +83,17 @@ async fn confirm(world: &World, tools: &Tools, results: &mut Results) -> Result<
             bail!("this member has rejoined the cluster, but {why}; run the checkup action later")
         }
     }
+    conclude("all members have the same data", world, results).await
+}
+
+/// Reports that the members agree, and lets the cluster take writes if etcd's own check had stopped them.
+async fn conclude(output: &str, world: &World, results: &mut Results) -> Result<()> {
     let client = voter(world).await?;
     let raised = alarms::of_kind(&client.alarms().await?, AlarmKind::Corrupt);
     for alarm in raised.iter().filter(|alarm| alarm.fenced_by().is_none()) {
         client.disarm(alarm).await.context("cannot disarm the CORRUPT alarm; run the alarm-disarm action")?;
     }
-    results.insert("output".to_owned(), "all members have the same data".to_owned());
+    results.insert("output".to_owned(), output.to_owned());
     if let Some(warning) = backup_warning(world) {
         results.extend([warning]);
         results.insert("next".to_owned(), format!("juju run {} create-backup --wait=30m", world.unit));

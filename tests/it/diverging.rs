@@ -74,6 +74,21 @@ mod long {
     }
 
     #[test]
+    fn replace_data_succeeds_if_the_wrong_value_is_gone() {
+        let model = cluster(PRESENT, 3);
+        falsify(&model, "etcd/1");
+        assert!(finding(&model).contains("etcd/1 replace-data"));
+        let members = model.member_ids("etcd/0");
+        model.etcdctl("etcd/0", "put /account sum-2222");
+        model.run_action("etcd/0", &["compact"]);
+        model.etcdctl("etcd/0", "put /after compaction");
+        let results = model.run_action("etcd/1", &["replace-data"]);
+        assert_eq!(results["output"], "all members have the same data again, so nothing was replaced");
+        assert_eq!(model.member_ids("etcd/0"), members);
+        model.check_all().settle(3);
+    }
+
+    #[test]
     fn etcds_own_alarm_leads_to_the_same_command_and_two_members_need_a_choice() {
         let model = cluster(OLD, 3);
         model.configure("etcd_settings=corrupt-check-time=5s").settle(3);
