@@ -66,6 +66,7 @@ fn member(w: &World) -> Option<Next> {
         }
         OwnServer::Silent(says) => healing::next(w)
             .or_else(|| ports::move_silent_member(w))
+            .or_else(|| service::rebind_silent(w))
             .or_else(|| fallback::when_stalled(w))
             .or_else(|| Some(await_answer(w, says))),
         OwnServer::Down => healing::next(w).or_else(|| Some(service::start(w))),

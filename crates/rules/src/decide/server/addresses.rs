@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use etcd_charm_ports::etcd::{OnDisk, host_of};
+use etcd_charm_ports::etcd::{OnDisk, host_of, read_config};
 
 use crate::reason::{CertificateReason, Reason};
 use crate::world::{Data, OwnServer, World};
@@ -42,6 +42,15 @@ pub(crate) fn awaited_certificate(w: &World) -> Option<Reason> {
     let address = all.into_iter().find(|address| awaits_certificate(w, address))?.as_ref()?;
     let authority = w.authority.signer();
     Some(CertificateReason::NewAddress { authority: authority.to_owned(), address: address.clone() }.into())
+}
+
+/// Whether this configuration file listens for peers on an address that is no longer this unit's.
+pub(super) fn binds_lost_address(w: &World, file: &str) -> bool {
+    let is_lost = |host: &str| {
+        let is_specific = host.parse::<IpAddr>().is_ok_and(|ip| !ip.is_unspecified() && !ip.is_loopback());
+        is_specific && !w.addresses.all.contains(host) && w.addresses.peer_bind.as_deref() != Some(host)
+    };
+    read_config(file).is_ok_and(|file| file.listen_peer_urls.iter().any(|url| is_lost(host_of(url))))
 }
 
 /// A running server can only listen on addresses that the machine still has.

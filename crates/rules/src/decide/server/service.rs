@@ -18,6 +18,7 @@ use crate::options::{EnableV2, INSECURE_PORT, Options};
 use crate::reason::{MembershipReason, OptionReason, Reason, StartReason};
 use crate::step::{Step, StepKind};
 use crate::world::by_hand::ByHand;
+use crate::world::changes::usable_file;
 use crate::world::{Data, OwnServer, V2Store, World, ciphers, quota};
 
 /// This unit's client URL, once it has an address and its options can be read.
@@ -118,6 +119,35 @@ pub(crate) fn next(w: &World) -> Option<Next> {
 pub(crate) fn mend(w: &World) -> Option<Next> {
     let is_running = w.host.disk.runs_in.is_some() && w.host.disk.data == Data::Present;
     let (settings, version) = (is_running && w.host.whole_config().is_none()).then(|| own_settings(w))??;
+    Next::unless_failed(w, Step::WriteConfig { settings: Box::new(settings), version, restart: true })
+}
+
+/// Restarts a server that has not served yet, and listens for peers on an address that its machine has lost. The raft
+/// leader cannot send it a snapshot there.
+pub(crate) fn rebind_silent(w: &World) -> Option<Next> {
+    let server = &w.host.server;
+    let loaded = match &server.change {
+        None => usable_file(w)?,
+        Some(change) if change.started_us == server.lifetime.started_us => &change.earlier,
+        // The server is on trial, and gets a new file when its startup timeout ends.
+        Some(_) => return None,
+    };
+    if w.members().is_none()
+        || w.host.half_done().is_some()
+        || w.is_outdated()
+        || !addresses::binds_lost_address(w, loaded)
+    {
+        return None;
+    }
+    let (settings, version) = own_settings(w)?;
+    let wanted = settings.render(&version);
+    // The old address stays until the certificate covers the new one.
+    if addresses::binds_lost_address(w, &wanted) {
+        return None;
+    }
+    if w.host.config_text() == Some(&wanted) {
+        return Next::unless_failed(w, Step::RestartService);
+    }
     Next::unless_failed(w, Step::WriteConfig { settings: Box::new(settings), version, restart: true })
 }
 

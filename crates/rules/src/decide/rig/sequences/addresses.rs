@@ -62,3 +62,18 @@ fn an_address_may_change_at_any_step_of_a_change_of_the_binding() {
         }
     }
 }
+
+#[test]
+fn a_server_that_has_not_served_yet_is_rebound_to_a_new_address() {
+    use Op::*;
+    for steps in 0..4 {
+        let mut model = super::deployed(3);
+        let moved = vec![BindToAddress, Settle, FallBehind(0), Reboot(0), NewAddress(0)];
+        moved.into_iter().for_each(|op| super::happen(&mut model, op));
+        let started_s = model.units[&0].started_s;
+        let hooks = [vec![Advance(0); steps], vec![KillHook(0), Hook(0)]];
+        hooks.concat().into_iter().for_each(|op| super::happen(&mut model, op));
+        let unit = &model.units[&0];
+        assert!(unit.started_s > started_s && !unit.binds_lost_address(), "{steps} steps: {}", told(unit));
+    }
+}
