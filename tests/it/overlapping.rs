@@ -14,8 +14,9 @@ use self::operator::Operator;
 use crate::sim::{Bucket, Kind, Model, Writer, wait_until};
 
 const DEFAULT_ROUNDS: &str = "5";
-/// A round can chain several startup timeouts and waits for the restart lock, each of about a minute.
-const ROUND_TIMEOUT: &str = "15m";
+/// A new address during a change of the binding chains several startup timeouts and waits for the restart lock, each of
+/// about a minute.
+const REBINDING_TIMEOUT: &str = "15m";
 /// The upgrade path. The step to 3.6 needs a recent patch of 3.5.
 const CHANNELS: [&str; 4] = ["3.4/stable", "3.5/candidate", "3.6/stable", "3.7/stable"];
 
@@ -51,6 +52,9 @@ fn the_cluster_recovers_from_overlapping_commands(channel: usize) {
             played.join(", ")
         );
         operator.play(&round);
+        if round.contains(&Command::NewAddress) && round.contains(&Command::Bind) {
+            model.run(&["lab", "wait", "--idle", "--timeout", REBINDING_TIMEOUT]);
+        }
         await_health(&model, operator.units);
         model.assert_hooks_only_refused_to_leave();
         writer.assert_working();
@@ -69,7 +73,6 @@ fn the_cluster_recovers_from_overlapping_commands(channel: usize) {
 fn await_health(model: &Model, units: usize) {
     let healthy = format!("active Healthy with {units} known peers");
     let mut healthy_checks = 0;
-    model.run(&["lab", "wait", "--idle", "--timeout", ROUND_TIMEOUT]);
     wait_until("all units to be healthy", || {
         model.wait_all_idle();
         model.check_all().wait_all_idle();

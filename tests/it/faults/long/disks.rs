@@ -22,12 +22,15 @@ fn disks_are_full(model: &Model, full: &[String]) {
     // several times adds a note about that to its status.
     wait_until("all members", || {
         model.check_all();
-        model
-            .units("etcd")
-            .iter()
-            .all(|unit| model.shown(unit).starts_with("active Healthy with 3 known peers"))
+        model.units("etcd").iter().all(|unit| is_healthy_but_for_exits(&model.shown(unit)))
     });
     model.settle(3);
+}
+
+fn is_healthy_but_for_exits(status: &str) -> bool {
+    let mut parts = status.split(" (");
+    parts.next() == Some("active Healthy with 3 known peers")
+        && parts.all(|note| note.starts_with("etcd has exited "))
 }
 
 #[test]

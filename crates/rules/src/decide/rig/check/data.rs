@@ -91,7 +91,7 @@ fn check_joiner(w: &World) -> Verdict {
 }
 
 /// No upgrade and no restore is in progress.
-fn check_whole(w: &World) -> Verdict {
+pub(super) fn check_whole(w: &World) -> Verdict {
     demand(w.host.software.pending_upgrade.is_none(), "an upgrade is under way")?;
     let swapping = w.host.member.restore.as_ref().is_some_and(|journal| journal.phase == Phase::Swapping);
     demand(!swapping, "a restore is half done: the old or the new data may be in place")?;

@@ -21,9 +21,11 @@ pub(crate) fn enforce_pause(w: &World, is_forced: bool, heir: Option<MemberId>) 
 fn check_pause(w: &World, is_forced: bool, heir: Option<MemberId>) -> Verdict {
     let unblocks_others = confirmed(w).is_err() && w.peers.all().any(|peer| peer.record.fails_startup_check);
     if is_forced && w.event.is_leaving() && unblocks_others {
-        return demand(w.host.half_done().is_none(), "something else is under way");
+        demand(w.host.half_done().is_none(), "something else is under way")?;
+        data::check_whole(w)?;
+    } else {
+        data::check_restart(w)?;
     }
-    data::check_restart(w)?;
     demand(is_forced || !members::is_needed(w), "the others have no quorum without this member")?;
     heir.map_or(Ok(()), |heir| members::check_new_leader(w, heir))
 }

@@ -197,6 +197,7 @@ fn try_version(model: &mut Model, number: Machine, pending: &PendingUpgrade, w: 
 
 fn remove(model: &mut Model, number: Machine, member: MemberId, w: &World) -> Outcome {
     let through = cluster(model, number, w)?;
+    model.watch_removal(through);
     model.watch_lag(through, "a removal", |servers| drop(servers.remove(through, member)));
     model.servers.remove(through, member).map_err(StepError::Failed)
 }

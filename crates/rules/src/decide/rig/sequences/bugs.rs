@@ -76,6 +76,7 @@ fn a_join_without_a_comparison_is_caught() {
 fn a_departure_without_a_comparison_is_caught() {
     let ops = [DIVERGE, RemoveUnit(1), RemoveUnit(2)];
     assert_caught(bug(Bug::SkipsComparison(Planned::Leave)), &ops, "the wrong data has a majority");
+    assert_caught(bug(Bug::SkipsComparison(Planned::Leave)), &ops[..2], "lost its majority");
 }
 
 #[test]

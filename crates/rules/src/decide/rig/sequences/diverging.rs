@@ -77,13 +77,22 @@ impl Model {
             self.fault.get_or_insert(format!("etcd/{number} stops the quorum while a unit is rejoining"));
         }
         if self.corrupt_units().iter().any(|unit| *unit != number && self.servers.all[unit].runs) {
-            if self.units.values().any(|unit| unit.version != self.units[&number].version) {
+            if self.has_mixed_versions(number) {
                 Excuse::MixedVersions.grant();
             } else {
                 self.fault.get_or_insert(format!("etcd/{number} is stopped beside a diverged member"));
             }
         }
         Ok(())
+    }
+
+    /// Notes whether a comparison before this removal could have found a diverged member.
+    pub fn watch_removal(&mut self, through: Machine) {
+        self.was_removal_blind |= self.servers.down_beside(through) > 0 || self.has_mixed_versions(through);
+    }
+
+    fn has_mixed_versions(&self, number: Machine) -> bool {
+        self.units.values().any(|unit| unit.version != self.units[&number].version)
     }
 
     pub fn pause_as_advised(&mut self, number: Machine) -> bool {
@@ -106,6 +115,9 @@ impl Model {
         match self.corrupt_units().len() {
             0 => Ok(()),
             corrupt if 2 * corrupt > self.units.len() => Err("the wrong data has a majority".into()),
+            corrupt if 2 * corrupt == self.units.len() && !self.was_removal_blind => {
+                Err("the right data has lost its majority".into())
+            }
             _ if is_reported => Err("a reported difference is forgotten".into()),
             _ => Ok(()),
         }

@@ -136,6 +136,8 @@ pub(super) struct Model {
     pub bug: Option<Bug>,
     /// A hook has seen a sign of the diverged member, or a comparison has found it.
     pub is_divergence_reported: bool,
+    /// A member was removed while a voter was down or ran another version, so that a comparison had no result.
+    pub was_removal_blind: bool,
     /// The first promise about changes or remedies that was broken.
     pub fault: Option<String>,
     added: Machine,
@@ -172,6 +174,7 @@ impl Model {
             fault: None,
             bug: None,
             is_divergence_reported: false,
+            was_removal_blind: false,
             added: 0,
         }
     }
