@@ -2,6 +2,7 @@
 
 mod disks;
 mod power;
+mod slow_members;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -45,40 +46,6 @@ fn the_clock_of_the_raft_leader_is_an_hour_wrong() {
         model.harm(other, "systemctl restart snap.etcd.etcd");
         model.check_all().settle(3);
     }
-    writer.stop(GAP_MS);
-    model.assert_one_cluster();
-    model.assert_no_hook_failed();
-}
-
-/// If it hangs in a write to the log, its server still reports its status, with a raft leader. In a write to the
-/// database, as under load, it answers nothing.
-#[test]
-fn the_disk_of_one_member_hangs() {
-    let model = Model::new(PRESENT);
-    model.deploy_etcd_with(3, &["--config", "certificate_authority=internal", "--storage", "data=loop,1G"]);
-    model.settle(3);
-    model.make_consumer("consumer");
-    model.wait_all_idle();
-    let mut units = model.units("etcd");
-    let leader = model.raft_leader(&units);
-    units.retain(|unit| *unit != leader);
-    // It thaws by itself too: a model with a frozen file system could not be removed.
-    let freeze =
-        "fsfreeze -f /media/etcd && touch /tmp/frozen; within 'test -e /tmp/thaw'; fsfreeze -u /media/etcd";
-    let mut frozen = model.watch(&units[0], freeze);
-    wait_until("a frozen disk", || model.shell(&units[0], "ls /tmp").contains("frozen"));
-    let writer = Writer::start(&model, "consumer/0");
-    let answers = units.iter().map(|unit| model.action(unit, &["health"])).collect::<Vec<_>>();
-    model.shell(&units[0], "touch /tmp/thaw");
-    assert!(frozen.wait().unwrap().success());
-    for (results, failure) in answers {
-        assert_eq!(
-            results["members"][units[0].replace('/', "")]["health"],
-            "is not serving reads (slow disk or network)"
-        );
-        assert_eq!(failure.unwrap(), "a member is unhealthy; see the results");
-    }
-    units.iter().for_each(|unit| drop(model.run_action(unit, &["health"])));
     writer.stop(GAP_MS);
     model.assert_one_cluster();
     model.assert_no_hook_failed();

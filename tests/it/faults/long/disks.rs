@@ -78,3 +78,31 @@ fn a_database_that_is_full_everywhere_is_maintained_under_a_writer() {
     model.assert_one_cluster();
     model.assert_no_hook_failed();
 }
+
+/// The machine that is off has the first turn to restart.
+#[test]
+fn a_full_database_gets_a_larger_quota_while_a_machine_is_off() {
+    let model = Model::with_cluster(crate::PRESENT, 3);
+    model.configure("quota_backend_bytes=8000000").settle(3);
+    model.kill_machines(["etcd/0"]);
+    wait_until("a NOSPACE alarm", || {
+        model.shell("etcd/1", GROW);
+        model.etcdctl("etcd/1", "alarm list").contains("NOSPACE")
+    });
+    model.configure("quota_backend_bytes=64000000");
+    let quota = "curl -s http://127.0.0.1:2381/metrics | grep ^etcd_server_quota_backend_bytes || true";
+    for unit in ["etcd/1", "etcd/2"] {
+        wait_until("the larger quota", || model.shell(unit, quota).contains("6.4e+07"));
+    }
+    model.run_action("etcd/2", &["alarm-disarm"]);
+    model.etcdctl("etcd/1", "put after yes");
+
+    // The member returns with the old quota, so it may raise the alarm again before its own restart.
+    model.start_machines(["etcd/0"]);
+    wait_until("the larger quota", || model.shell("etcd/0", quota).contains("6.4e+07"));
+    model.run_action("etcd/0", &["alarm-disarm"]);
+    model.check_all().settle(3);
+    assert_eq!(model.run_action("etcd/0", &["checkup"])["checks"]["same-data"], "ok");
+    model.assert_one_cluster();
+    model.assert_no_hook_failed();
+}
