@@ -55,7 +55,7 @@ pub struct Local {
 /// Observes only this machine and its own server.
 pub async fn local() -> Result<Local> {
     let mut host = host::look().await.context("cannot inspect this machine")?;
-    let mut etcd = etcd::look(&host, &Servers::local(&host, None), &|_| None).await;
+    let mut etcd = Box::pin(etcd::look(&host, &Servers::local(&host, None), &|_| None)).await;
     service::judge(&mut host, &mut etcd).await;
     Ok(Local { host, etcd })
 }
@@ -95,7 +95,8 @@ pub async fn world(
     if host.disk.data == Data::Present {
         host.member.roster = place::roster(&host.disk.place).await;
     }
-    let (snapd_says, mut etcd) = tokio::join!(snapd::look(facts, &host, attempts), look(facts, &host));
+    let (snapd_says, mut etcd) =
+        tokio::join!(snapd::look(facts, &host, attempts), Box::pin(look(facts, &host)));
     host.software.snapd_says = snapd_says;
     if host.disk.data == Data::Present && !matches!(etcd.membership, Membership::Confirmed(_)) {
         host.member.log_end = facts.log_end.get_or_init(|| place::log_end(&host.disk.place)).await.clone();

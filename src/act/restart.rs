@@ -80,7 +80,7 @@ async fn rolling(
         Err(error) => return Err(error.into()),
     };
     // While this unit waited for the lock, another member may have restarted and not come back.
-    let outcome = match prepare_stop(world, kind).await {
+    let outcome = match Box::pin(prepare_stop(world, kind)).await {
         Ok(()) => restart().await,
         Err(trouble) => Err(trouble),
     };

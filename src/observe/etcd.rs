@@ -54,7 +54,8 @@ pub(super) async fn look(host: &Host, servers: &Servers, doubt: Doubt<'_>) -> Et
     let (membership, asked, permission) =
         membership(&own_server, own.clone(), servers, &credentials, doubt).await;
     let cluster = counting(servers, &own_server);
-    let answers = answers(&membership, cluster, own_server.status().cloned().zip(own), &credentials);
+    let answers =
+        Box::pin(answers(&membership, cluster, own_server.status().cloned().zip(own), &credentials));
     let recorded = async {
         match (&asked, cluster, permission) {
             (Some(client), Some(cluster), Permission::Granted) => {
@@ -302,7 +303,7 @@ pub async fn health_now(world: &World) -> BTreeMap<MemberId, Health> {
     }
     let (own_server, client) = knock(&world.host, &Servers::local(&world.host, None), &credentials).await;
     let own = own_server.status().cloned().zip(client);
-    answers(&world.etcd.membership, world.cluster(), own, &credentials).await.0
+    Box::pin(answers(&world.etcd.membership, world.cluster(), own, &credentials)).await.0
 }
 
 /// The member that should take over raft leadership from `leader`: the fastest of the world's candidates, since every
