@@ -121,7 +121,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::RemoveMonitor => Ok(host::MONITOR.remove(LOGS, || Ok(())).await?),
         Step::MakeDataDirectories => Ok(files::make_data_directories(&world.host.disk.place)?),
         Step::RewriteDatabase => defragment::rewrite_database(world).await,
-        Step::Defragment(mode) => defragment::own_member(*mode, world, tools).await,
+        Step::Defragment(mode) => Box::pin(defragment::own_member(*mode, world, tools)).await,
         Step::WriteConfig { settings, version, restart } => {
             Ok(config_change::write(settings, version, *restart, world)?)
         }

@@ -181,7 +181,7 @@ impl Action {
             Action::RecoverQuorum(given) => recover_quorum::run(call, world?, &given).await,
             Action::RemoveOldData(given) => remove_old_data::run(machine().await?, world, &given),
             Action::ReplaceData(given) => replace_data::run(call, &world?, &given).await,
-            Action::Restart(given) => restart::run(call, &world?, &given).await,
+            Action::Restart(given) => Box::pin(restart::run(call, &world?, &given)).await,
             Action::Restore(given) => restore::run(call, world?.world, &given).await,
             Action::RestoreKeys(given) => restore_keys::run(&world?.world, &given, tools).await,
             Action::Resume => pause::resume(call, &world?.world).await,

@@ -61,7 +61,7 @@ async fn database_bytes(world: &World) -> Result<i64> {
 
 async fn restart(call: Call<'_>, seen: &Seen, plan: Plan, timeout: Duration) -> Result<Report> {
     let attempt = async || {
-        let world = current_world(&seen.facts, call.tools).await?;
+        let world = Box::pin(current_world(&seen.facts, call.tools)).await?;
         let step = plan(&world).map_err(StepError::Retry)?;
         Box::pin(act::perform(&step, &world, call.tools)).await
     };
