@@ -114,7 +114,7 @@ impl Cluster {
         let status = client.status().await?;
         let should_serve = !member.learner && status.raft_leader.is_some();
         if should_serve && observe::voter_health(&client).await != Health::Healthy {
-            bail!("it reports its status, but serves no reads");
+            bail!("reads through it fail (slow disk or network)");
         }
         Ok(status)
     }

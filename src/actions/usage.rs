@@ -49,7 +49,7 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
     let mut lines = Vec::new();
     for (name, Share { bytes, records }) in entries {
         let name = if name.is_empty() { "(no prefix)" } else { name };
-        lines.push(format!("{name}: {:.1} MiB, {counted}: {records}", *bytes as f64 / f64::from(1 << 20)));
+        lines.push(format!("{name}: {}, {counted}: {records}", size(*bytes)));
     }
     if let Some(error) = &usage.cut_short {
         let when =
@@ -59,4 +59,9 @@ fn lines(entries: &[(String, Share)], counted: &str, usage: &Usage) -> String {
         ));
     }
     if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }
+}
+
+fn size(bytes: u64) -> String {
+    let kib = bytes as f64 / 1024.0;
+    if kib < 100.0 { format!("{kib:.1} KiB") } else { format!("{:.1} MiB", kib / 1024.0) }
 }
