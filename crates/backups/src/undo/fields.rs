@@ -169,7 +169,10 @@ mod tests {
         assert_eq!(of_json(&json!({ "a\n\u{1b}\"": 1 }), &json!({})), r#"["a\n\u{1b}\""] (removed)"#);
         let deep = |leaf: u8| (0..100).fold(json!(leaf), |inner, _| json!([inner]));
         assert_eq!(of_json(&deep(1), &deep(2)), "[0]".repeat(DEPTH_MAX) + " (changed)");
-        assert!(of_json(&json!(vec![0; 1000]), &json!([])).ends_with("value (1000 fields removed)"));
+        assert!(
+            of_json(&json!(vec![0; 1000]), &json!([]))
+                .ends_with("[30] (removed), the whole value (969 more fields removed)")
+        );
         assert!(of_json(&json!(vec![0; FIELDS_MAX + 1]), &json!([])).contains("too large"));
         let huge = envelope("v1", "Service", &field(9, "").repeat(FIELDS_MAX + 1));
         assert!(describe(b"a", &huge, b"{}").unwrap().contains("too large"));

@@ -35,9 +35,31 @@ impl<'a> Entry<'a> {
         self.difference.children.iter().map(|child| Entry::new(&self.path, child))
     }
 
+    fn name(&self) -> &str {
+        if self.path.is_empty() { "the whole value" } else { self.path.trim_start_matches('.') }
+    }
+
+    /// Names the children that fit into a line, and counts the others.
+    fn abridged(&self, suffix: &str) -> String {
+        let mut line = String::new();
+        let mut rest = self.difference.fields;
+        for child in self.children() {
+            let text = child.text(suffix) + SEPARATOR;
+            if line.len() + text.len() <= LINE_BYTES_MAX {
+                line += &text;
+                rest -= child.difference.fields;
+            }
+        }
+        if line.is_empty() {
+            return self.text(suffix);
+        }
+        let rest = counted(rest as u64, "more field", "more fields");
+        format!("{line}{} ({rest} {}{suffix})", self.name(), self.difference.change)
+    }
+
     fn text(&self, suffix: &str) -> String {
         let Difference { change, fields, children, .. } = self.difference;
-        let path = if self.path.is_empty() { "the whole value" } else { self.path.trim_start_matches('.') };
+        let path = self.name();
         if children.is_empty() {
             return format!("{path} ({change}{suffix})");
         }
@@ -63,6 +85,7 @@ pub(super) fn line(root: &Difference, suffix: &str) -> String {
                 let children = Vec::from_iter(entries[at].children());
                 entries.splice(at..=at, children);
             }
+            Some(_) if entries.len() == 1 => return entries[0].abridged(suffix),
             _ => return line,
         }
     }
