@@ -138,10 +138,14 @@ fn write_result(output: &Output) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Prints a warning, in place of the progress line if there is one.
 fn warn(warning: &str) {
+    notify(&format!("warning: {warning}"));
+}
+
+/// Prints a line to standard error, in place of the progress line if there is one.
+fn notify(line: &str) {
     let erase = if io::stderr().is_terminal() { ERASE_LINE } else { "" };
-    tell(&format!("{erase}warning: {warning}\n"));
+    tell(&format!("{erase}{line}\n"));
 }
 
 /// Writes to standard error, whose own failure cannot be reported anywhere.

@@ -156,6 +156,7 @@ fn get_reads_each_kind_of_target_and_says_why_it_cannot() {
     assert_ne!(mode("--revision 4"), mode("--revision 5"));
     assert_eq!(mode("--backup latest"), mode("--revision 2"));
     assert_eq!(mode("--time 2026-12-30T00:36:23Z"), mode("--revision 2"));
+    assert_eq!(mode("2>&1 >/dev/null"), "as of revision 7, 2026-12-30T00:36:50.912Z\n");
     assert_eq!(mode(""), mode("--revision 7"));
     assert_eq!(home.results(), [""; 0]);
 

@@ -96,7 +96,7 @@ fn the_memory_of_listing_changes_is_measured_on_a_large_database() {
 fn get_beside_restore(model: &Model) -> [Vec<String>; 2] {
     model.shell(UNIT, "systemctl stop etcd-backup");
     let measured = format!("TMPDIR=/root python3 -c '{PEAK_KIB}' etcd-backupctl");
-    let get = format!("{measured} get /srv/backups --key /app/settings");
+    let get = format!("{measured} get /srv/backups --key /app/settings 2>/dev/null");
     let restore = format!("{measured} restore /srv/backups --output /root/s.db");
     let mut pairs = Vec::new();
     let mut printed = String::new();

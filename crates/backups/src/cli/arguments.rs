@@ -66,7 +66,7 @@ pub(super) enum Command {
     /// Show which keys have changed, and the last revision before each likely mistake
     #[command(after_help = LIST_CHANGES)]
     ListChanges(ListChanges),
-    /// Write one key's value to standard output (by default, the latest value)
+    /// Write one key's value to standard output (by default, the last value in the backups)
     #[command(after_help = GET)]
     Get(Get),
     /// Write a snapshot file for `etcdutl snapshot restore` (by default, of the latest state)

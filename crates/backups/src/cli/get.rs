@@ -7,10 +7,10 @@ use anyhow::Result;
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::Stored;
 
-use super::Output;
 use super::arguments::Get;
 use super::failure::{Failure, usage, with_advice};
 use super::session::{Scratch, Session};
+use super::{Output, notify};
 use crate::front::Front;
 use crate::restore::log_reader::Reader;
 use crate::restore::plan::Plan;
@@ -52,9 +52,12 @@ pub(super) async fn run(session: &Session<'_>, given: &Get) -> Result<Output> {
 /// The key's value at the plan's revision; `None` if the key did not exist.
 async fn read_value(reader: Reader<'_>, plan: &Plan, key: Selection) -> Result<Option<Vec<u8>>> {
     rebuild::unpack(reader, &plan.source, plan.full).await?;
+    let mut reached = plan.full.id;
     if !plan.segments.is_empty() {
-        rebuild::replay(reader, plan, plan.revision, &key).await?;
+        reached = rebuild::replay(reader, plan, plan.revision, &key).await?;
     }
+    // The backups may end long before the present.
+    notify(&format!("as of revision {}, {}", reached.revision, reached.at));
     reader.progress.say("reading the value");
     let keep_last = move |value: &mut Option<Vec<u8>>, record: &Stored| {
         if key.has(&record.key) {

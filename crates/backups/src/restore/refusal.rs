@@ -69,7 +69,7 @@ impl BadRequest {
                  06:00 +0100), or a relative time such as 30m ago"
             ),
             Self::FutureTime { given, now } => format!(
-                "{time}: {given} is in the future (it is now {now}); use {}latest to restore the latest \
+                "{time}: {given} is in the future (it is now {now}); use {}latest for the latest \
                  state",
                 REVISION.of(front)
             ),
