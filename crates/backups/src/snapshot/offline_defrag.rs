@@ -42,8 +42,7 @@ pub async fn run(programs: &Path, data: &Path, timeout: Duration) -> Result<File
     let defrag = tool.env("ETCDCTL_API", "3").args(["defrag", "--data-dir"]).arg(scratch.path());
     let output = defrag.timeout(timeout).output().await.map_err(ProcessError::without_stack_trace);
     output.context("etcd's defragmentation tool failed, and the database is unchanged")?;
-    let replaced = tokio::task::spawn_blocking(move || replace(&original, &copy)).await?;
-    replaced.context("cannot replace the database with its defragmented copy")
+    replace(&original, &copy).await.context("cannot replace the database with its defragmented copy")
 }
 
 fn link(original: &Path, link: &Path) -> Result<()> {
@@ -54,12 +53,18 @@ fn link(original: &Path, link: &Path) -> Result<()> {
     Ok(())
 }
 
-fn replace(original: &Path, copy: &Path) -> Result<File> {
+async fn replace(original: &Path, copy: &Path) -> Result<File> {
     let old_file = File::open(original)?;
     old_file.try_lock().context("etcd was started meanwhile")?;
-    ensure!(etcd::content_digest(original)? == etcd::content_digest(copy)?, "their contents differ");
+    ensure!(digest(original).await? == digest(copy).await?, "their contents differ");
     File::open(copy)?.sync_all()?;
     fs::rename(copy, original)?;
     directory::sync(original.with_file_name(""))?;
     Ok(old_file)
+}
+
+/// Reads the file on another thread, so that the cluster's locks are renewed meanwhile.
+async fn digest(database: &Path) -> Result<String> {
+    let database = database.to_owned();
+    Ok(tokio::task::spawn_blocking(move || etcd::content_digest(&database)).await??)
 }

@@ -48,14 +48,14 @@ fn a_database_that_is_in_use_or_has_changed_is_not_replaced() {
         let copy = data_of(&server).join("copy");
         let snapshot = eventually(|| server.client.open_snapshot()).await.unwrap();
         snapshot.save(&mut File::create(&copy).unwrap(), drop).await.unwrap();
-        assert_eq!(replace(&original, &copy).unwrap_err().to_string(), "etcd was started meanwhile");
+        assert_eq!(replace(&original, &copy).await.unwrap_err().to_string(), "etcd was started meanwhile");
 
         eventually(|| server.client.put(b"later", b"write")).await.unwrap();
         // This call also commits the write to the file.
         eventually(|| server.client.preload_database()).await.unwrap();
         server.kill().await;
         let bytes = fs::read(&original).unwrap();
-        assert_eq!(replace(&original, &copy).unwrap_err().to_string(), "their contents differ");
+        assert_eq!(replace(&original, &copy).await.unwrap_err().to_string(), "their contents differ");
         assert!(fs::read(&original).unwrap() == bytes);
     });
 }
