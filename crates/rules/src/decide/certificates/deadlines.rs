@@ -17,7 +17,7 @@ pub(super) fn members_use_server_ca(w: &World) -> bool {
 }
 
 pub(super) fn serves(w: &World, peer: &Peer) -> bool {
-    peer.record.member.is_some_and(|member| w.is_healthy(member))
+    peer.record.member.is_some_and(|member| w.is_healthy(member) || w.is_lagging(member))
 }
 
 fn last_chances_s(w: &World) -> impl Iterator<Item = u64> {
