@@ -9,7 +9,8 @@ use etcd_charm_ports::etcd::{AlarmKind, quota_bytes};
 use super::{Peer, World, quota};
 use crate::step::StepKind;
 
-/// How long a hook waits for an unhealthy member, in seconds, in case that member is only restarting.
+/// A hook skips unhealthy members once it has run for this many seconds, which outlasts a usual restart. A member that
+/// takes longer to load its database is skipped too.
 const GRACE_S: u64 = 20;
 
 /// The quota of the running server in bytes, 0 for etcd's default. While a restart is due, the previously
@@ -22,7 +23,7 @@ pub fn quota(w: &World) -> Option<i64> {
 }
 
 /// Why this unit may not restart its server now without a lock, or `None` if it may. A unit publishes its new
-/// quota when its server serves again, so at most one unit may restart at any time.
+/// quota when its server serves again, so units restart one at a time unless one is skipped as unhealthy.
 pub fn why_not_without_lock(w: &World) -> Option<String> {
     let Some(larger) = pending_increase(w) else {
         let why = "the database is full: run the maintain action, or raise quota_backend_bytes";
