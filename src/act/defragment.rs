@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use etcd_charm_backups::snapshot::offline_defrag;
+use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Client, Error, MemberStatus, Taken, patience};
 use etcd_charm_ports::host::{self, disk, files, record};
 use etcd_charm_ports::juju::Tools;
@@ -22,12 +23,22 @@ use crate::servers::ClusterLock;
 /// Time for a member to catch up with the writes that it missed.
 const CATCH_UP: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_FIRST: &str = "run the health action, and retry once all members are healthy";
+/// Has the time at which the raft leader last replaced this member's defragmented database with its own.
+const BACKOFF_FILE: &str = "/run/etcd-charm.defrag-backoff";
+/// As long as a window lasts, because each futile attempt costs a restart and a transfer of the whole database.
+const BACKOFF_S: u64 = 3600;
+const TOO_MANY_WRITES: &str = "the member missed too many writes, and received the raft leader's fragmented database; it \
+    is not stopped again for an hour; choose a quieter time, or raise snapshot-catchup-entries in etcd_settings \
+    (snapshot_count before etcd 3.6)";
 
 /// The maintenance lock keeps actions away, the database's lock snapshots, and the restart lock upgrades and other
 /// units. All are held through another member, which keeps serving.
 pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Tools) -> Result<(), StepError> {
     let status = world.own_voter().context("this unit's member is not responding")?;
     let data = Path::new(&world.host.disk.place.data);
+    if mode == Defragmentation::Offline && is_backing_off(world.now_s)? {
+        return Err(StepError::Failed(TOO_MANY_WRITES.to_owned()));
+    }
     offline_defrag::remove_leftovers(data)?;
     if let Some(why) = why_no_room_to_defragment(mode, data, status) {
         return Err(StepError::Failed(why));
@@ -49,6 +60,11 @@ pub(super) async fn own_member(mode: Defragmentation, world: &World, tools: &Too
     .await;
     maintenance.release().await;
     outcome
+}
+
+fn is_backing_off(now_s: u64) -> Result<bool> {
+    let since_s = record::text(BACKOFF_FILE)?.and_then(|text| text.trim().parse::<u64>().ok());
+    Ok(since_s.is_some_and(|since_s| now_s.abs_diff(since_s) < BACKOFF_S))
 }
 
 /// A defragmentation copies the open database into a new file at its usual path. It waits for the restart lock only
@@ -112,25 +128,17 @@ async fn while_stopped(world: &World, before: &MemberStatus) -> Result<i64, Step
     let data = Path::new(&world.host.disk.place.data);
     let stop = async || host::etcd_service().stop().await.context("cannot stop etcd's service");
     stop().await?;
-    let replaced = async {
-        let old_file =
-            offline_defrag::run(&host::etcd_programs(), data, patience(before.db_size_bytes)).await?;
-        // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
-        stop().await?;
-        drop(old_file);
-        anyhow::Ok(())
-    };
-    let replaced = replaced.await;
+    let replaced = offline_defrag::run(&host::etcd_programs(), data, patience(before.db_size_bytes)).await;
+    // A server that somebody else has started meanwhile is waiting for the old file, and must never get it.
+    stop().await?;
+    let replaced = replaced.map(drop).inspect_err(|error| tracing::warn!("{error:#}"));
     snap::start_service(world).await?;
     serve_again(world).await?;
     replaced?;
     let after = own(world).await?.status().await?;
     if after.is_fragmented() {
-        return Err(StepError::Failed(
-            "the database is fragmented again, probably because the member missed so many writes that it \
-             received the raft leader's file; choose a quieter time, or raise snapshot_count"
-                .to_owned(),
-        ));
+        record::write_file(BACKOFF_FILE, clock::now_s().to_string(), 0o600)?;
+        return Err(StepError::Failed(TOO_MANY_WRITES.to_owned()));
     }
     Ok(after.db_size_bytes)
 }

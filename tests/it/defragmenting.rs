@@ -65,6 +65,26 @@ mod long {
 
     on_kinds!(a_member_comes_back_from_an_interrupted_defragmentation: OLD; PRESENT, NEXT, COMING);
 
+    #[test]
+    fn a_member_that_gets_the_fragmented_file_back_is_not_stopped_again() {
+        let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
+        model.settle(3);
+        fragment(model);
+        let writer = Writer::deploy(model);
+        let mut holder =
+            model.watch(UNIT, &format!("within 'test -e {DATA}/defrag.new' && pkill -STOP -x dispatch"));
+        let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
+        assert!(holder.wait().unwrap().success());
+        writer.wait_for(writer.acknowledged() + 250);
+        model.shell(UNIT, "pkill -CONT -x dispatch");
+        let printed = String::from_utf8(action.wait_with_output().unwrap().stdout).unwrap();
+        assert!(printed.contains("missed too many writes"), "{printed}");
+        let server = model.server_pid(UNIT);
+        assert!(model.failing_action(UNIT, &RESTART).contains("not stopped again"));
+        assert_eq!(model.server_pid(UNIT), server);
+        writer.pause().verify();
+    }
+
     fn a_member_comes_back_from_an_interrupted_defragmentation(kind: Kind) {
         let model = &Model::with_cluster(kind, 3);
         fill(model, 0..LIVE_MIB, "bytes(1 << 20)");
