@@ -109,8 +109,8 @@ reasons! {
         meaning: "Units upgrade one at a time, in order of unit number.",
         remedy: "No action is needed. If the named unit is blocked, check its status.";
     SnapStays { why: String }
-        Waiting: "bin-source: the etcd snap, which the release has replaced, cannot be removed: {why}; the \
-            charm retries tomorrow (do not remove it by hand: snapd would delete etcd's data too)",
+        Waiting: "bin-source: the etcd snap must not be removed by hand, or snapd deletes etcd's data; the charm \
+            could not remove it ({why}), and retries tomorrow",
         meaning: "etcd now runs from an upstream release (the tarball from `bin-source`), but snapd fails to \
             remove the old snap.",
         remedy: "Check `snap changes` on the unit. Do not remove the snap by hand: snapd would delete etcd's \

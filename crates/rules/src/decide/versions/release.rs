@@ -337,7 +337,7 @@ mod tests {
         converge_files(&mut w);
         assert_eq!(
             done(next(&w)).to_string(),
-            "waiting bin-source: the etcd snap, which the release has replaced, cannot be removed: snapd is busy; the charm retries tomorrow (do not remove it by hand: snapd would delete etcd's data too)"
+            "waiting bin-source: the etcd snap must not be removed by hand, or snapd deletes etcd's data; the charm could not remove it (snapd is busy), and retries tomorrow"
         );
         w.now_s += 86_400;
         assert_eq!(next(&w), Next::Do(Step::RemoveSnap));
