@@ -12,6 +12,7 @@ use etcd_charm_ports::{clock, host};
 use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::disasters::manual_restore;
 use etcd_charm_rules::decide::reports::{checkup, status};
+use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::backups::BackupReport;
 use etcd_charm_rules::world::{Etcd, Health, Membership, OwnServer, World};
@@ -46,6 +47,10 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     {
         *failure += &format!("; {unit} is paused: {}", world.end_of_pause(unit));
     }
+    let in_maintenance = world.as_ref().and_then(defragmentation::stopped_unit);
+    if let (Some(failure), Some(unit)) = (&mut report.failure, in_maintenance) {
+        *failure += &format!("; {unit} is down for maintenance");
+    }
     if let Some(reason) = world.as_ref().and_then(manual_restore::status) {
         report.failure = Some(reason.to_string());
     }
@@ -59,9 +64,16 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
     for (_, warning) in report.results.iter().filter(|(key, _)| key.ends_with(".warning")) {
         tools.progress(&format!("warning: {warning}")).await;
     }
-    let is_expected = world.as_ref().is_some_and(|world| lacks_only_paused(&look.etcd, world));
+    let is_expected = world.as_ref().is_some_and(|world| lacks_only_paused(&look.etcd, world))
+        || (in_maintenance.is_some() && look.etcd.has_no_alarms());
     let news = report.failure.as_deref().filter(|_| !is_expected);
     let stored = unit_status::update(news, call).await;
+    if let (Ok(stored), Some(world)) = (&stored, &world)
+        && report.failure.is_some()
+    {
+        let diagnosis = unit_status::diagnosis(stored, world);
+        report.results.extend(diagnosis.map(|text| ("diagnosis".to_owned(), text)));
+    }
     let warnings = world.as_ref().map(status::warnings).unwrap_or_default();
     report.results.extend(unit_status::results(stored, &warnings));
     Ok(report)

@@ -3,7 +3,9 @@
 use anyhow::{Context as _, Result};
 use etcd_charm_ports::host::record;
 use etcd_charm_ports::juju::{Status, StoredStatus};
+use etcd_charm_rules::decide::reports::status;
 use etcd_charm_rules::reason::{HealthReason, Reason, Warning};
+use etcd_charm_rules::world::World;
 
 use crate::actions::call::Call;
 use crate::actions::report::{Results, grouped};
@@ -28,6 +30,13 @@ pub(super) async fn update(failure: Option<&str>, call: Call<'_>) -> Result<Stor
     Ok(StoredStatus::from(&status))
 }
 
+/// The current problem with its remedy, if the stored status does not give it. A healthy verdict is never printed,
+/// because the stored status may report a step that has failed.
+pub(super) fn diagnosis(stored: &StoredStatus, world: &World) -> Option<String> {
+    let problem = status::diagnosis(world).filter(|reason| !matches!(reason, Reason::Healthy { .. }))?;
+    Some(problem.to_string()).filter(|text| text != Status::full_message(&stored.message))
+}
+
 /// The full status, and the current `warnings` that it lacks: only an active status has any.
 pub(super) fn results(stored: Result<StoredStatus>, warnings: &[Warning]) -> Results {
     let stored = stored.unwrap_or_else(|error| StoredStatus {
@@ -46,7 +55,21 @@ pub(super) fn results(stored: Result<StoredStatus>, warnings: &[Warning]) -> Res
 
 #[cfg(test)]
 mod tests {
+    use etcd_charm_rules::decide::rig::worlds::{settled, three};
+    use etcd_charm_rules::world::Health;
+
     use super::*;
+
+    #[test]
+    fn a_problem_that_no_hook_has_seen_is_diagnosed() {
+        let mut world = settled(0, &three());
+        let stored = StoredStatus::from(&Reason::from(HealthReason::NoSpace).status());
+        assert_eq!(diagnosis(&stored, &world), None);
+        world.etcd.health.insert(three()[2].id, Health::Unhealthy("unreachable".into()));
+        assert!(diagnosis(&stored, &world).unwrap().starts_with("UnHealthy with 3 known peers: etcd2 "));
+        let updated = StoredStatus::from(&status::diagnosis(&world).unwrap().status());
+        assert_eq!(diagnosis(&updated, &world), None);
+    }
 
     #[test]
     fn every_warning_is_printed_once_whatever_the_status() {

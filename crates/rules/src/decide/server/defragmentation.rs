@@ -84,7 +84,7 @@ pub(crate) fn opens_s(w: &World) -> Option<u64> {
 
 /// The other unit whose maintenance explains why its member, and no other, is unhealthy. If that unit fails, its lock
 /// expires within a minute.
-pub(crate) fn stopped_unit(w: &World) -> Option<&UnitName> {
+pub fn stopped_unit(w: &World) -> Option<&UnitName> {
     let unit = w.etcd.maintained_by.as_ref().filter(|unit| **unit != w.unit)?;
     let unhealthy = Vec::from_iter(w.members()?.iter().filter(|member| !w.is_healthy(member.id)));
     matches!(unhealthy[..], [member] if member.name == unit.member_name()).then_some(unit)
