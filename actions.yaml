@@ -552,7 +552,7 @@ restart:
   description: |
     Restart this unit's member as soon as all other members are healthy, and wait until it has caught up. If you run the
     action on several units, they restart one at a time. In a cluster of one or two members, a restart interrupts
-    writes.
+    writes. A member that lags needs only a quorum of the others to be healthy.
   params:
     defrag:
       type: boolean
