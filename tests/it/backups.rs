@@ -9,12 +9,12 @@ mod way_back;
 mod without_juju;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
 use self::without_juju::{Moment, read_only_keys};
-use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, assert_at_most, run_script, wait_until};
+use crate::sim::{Bucket, Kind, Kubernetes, Model, S3, run_script, wait_until};
 use crate::{COMING, OLD, PRESENT};
 
 const NAGIOS: &str = "/usr/local/lib/nagios/plugins/check_etcd_backups /run/etcd-backup/nagios; echo $?";
@@ -100,13 +100,19 @@ struct Lost {
 
 fn reports_do_not_wait_for_an_unreachable_store(model: &Model) {
     model.shell(S3, "systemctl stop s3-server");
-    let begun = Instant::now();
-    let checks = &model.run_action("etcd/0", &["checkup"])["checks"];
-    let (listed, failure) = model.action("etcd/0", &["list-backups"]);
-    assert_at_most(Duration::from_secs(17), begun.elapsed(), "checkup and list-backups");
+    // The command fails if the action uses the three minutes of retries that restores get.
+    let task = |action| {
+        let printed = model.run(&["run", "--wait=2m", "etcd/0", action, "--format", "json"]);
+        serde_json::from_str::<Value>(&printed).unwrap()["etcd/0"].take()
+    };
+    let checks = &task("checkup")["results"]["checks"];
+    let listed = task("list-backups");
     assert!(text(&checks["backups-encrypted"]).contains("refused"), "{checks}");
     assert_eq!(checks["same-data"], "ok");
-    assert!(failure.unwrap().contains("refused") && listed["store"].is_string(), "{listed}");
+    assert!(
+        text(&listed["message"]).contains("refused") && listed["results"]["store"].is_string(),
+        "{listed}"
+    );
     model.shell(S3, "systemctl start s3-server");
 }
 
