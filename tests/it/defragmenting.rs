@@ -70,19 +70,20 @@ mod long {
         let model = &crate::backups::cluster(crate::NEXT, 3, &["etcd_settings=snapshot-catchup-entries=10"]);
         model.settle(3);
         fragment(model);
-        let writer = Writer::deploy(model);
-        let mut holder =
-            model.watch(UNIT, &format!("within 'test -e {DATA}/defrag.new' && pkill -STOP -x dispatch"));
+        // This takes the database's lock as soon as the server has stopped, which makes etcd's tool wait.
+        let hold = format!("exec 8<{DATA}/member/snap/db; flock -w 200 8 && within 'test -e /tmp/release'");
+        let mut holder = model.watch(UNIT, &hold);
         let action = model.start(&["run", "--wait=5m", UNIT, "restart", "defrag=true", "--format", "json"]);
+        wait_until("the member to stop", || model.shell(UNIT, &format!("ls {DATA}/")).contains("defrag.new"));
+        fill(model, 0..250, "bytes(1)");
+        model.shell(UNIT, "touch /tmp/release");
         assert!(holder.wait().unwrap().success());
-        writer.wait_for(writer.acknowledged() + 250);
-        model.shell(UNIT, "pkill -CONT -x dispatch");
         let printed = String::from_utf8(action.wait_with_output().unwrap().stdout).unwrap();
         assert!(printed.contains("missed too many writes"), "{printed}");
         let server = model.server_pid(UNIT);
         assert!(model.failing_action(UNIT, &RESTART).contains("not stopped again"));
         assert_eq!(model.server_pid(UNIT), server);
-        writer.pause().verify();
+        assert_eq!(model.etcdctl(UNIT, "get large --prefix --keys-only | grep -c large"), "250\n");
     }
 
     fn a_member_comes_back_from_an_interrupted_defragmentation(kind: Kind) {
