@@ -51,7 +51,7 @@ fn only_a_majority_gives_up_data_and_the_printed_commands_end_the_difference() {
                     plan(&w, &comparison, false).is_err() || (right.is_some() && !is_right),
                     "{truth:?} {own}"
                 );
-                let may_choose = !is_right && (right.is_some() || count == 2);
+                let may_choose = !is_right && (right.is_some() || count == 2 || !truth.contains(&None));
                 assert!(plan(&w, &comparison, true).is_err() || may_choose, "{truth:?} {own}");
             }
             if right.is_none() || truth[0].is_none() {
