@@ -24,8 +24,6 @@ use crate::reconcile::remembered;
 pub(super) const TURN_MAX: Duration = Duration::from_secs(90);
 const INTERVAL: Duration = Duration::from_secs(1);
 
-const NOT_BACK: &str = "this unit is not paused, but its member is not serving requests yet";
-
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Parameters {
     force: bool,
@@ -82,11 +80,12 @@ pub(super) async fn resume(call: Call<'_>, world: &World) -> Result<Report> {
     if let Some(why) = pause_plan::why_not_resume(world) {
         bail!(why);
     }
-    come_back(call, world).await
+    come_back(call, world, "this unit is not paused, but its member is not serving requests yet").await
 }
 
-/// Ends a pause, and does the hooks' work until this unit's member votes and has caught up.
-pub(super) async fn come_back(call: Call<'_>, world: &World) -> Result<Report> {
+/// Ends a pause, and does the hooks' work until this unit's member votes and has caught up. If it does not, the error
+/// begins with `failure`.
+pub(super) async fn come_back(call: Call<'_>, world: &World, failure: &str) -> Result<Report> {
     Box::pin(act::perform(&Step::EndPause, world, call.tools)).await?;
     let deadline = Instant::now() + retry::time_to_copy(world.etcd.largest_database_bytes.unwrap_or(0));
     loop {
@@ -103,9 +102,9 @@ pub(super) async fn come_back(call: Call<'_>, world: &World) -> Result<Report> {
                 Err(error) => format!("catching up: {error}"),
             },
             Return::UnderWay(why) => why,
-            Return::Stuck(reason) => bail!("{NOT_BACK}: {reason}"),
+            Return::Stuck(reason) => bail!("{failure}: {reason}"),
         };
-        ensure!(Instant::now() < deadline, "{NOT_BACK}: {why}; see the unit's status");
+        ensure!(Instant::now() < deadline, "{failure}: {why}; see the unit's status");
         tell(call, &why).await;
         tokio::time::sleep(INTERVAL).await;
     }

@@ -62,7 +62,7 @@ async fn replace(call: Call<'_>, seen: &Seen, given: &Parameters) -> Result<Repo
         results.extend(backup_warning(&world));
         return Ok(Report { results, failure: None });
     }
-    pause::come_back(call, &world).await?;
+    pause::come_back(call, &world, "this member has left the cluster, but has not rejoined it yet").await?;
 
     let now = call.look_again().await?.world;
     let kept = now.host.disk.kept.copies.iter().map(|copy| &copy.path);

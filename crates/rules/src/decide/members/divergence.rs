@@ -1,8 +1,8 @@
 //! A member whose data differs from the others'. No hook replaces it: the action `replace-data` removes it from the
 //! cluster, and the usual rules then set its data aside and join again, unless its unit is being removed.
 //!
-//! Invariant: data is given up only if a majority without it has just agreed on its own, or if all the others agree
-//! and either an earlier majority or the operator has chosen.
+//! Invariant: data is given up only if a majority without it has just agreed on its own, if the members that an
+//! earlier majority cleared still agree, or if the operator has chosen and all other voters were compared.
 
 use etcd_charm_ports::etcd::{Member, MemberId};
 
@@ -66,7 +66,8 @@ pub(super) fn remedy(w: &World, divergence: &Divergence) -> Advice {
     }
 }
 
-/// Of two members the operator can keep either. With more, a replaced one would copy whichever leads.
+/// The operator chooses, unless a comparison of all voters may still find a majority. A member whose data is discarded
+/// rejoins only once the raft leader's data is known to be right: see [`before_joining`].
 fn choice(w: &World) -> Advice {
     if voters(w.last_known()).count() <= 2 {
         return Remedy::ChooseData.into();
@@ -77,7 +78,7 @@ fn choice(w: &World) -> Advice {
     if consistency::has_unexplained_sign(w) {
         return Remedy::Checkup(w.unit.clone()).into();
     }
-    advise!("save a snapshot of each unit, attach the one with the correct data, and {}", Remedy::Restore)
+    Remedy::ChooseData.into()
 }
 
 /// How to bring back the voters that are down. A member that has missed writes ignores a compaction at the others'
@@ -174,11 +175,13 @@ pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<S
         !majority.is_empty() && (matches!(verdict, Verdict::Diverged(_)) || w.own_status().is_none());
     let others = comparison.0.iter().filter(|(member, _)| member.id != own);
     let others_agree = Comparison(others.cloned().collect()).verdict() == Verdict::Same;
+    let were_all_compared = comparison.0.iter().all(|(_, answer)| answer.is_ok());
     match (&verdict, &w.etcd.divergence) {
         _ if is_outvoted => {}
         (_, Some(found @ Divergence::Odd(_))) if !found.names(own) => return Err(reason(w, found).into()),
         (_, Some(found)) if found.names(own) && rest_agrees(comparison, found) => {}
         _ if is_forced && others_agree => {}
+        (Verdict::Diverged(_), _) if is_forced && were_all_compared => {}
         (Verdict::Unknown(why), _) => {
             return Err(advise!("{why}; {} once that is resolved", Remedy::RunAgain));
         }

@@ -180,6 +180,14 @@ fn the_operator_chooses_between_two_members_when_the_third_is_gone() {
 }
 
 #[test]
+fn the_operator_chooses_among_four_members_without_a_restore() {
+    use Op::*;
+    let diverged = [3, 4].map(|unit| Diverge(unit, Difference::ChangedValue));
+    let rest = [RemoveUnit(2), Reboot(2), Settle, Compare(0)];
+    assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
+}
+
+#[test]
 fn a_finding_is_shown_without_a_quorum() {
     use Op::*;
     let mut model = super::deployed(3);
