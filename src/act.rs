@@ -151,7 +151,7 @@ pub async fn perform(step: &Step, world: &World, tools: &Tools) -> Result<(), St
         Step::AddLearner { peer_url } => membership::add_learner(world, peer_url).await,
         Step::Promote(member) => membership::promote(world, *member).await,
         Step::MovePeerUrl { member, peer_url } => membership::move_peer_url(world, *member, peer_url).await,
-        Step::MoveLeadership { to } => membership::move_leadership(world, *to).await,
+        Step::MoveLeadership { candidates } => membership::move_leadership(world, candidates).await,
         Step::UndoRestore(journal) => Ok(swap::go_back(journal).await?),
         Step::AcceptRestore { journal, cluster } => Ok(journal.accept(*cluster)?),
         Step::EndRestore => Ok(Journal::remove()?),

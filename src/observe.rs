@@ -25,7 +25,7 @@ pub use attached_snap::{AttachedSnap, attached_snap};
 pub use catching_up::is_catching_up;
 pub use channel::{offer, with_other_sources};
 pub use contacts::with_contacts;
-pub use etcd::{fastest, health_now, next_leader, serves_reads, status_at, status_of, voter_health};
+pub use etcd::{fastest, health_now, serves_reads, status_at, status_of, voter_health};
 use etcd_charm_ports::clock;
 use etcd_charm_ports::etcd::{Member, patience};
 use etcd_charm_ports::juju::Tools;

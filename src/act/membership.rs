@@ -155,8 +155,10 @@ pub(super) async fn move_peer_url(world: &World, member: MemberId, peer_url: &st
     Ok(cluster(world).await?.update_peer_urls(member, &[peer_url.to_owned()]).await?)
 }
 
-/// Only the raft leader itself can transfer leadership.
-pub(super) async fn move_leadership(world: &World, to: MemberId) -> Result<(), StepError> {
+/// Transfers raft leadership to the fastest of the candidates, if there are any. Only the leader itself can do that.
+pub(super) async fn move_leadership(world: &World, candidates: &[MemberId]) -> Result<(), StepError> {
+    let members = Vec::from_iter(world.last_known().iter().filter(|member| candidates.contains(&member.id)));
+    let Some(to) = observe::fastest(&members, &credentials(world)?).await else { return Ok(()) };
     match own(world).await?.move_leader(to).await {
         Ok(()) => tracing::info!("transferred raft leadership to member {to}"),
         // An election got there first: another member leads, as intended.

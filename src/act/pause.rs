@@ -17,11 +17,9 @@ pub async fn lock_for_pause(world: &World) -> Result<Lock, StepError> {
     }
 }
 
-/// Hands raft leadership over to `heir`, and stops the server.
-pub async fn pause(heir: Option<MemberId>, world: &World) -> Result<()> {
-    if let Some(heir) = heir
-        && let Err(error) = move_leadership(world, heir).await
-    {
+/// Transfers raft leadership to one of the candidates, and stops the server.
+pub async fn pause(leader_candidates: &[MemberId], world: &World) -> Result<()> {
+    if let Err(error) = move_leadership(world, leader_candidates).await {
         tracing::warn!(%error, "could not transfer raft leadership; etcd will retry the transfer when it \
             stops");
     }

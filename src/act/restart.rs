@@ -144,11 +144,10 @@ async fn check_others(world: &World, kind: RestartKind) -> Result<World, StepErr
 }
 
 async fn hand_over(world: &World) -> Result<(), StepError> {
-    let Some(own) = world.own_status().filter(|own| own.can_hand_over()) else { return Ok(()) };
-    let Some(next) = observe::next_leader(world, own.member).await else { return Ok(()) };
-    match move_leadership(world, next).await {
+    let is_lagging = world.own_status().is_some_and(|own| world.is_lagging(own.member));
+    match move_leadership(world, &world.leadership_successors()).await {
         // A lagging member may be unable to transfer leadership, and a restart may be what it needs.
-        Err(error) if world.is_lagging(own.member) => {
+        Err(error) if is_lagging => {
             tracing::warn!(%error, "could not transfer raft leadership; the other members will hold an election");
             Ok(())
         }

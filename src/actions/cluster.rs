@@ -121,8 +121,7 @@ impl Cluster {
 
     /// The member among `candidates` that should become the raft leader.
     pub async fn next_leader(&self, candidates: &[&Member]) -> Option<MemberId> {
-        let first = candidates.first()?.id;
-        Some(observe::fastest(candidates, &self.credentials).await.unwrap_or(first))
+        observe::fastest(candidates, &self.credentials).await
     }
 
     /// Starts maintenance, for `unit`, unless another one is already doing it.

@@ -17,7 +17,6 @@ use super::cluster::{current_world, own_client};
 use super::comparing;
 use super::report::Report;
 use crate::act::{self, StepError};
-use crate::observe;
 use crate::reconcile::remembered;
 
 /// How long to wait for other members' restarts. It outlasts the lock of a unit that has died.
@@ -63,11 +62,7 @@ async fn stop(call: Call<'_>, seen: &Seen, is_forced: bool) -> Result<()> {
         // The last holder of the lock may have paused its member.
         let world = current_world(&seen.facts, call.tools).await?;
         let plan = pause_plan::pause(&world, is_forced).map_err(Error::msg)?;
-        let fastest = match plan.heir.and(world.own_status()) {
-            Some(own) => observe::next_leader(&world, own.member).await,
-            None => None,
-        };
-        act::pause(fastest, &world).await
+        act::pause(&plan.leader_candidates, &world).await
     };
     let stopped = stopped.await;
     if let Some(lock) = lock {

@@ -306,17 +306,8 @@ pub async fn health_now(world: &World) -> BTreeMap<MemberId, Health> {
     Box::pin(answers(&world.etcd.membership, world.cluster(), own, &credentials)).await.0
 }
 
-/// The member that should take over raft leadership from `leader`: the fastest of the world's candidates, since every
-/// write waits for the leader's disk.
-pub async fn next_leader(world: &World, leader: MemberId) -> Option<MemberId> {
-    let candidates = world.leader_candidates(leader);
-    let first = candidates.first()?.id;
-    let credentials = world.host.client_credentials()?;
-    Some(fastest(&candidates, &credentials).await.unwrap_or(first))
-}
-
-/// The member that applies a few raft entries first, or `None` if none does. Listing the alarms goes through raft, so
-/// it waits for the member's disk and network, but it changes no data and works on a full database.
+/// The member that applies a few raft entries first, or the first member if none does. Listing the alarms goes through
+/// raft, so it waits for the member's disk and network, but it changes no data and works on a full database.
 pub async fn fastest(members: &[&Member], credentials: &etcd::Credentials) -> Option<MemberId> {
     let race = members.iter().map(async |member| {
         let client = client(member.client_urls.first()?, credentials).ok()?;
@@ -325,7 +316,8 @@ pub async fn fastest(members: &[&Member], credentials: &etcd::Credentials) -> Op
         }
         Some(member.id)
     });
-    FuturesUnordered::from_iter(race).filter_map(std::future::ready).next().await
+    let winner = FuturesUnordered::from_iter(race).filter_map(std::future::ready).next().await;
+    winner.or(members.first().map(|member| member.id))
 }
 
 /// Who answers at the member's address, if it is not the member.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 pub use error::StepError;
-use etcd_charm_ports::etcd::{Channel, ClusterId, MemberId, Minor, Settings, UserChange, Version};
+use etcd_charm_ports::etcd::{Channel, ClusterId, Member, MemberId, Minor, Settings, UserChange, Version};
 use etcd_charm_ports::host::Release;
 use etcd_charm_ports::juju::Proxies;
 pub use last::LastStep;
@@ -302,10 +302,10 @@ pub enum Step {
         peer_url: String,
     },
     /// Transfer raft leadership to another member.
-    #[display("Transferring raft leadership to member {to}")]
+    #[display("Transferring raft leadership")]
     MoveLeadership {
-        /// The next raft leader.
-        to: MemberId,
+        /// The members that may lead. The fastest is chosen, since every write waits for the leader's disk.
+        candidates: Vec<MemberId>,
     },
     /// Record that the cluster has removed the member of this departing unit.
     #[display("Recording that the cluster can do without member {_0}")]
@@ -432,6 +432,12 @@ pub enum Removal {
 }
 
 impl Step {
+    /// The transfer of raft leadership to one of these members, if there are any.
+    pub(crate) fn move_leadership<'a>(candidates: impl Iterator<Item = &'a Member>) -> Option<Step> {
+        let candidates = Vec::from_iter(candidates.map(|member| member.id));
+        (!candidates.is_empty()).then_some(Step::MoveLeadership { candidates })
+    }
+
     /// Its kind.
     pub fn kind(&self) -> StepKind {
         self.into()

@@ -173,7 +173,7 @@ fn a_joining_member_is_not_removed_before_the_leader_sees_its_unit() {
 fn a_departing_raft_leader_hands_over_first() {
     let mut w = settled(0, &three());
     w.event = Event::Leaving("stop".into());
-    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { to: MemberId(101) }));
+    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { candidates: vec![MemberId(101), MemberId(102)] }));
     let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
     own.raft_leader = Some(MemberId(101));
     assert_eq!(next(&w), Next::Do(Step::RemoveMember { member: MemberId(100), reason: Removal::Leaving }));
@@ -217,7 +217,7 @@ fn raft_leadership_goes_to_a_remaining_member() {
     let mut w = settled(0, &three());
     w.event = Event::Leaving("cluster-relation-departed".into());
     w.peers.leaving = ["etcd/0", "etcd/1"].map(|unit| unit.parse().unwrap()).into();
-    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { to: MemberId(102) }));
+    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { candidates: vec![MemberId(102)] }));
 }
 
 #[test]

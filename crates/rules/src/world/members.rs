@@ -78,6 +78,12 @@ impl World {
         able.filter(|member| Some(drawbacks(member)) == fewest).collect()
     }
 
+    /// The members that may take over raft leadership before this unit's member stops, if it leads.
+    pub fn leadership_successors(&self) -> Vec<MemberId> {
+        let Some(own) = self.own_status().filter(|own| own.can_hand_over()) else { return Vec::new() };
+        self.leader_candidates(own.member).iter().map(|member| member.id).collect()
+    }
+
     /// This member's unit is being removed.
     pub fn is_leaving(&self, member: &Member) -> bool {
         self.peers.leaving.iter().any(|unit| unit.member_name() == member.name)

@@ -123,8 +123,8 @@ pub(crate) fn postpone(w: &World, next: &Next) -> Option<Next> {
 pub(crate) fn step_down(w: &World) -> Option<Next> {
     let found = w.etcd.divergence.as_ref()?;
     let own = w.own_status().filter(|own| own.can_hand_over() && found.names(own.member))?;
-    let heir = w.leader_candidates(own.member).into_iter().find(|member| !found.names(member.id))?;
-    Next::unless_failed(w, Step::MoveLeadership { to: heir.id })
+    let candidates = w.leader_candidates(own.member).into_iter().filter(|member| !found.names(member.id));
+    Next::unless_failed(w, Step::move_leadership(candidates)?)
 }
 
 /// A new member copies the raft leader's data, which may be the wrong one, and would then count as a second opinion.
@@ -212,10 +212,9 @@ fn hand_over(w: &World, own: MemberId, comparison: &Comparison) -> Result<Option
         return Ok(None);
     };
     if leader.id == own {
-        let mut others =
-            w.last_known().iter().filter(|it| it.id != own && !it.learner && w.is_healthy(it.id));
-        let heir = others.find(|other| majority.is_empty() || majority.contains(&other.id));
-        return Ok(heir.map(|heir| Step::MoveLeadership { to: heir.id }));
+        let others = w.last_known().iter().filter(|it| it.id != own && !it.learner && w.is_healthy(it.id));
+        let candidates = others.filter(|other| majority.is_empty() || majority.contains(&other.id));
+        return Ok(Step::move_leadership(candidates));
     }
     if majority.is_empty() || majority.contains(&leader.id) {
         return Ok(None);

@@ -347,8 +347,8 @@ fn own_member(w: &World, members: &[Member]) -> Option<MemberId> {
 pub(crate) fn hand_off_leadership(w: &World, own: MemberId) -> Option<Next> {
     w.own_status().filter(|status| status.member == own && status.can_hand_over())?;
     let stays = |member: &&Member| !w.is_leaving(member) && !w.is_diverged(member.id);
-    let next = w.leader_candidates(own).into_iter().find(stays)?;
-    Next::unless_failed(w, Step::MoveLeadership { to: next.id })
+    let candidates = w.leader_candidates(own).into_iter().filter(stays);
+    Next::unless_failed(w, Step::move_leadership(candidates)?)
 }
 
 #[cfg(test)]

@@ -17,10 +17,10 @@ use crate::world::{Data, Service, World, history, quorum};
 const NO_VOTER: &str = "this unit has no voting member; see its status";
 
 /// A pause that may begin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pause {
-    /// The member that takes over raft leadership first.
-    pub heir: Option<MemberId>,
+    /// One of these members takes over raft leadership first. There are none unless this member leads.
+    pub leader_candidates: Vec<MemberId>,
 }
 
 /// The pause of this unit's member, or why it is refused.
@@ -31,9 +31,9 @@ pub fn pause(w: &World, is_forced: bool) -> Result<Pause, String> {
     if !is_forced && let Some(why) = why_needed(w).or_else(|| why_no_return(w)) {
         return Err(unless_forced(w, &why));
     }
-    let pause = Pause { heir: heir(w) };
+    let pause = Pause { leader_candidates: w.leadership_successors() };
     #[cfg(any(test, feature = "testing"))]
-    decide::rig::check::pauses::enforce_pause(w, is_forced, pause.heir);
+    decide::rig::check::pauses::enforce_pause(w, is_forced, &pause.leader_candidates);
     Ok(pause)
 }
 
@@ -89,11 +89,6 @@ fn why_no_return(w: &World) -> Option<String> {
     let short = |disk: &MemberDisk| shortage(format!("its {} directory", disk.role), SPARE_BYTES, disk.free);
     let why = w.host.disk.room.disks().iter().find_map(short)?;
     Some(format!("etcd may not start again: {why}; free some space first"))
-}
-
-fn heir(w: &World) -> Option<MemberId> {
-    let own = w.own_status().filter(|own| own.can_hand_over())?;
-    Some(w.leader_candidates(own.member).first()?.id)
 }
 
 /// The step that restarts this unit's member, or why there is none. The step itself waits for the other members.

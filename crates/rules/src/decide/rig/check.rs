@@ -75,7 +75,7 @@ fn check_step(w: &World, step: &Step) -> Verdict {
         Step::GiveWay(member) => members::check_removal(w, *member, Removal::GivesWay),
         Step::RemoveMember { member, reason } => members::check_removal(w, *member, *reason),
         Step::MovePeerUrl { member, .. } => members::check_peer_url(w, *member),
-        Step::MoveLeadership { to } => members::check_new_leader(w, *to),
+        Step::MoveLeadership { candidates } => members::check_leader_candidates(w, candidates),
         Step::NoteDispensable(member) => members::check_note(w, *member),
         Step::StopService => members::check_stop(w),
         Step::EndPause => pauses::check_end(w),

@@ -63,8 +63,14 @@ fn only_a_majority_gives_up_data_and_the_printed_commands_end_the_difference() {
                 let [Remedy::ReplaceData(unit)] = advice.remedies() else { panic!("{advice}") };
                 let own = worlds.iter().position(|w| w.unit.to_string() == *unit).unwrap();
                 let steps = plan(&with_truth(&worlds[own], &truth), &compare(&truth), false).unwrap();
-                let source = members.iter().position(|one| steps[0] == Step::MoveLeadership { to: one.id });
-                truth[own] = truth[source.unwrap_or(0)];
+                let sources = match &steps[0] {
+                    Step::MoveLeadership { candidates } => candidates.clone(),
+                    _ => vec![members[0].id],
+                };
+                for (member, data) in members.iter().zip(&truth) {
+                    assert!(!sources.contains(&member.id) || *data == right, "{truth:?} {own}");
+                }
+                truth[own] = right;
             }
             assert!(truth.iter().all(|data| data.is_none() || *data == right), "{case} ends as {truth:?}");
         }
@@ -99,7 +105,7 @@ fn a_finding_blocks_every_unit_until_its_member_or_its_cluster_is_replaced() {
     assert_eq!(Divergence::standing(&record, CLUSTER, &three()[..2]), None);
     assert_eq!(Divergence::standing(&record, ClusterId(7), &three()), None);
     w.etcd.divergence = Some(Divergence::Odd([three()[0].id].into()));
-    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { to: three()[1].id }));
+    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { candidates: vec![three()[1].id, three()[2].id] }));
 }
 
 /// After a recovery of the quorum on a diverged member, its record stands again as soon as a learner is added.

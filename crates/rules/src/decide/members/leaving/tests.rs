@@ -94,7 +94,7 @@ fn a_member_is_recorded_as_dispensable_only_once_it_is_removed() {
     let noted = Next::Do(Step::NoteDispensable(MemberId(100)));
     let voters = [member(0, false), member(1, false)];
     let mut w = leaver(&voters, &["etcd/1"]);
-    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { to: MemberId(101) }));
+    assert_eq!(next(&w), Next::Do(Step::MoveLeadership { candidates: vec![MemberId(101)] }));
     // A power cut right before its removal, after which the other member cannot do without it.
     w.etcd.own_server = OwnServer::Silent("it waits for its quorum".into());
     w.etcd.membership = Membership::Unconfirmed { cause: "no quorum".into(), last_known: vec![] };

@@ -72,7 +72,10 @@ fn five_voters_spare_two_and_raft_leadership_goes_to_one_that_serves() {
     let mut w = beside_a_pause(5);
     let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!("it serves") };
     own.raft_leader = Some(own.member);
-    assert_eq!(pause(&w, false), Ok(Pause { heir: Some(member(2, false).id) }));
+    assert_eq!(
+        pause(&w, false),
+        Ok(Pause { leader_candidates: (2..5).map(|it| member(it, false).id).collect() })
+    );
 }
 
 #[test]

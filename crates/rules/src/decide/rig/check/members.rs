@@ -40,9 +40,11 @@ pub(super) fn check_peer_url(w: &World, member: MemberId) -> Verdict {
     demand(w.own_status().map(|own| own.member).or(stored) == Some(member), "this is another unit's member")
 }
 
-pub(super) fn check_new_leader(w: &World, to: MemberId) -> Verdict {
-    let able = confirmed(w)?.iter().any(|member| member.id == to && !member.learner);
-    demand(able && is_healthy(w, to), "only a healthy voter may lead")
+pub(super) fn check_leader_candidates(w: &World, candidates: &[MemberId]) -> Verdict {
+    candidates.iter().try_for_each(|id| {
+        let votes = confirmed(w)?.iter().any(|member| member.id == *id && !member.learner);
+        demand(votes && is_healthy(w, *id), "only a healthy voter may lead")
+    })
 }
 
 pub(super) fn check_removal(w: &World, id: MemberId, reason: Removal) -> Verdict {

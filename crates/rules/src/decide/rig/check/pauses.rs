@@ -14,11 +14,11 @@ fn enforce(w: &World, verdict: Verdict) {
 }
 
 /// The action `pause` stops this unit's server.
-pub(crate) fn enforce_pause(w: &World, is_forced: bool, heir: Option<MemberId>) {
-    enforce(w, check_pause(w, is_forced, heir));
+pub(crate) fn enforce_pause(w: &World, is_forced: bool, leader_candidates: &[MemberId]) {
+    enforce(w, check_pause(w, is_forced, leader_candidates));
 }
 
-fn check_pause(w: &World, is_forced: bool, heir: Option<MemberId>) -> Verdict {
+fn check_pause(w: &World, is_forced: bool, leader_candidates: &[MemberId]) -> Verdict {
     let unblocks_others = confirmed(w).is_err() && w.peers.all().any(|peer| peer.record.fails_startup_check);
     if is_forced && w.event.is_leaving() && unblocks_others {
         demand(w.host.half_done().is_none(), "something else is under way")?;
@@ -27,7 +27,7 @@ fn check_pause(w: &World, is_forced: bool, heir: Option<MemberId>) -> Verdict {
         data::check_restart(w)?;
     }
     demand(is_forced || !members::is_needed(w), "the others have no quorum without this member")?;
-    heir.map_or(Ok(()), |heir| members::check_new_leader(w, heir))
+    members::check_leader_candidates(w, leader_candidates)
 }
 
 /// The action `restart` asks for a rolling restart.
@@ -113,15 +113,15 @@ mod tests {
     #[test]
     fn only_a_forced_pause_may_end_the_quorum() {
         let mut w = settled(0, &three());
-        assert_eq!(check_pause(&w, false, Some(MemberId(101))), Ok(()));
+        assert_eq!(check_pause(&w, false, &[MemberId(101)]), Ok(()));
         w.etcd.membership = Membership::Unconfirmed { cause: "timed out".into(), last_known: three() };
         for mut w in [w, beside_a_pause(), settled(0, &three()[..2]), settled(0, &three()[..1])] {
-            assert_objects(check_pause(&w, false, None), "no quorum without this member");
-            assert_eq!(check_pause(&w, true, None), Ok(()));
+            assert_objects(check_pause(&w, false, &[]), "no quorum without this member");
+            assert_eq!(check_pause(&w, true, &[]), Ok(()));
             w.event = Event::Leaving(LeavingHook::Stop);
-            assert_objects(check_pause(&w, true, None), "a leaving unit");
+            assert_objects(check_pause(&w, true, &[]), "a leaving unit");
         }
-        assert_objects(check_pause(&beside_a_pause(), true, Some(MemberId(101))), "healthy voter");
+        assert_objects(check_pause(&beside_a_pause(), true, &[MemberId(101)]), "healthy voter");
     }
 
     #[test]

@@ -136,9 +136,9 @@ fn only_members_that_are_able_to_may_join_vote_or_lead() {
     let join = || Step::AddLearner { peer_url: "https://10.0.0.1:2380".into() };
     assert!(refused(&w, join()).contains("is already a member"));
     assert!(refused(&w, Step::Promote(MemberId(100))).contains("its own learner"));
-    assert_eq!(refused(&w, Step::MoveLeadership { to: MemberId(101) }), "");
+    assert_eq!(refused(&w, Step::MoveLeadership { candidates: vec![MemberId(101)] }), "");
     w.etcd.health.insert(MemberId(101), Health::Unhealthy("unreachable".into()));
-    assert!(refused(&w, Step::MoveLeadership { to: MemberId(101) }).contains("healthy voter"));
+    assert!(refused(&w, Step::MoveLeadership { candidates: vec![MemberId(101)] }).contains("healthy voter"));
     let url = || "https://10.0.0.2:3380".to_owned();
     assert!(
         refused(&w, Step::MovePeerUrl { member: MemberId(101), peer_url: url() }).contains("another unit's")

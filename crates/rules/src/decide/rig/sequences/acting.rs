@@ -124,9 +124,9 @@ pub(super) fn perform(model: &mut Model, number: Machine, step: &Step, w: &World
             let moved = Entry::Moved { member: *member, peer_url: peer_url.clone() };
             model.servers.append(through, moved).map_err(StepError::Retry)
         }
-        Step::MoveLeadership { to } => {
-            model.watch_new_leader(*to);
-            model.servers.lead(number, *to).map_err(StepError::Failed)
+        Step::MoveLeadership { candidates } => {
+            candidates.iter().for_each(|candidate| model.watch_new_leader(*candidate));
+            model.servers.lead(number, candidates[0]).map_err(StepError::Failed)
         }
         Step::NoteDispensable(member) => {
             model.units.get_mut(&number).ok_or_else(gone)?.host.member.dispensable = Some(*member);
