@@ -1,6 +1,6 @@
 //! Members that an operator pauses or restarts.
 
-use etcd_charm_ports::etcd::{Member, MemberId};
+use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId};
 
 use super::verdict::{Verdict, confirmed, demand};
 use super::{actions, data, members};
@@ -51,6 +51,7 @@ pub(super) fn check_step(w: &World, step: &Step) -> Verdict {
     let has_all = || demand(!lacks_a_paused_member(w), "another member is paused");
     let may_run = demand(!is_paused(w), "this member is paused");
     match step {
+        Step::RestartService if restart_stops_no_writes(w) => may_run,
         Step::RestartService
         | Step::UpgradeSnap { .. }
         | Step::InstallAttached(_)
@@ -71,6 +72,15 @@ pub(super) fn check_step(w: &World, step: &Step) -> Verdict {
         Step::MoveDataAside { place, .. } if *place == w.host.disk.place => may_run,
         _ => Ok(()),
     }
+}
+
+/// The others commit without this lagging member, or writes already fail and the restart applies another quota.
+fn restart_stops_no_writes(w: &World) -> bool {
+    let lags = w.own_status().is_some_and(|own| w.is_lagging(own.member));
+    let is_full = w.etcd.alarms.known().into_iter().flatten().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+    let changes_quota =
+        w.options.as_ref().is_ok_and(|it| Some(it.quota_backend_bytes) != w.own_record().quota);
+    (lags && !members::is_needed(w)) || (is_full && changes_quota)
 }
 
 /// A hook ends a pause only if that has not taken effect.
