@@ -44,11 +44,15 @@ fn pending_increase(w: &World) -> Option<i64> {
     is_larger.then_some(wanted)
 }
 
-/// Whether this unit's restart is needed to end a NOSPACE alarm, and has waited long enough for unhealthy members.
-pub(super) fn is_urgent(w: &World) -> bool {
+/// Whether this unit's restart is needed to end a NOSPACE alarm.
+pub(super) fn is_needed(w: &World) -> bool {
     let is_full = w.etcd.alarms.known().into_iter().flatten().any(|alarm| alarm.kind == AlarmKind::NoSpace);
-    let has_waited = w.attempts.refused(StepKind::RestartService) && w.attempts.run_age_s >= GRACE_S;
-    is_full && has_waited && pending_increase(w).is_some()
+    is_full && pending_increase(w).is_some()
+}
+
+/// Whether that restart has also waited long enough for unhealthy members.
+pub(super) fn is_urgent(w: &World) -> bool {
+    is_needed(w) && w.attempts.refused(StepKind::RestartService) && w.attempts.run_age_s >= GRACE_S
 }
 
 #[cfg(test)]

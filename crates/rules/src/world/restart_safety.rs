@@ -93,6 +93,11 @@ pub fn restart_blocker(w: &World, kind: RestartKind) -> Option<String> {
     why_not_restart(w)
 }
 
+/// Whether a plain restart may go ahead although another member is paused, because it cannot stop any writes.
+pub fn may_restart_beside_pause(w: &World) -> bool {
+    lags_behind_quorum(w) || quota_restart::is_needed(w)
+}
+
 /// Whether this member lags, and the others commit writes without it. Two lagging members would otherwise wait for
 /// each other.
 fn lags_behind_quorum(w: &World) -> bool {

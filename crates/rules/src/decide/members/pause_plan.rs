@@ -10,7 +10,7 @@ use crate::decide::{self, Next};
 use crate::reason::{PauseReason, Reason};
 use crate::step::Step;
 use crate::world::reserve::MemberDisk;
-use crate::world::restart_safety::{Dependents, RestartKind, dependents};
+use crate::world::restart_safety::{Dependents, RestartKind, dependents, may_restart_beside_pause};
 use crate::world::room::{SPARE_BYTES, shortage};
 use crate::world::{Data, Service, World, history, quorum};
 
@@ -107,7 +107,9 @@ fn why_not_restart(w: &World) -> Option<String> {
     if server.service != Service::Running {
         return Some(format!("etcd is not running on this unit; to start it: juju run {unit} resume"));
     }
-    if let Some(paused) = w.awaited_pause() {
+    if let Some(paused) = w.awaited_pause()
+        && !may_restart_beside_pause(w)
+    {
         return Some(format!("{paused} is paused; resume it first: {}", w.end_of_pause(paused)));
     }
     if restoring::is_replaced(w) || history::why_set_back(w, &w.host).is_some() {

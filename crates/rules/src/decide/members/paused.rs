@@ -1,5 +1,5 @@
 //! What hooks do while a member is paused; [`super::pause_plan`] has the actions. Invariants: no hook starts a paused
-//! member or touches its data, and no other member restarts or joins meanwhile.
+//! member or touches its data, and meanwhile no other member joins, or restarts if that could stop writes.
 
 use super::membership;
 use crate::decide::access::{grants, port_trust, users};
@@ -10,6 +10,7 @@ use crate::event::Event;
 use crate::reason::{PauseReason, Warning};
 use crate::step::Step;
 use crate::world::World;
+use crate::world::restart_safety::may_restart_beside_pause;
 
 /// Ends a pause that is not in effect: the action was killed before it had stopped the server, or a revision of the
 /// charm without pauses has run since. The cluster may no longer be able to spare the member.
@@ -59,6 +60,9 @@ pub(crate) fn hold(w: &World) -> Option<Next> {
 /// The status instead of a step that needs every member. Trying it would only hold up each hook until it is refused.
 pub(crate) fn postpone(w: &World, next: &Next) -> Option<Next> {
     let Next::Do(step) = next else { return None };
+    if *step == Step::RestartService && may_restart_beside_pause(w) {
+        return None;
+    }
     let needs_all =
         matches!(step, Step::AddLearner { .. }) || (step.restarts_in_turn() && w.own_voter().is_some());
     let unit = w.awaited_pause().filter(|_| needs_all && w.members().is_some())?.clone();

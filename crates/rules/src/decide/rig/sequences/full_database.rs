@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::acting::Outcome;
 use super::model::Model;
+use super::pauses::PAUSE;
 use super::raft::Machine;
 use super::settling::run_hooks;
 use super::{Op, explore, play};
@@ -76,24 +77,25 @@ impl Model {
 fn a_quorum_can_always_end_nospace() {
     let place = || 0..5usize;
     let fault = prop_oneof![
-    3 => place().prop_map(Op::SwitchOff),
-    1 => place().prop_map(Op::LoseMachine),
-    1 => place().prop_map(Op::FillDisk),
-    1 => place().prop_map(|place| Op::Lag(place, true)),
+        3 => place().prop_map(|place| vec![Op::SwitchOff(place)]),
+        1 => place().prop_map(|place| vec![Op::LoseMachine(place)]),
+        1 => place().prop_map(|place| vec![Op::FillDisk(place)]),
+        1 => place().prop_map(|place| vec![Op::Lag(place, true)]),
+        2 => place().prop_map(|place| vec![Op::Ask(place, PAUSE), Op::Hook(place)]),
     ];
     let filler = prop_oneof![1 => Just(Filler::OldRevisions), 4 => Just(Filler::CurrentKeys)];
     let op = prop_oneof![
-    16 => place().prop_map(Op::Advance),
-    6 => place().prop_map(Op::Hook),
-    3 => Just(Op::RaiseQuota),
-    2 => place().prop_map(Op::KillHook),
-    1 => place().prop_map(Op::Reboot),
-    1 => place().prop_map(Op::Lead),
-    1 => Just(Op::ChangeOption),
-    1 => (1..90u64).prop_map(Op::Pass),
+        16 => place().prop_map(Op::Advance),
+        6 => place().prop_map(Op::Hook),
+        3 => Just(Op::RaiseQuota),
+        2 => place().prop_map(Op::KillHook),
+        1 => place().prop_map(Op::Reboot),
+        1 => place().prop_map(Op::Lead),
+        1 => Just(Op::ChangeOption),
+        1 => (1..90u64).prop_map(Op::Pass),
     ];
     let ops = (fault, filler, prop::collection::vec(op, 0..25)).prop_map(|(fault, filler, rest)| {
-        [vec![fault, Op::FillDatabase(filler)], rest, vec![Op::FreeDatabase]].concat()
+        [fault, vec![Op::FillDatabase(filler)], rest, vec![Op::FreeDatabase]].concat()
     });
     explore(10, 3..6usize, ops);
 }
@@ -104,4 +106,10 @@ fn a_larger_quota_is_applied_whichever_member_is_down() {
         let ops = [Op::SwitchOff(down), Op::FillDatabase(Filler::CurrentKeys), Op::FreeDatabase];
         assert_eq!(play(3, &ops), Ok(()), "{ops:?}");
     }
+}
+
+#[test]
+fn a_larger_quota_is_applied_while_a_member_is_paused() {
+    let ops = [Op::Ask(0, PAUSE), Op::Hook(0), Op::FillDatabase(Filler::CurrentKeys), Op::FreeDatabase];
+    assert_eq!(play(3, &ops), Ok(()));
 }

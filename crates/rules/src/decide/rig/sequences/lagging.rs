@@ -9,6 +9,7 @@ use proptest::prelude::*;
 
 use super::deed::{Deed, Pausing};
 use super::model::Model;
+use super::pauses::PAUSE;
 use super::raft::{Line, Machine, Servers};
 use super::settling::run_hooks;
 use super::{Op, deleting, deployed, diverging, explore, is_settled};
@@ -82,9 +83,9 @@ impl Model {
 #[test]
 fn no_change_relies_on_a_lagging_member() {
     let op = prop_oneof![
-    12 => diverging::routine(),
-    1 => (0..5usize).prop_map(Op::RemoveUnit),
-    1 => (0..5usize, any::<bool>()).prop_map(|(place, lags)| Op::Lag(place, lags)),
+        12 => diverging::routine(),
+        1 => (0..5usize).prop_map(Op::RemoveUnit),
+        1 => (0..5usize, any::<bool>()).prop_map(|(place, lags)| Op::Lag(place, lags)),
     ];
     let delete =
         (0..5usize, prop::sample::select(&deleting::FILES[..])).prop_map(|(at, files)| Op::Delete(at, files));
@@ -106,6 +107,19 @@ fn a_lagging_member_can_be_restarted_and_removed_even_beside_another() {
         run_hooks(&mut model);
         assert_eq!((model.units.len(), model.fault), (units - 1, None));
     }
+}
+
+#[test]
+fn only_the_lagging_member_can_be_restarted_while_another_is_paused() {
+    let mut model = deployed(5);
+    model.run(4, Deed::Pausing(PAUSE));
+    model.set_lag(0, true);
+    let restarted = [1, 0].map(|unit| {
+        let started_s = model.units[&unit].started_s;
+        model.run(unit, Deed::Pausing(Pausing::Restart));
+        model.units[&unit].started_s > started_s
+    });
+    assert_eq!((restarted, model.fault), ([false, true], None));
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Model {
     }
 }
 
-const PAUSE: Pausing = Pausing::Mark { is_forced: false };
+pub(super) const PAUSE: Pausing = Pausing::Mark { is_forced: false };
 
 /// One of the three actions on any unit.
 pub(super) fn actions() -> impl Strategy<Value = Op> {
