@@ -40,19 +40,23 @@ fn the_disk_of_one_member_hangs() {
 }
 
 /// Limits what the other members send to this unit's member, and writes more than it can receive in ten minutes.
+/// Only the raft streams are limited. The rate must keep them from timing out, because etcd would then send the entries
+/// over new connections.
 fn make_lag(model: &Model, unit: &str, others: &[String]) {
     let status = model.status();
     let address = status["applications"]["etcd"]["units"][unit]["public-address"].as_str().unwrap();
     let throttle = format!(
-        "tc qdisc add dev eth0 root handle 1: htb && tc class add dev eth0 parent 1: classid 1:1 htb rate 400kbit && \
+        "tc qdisc add dev eth0 root handle 1: htb && tc class add dev eth0 parent 1: classid 1:1 htb rate 2mbit && \
          tc filter add dev eth0 parent 1: protocol ip u32 match ip dst {address} match ip sport 2380 0xffff flowid 1:1"
     );
     for other in others {
         model.harm(other, &throttle);
     }
-    let write = ". /etc/profile.d/etcd.sh; head -c 100000 /dev/zero | tr '\\0' x > /tmp/value; \
-        for _ in $(seq 400); do etcdctl put big < /tmp/value > /dev/null; done";
+    let write = ". /etc/profile.d/etcd.sh; head -c 500000 /dev/zero | tr '\\0' x > /tmp/value; \
+        for _ in $(seq 300); do etcdctl put big < /tmp/value > /dev/null; done";
     model.shell(&others[0], write);
+    let read = model.attempt(&["ssh", unit, ". /etc/profile.d/etcd.sh; etcdctl get none"]);
+    assert!(!read.status.success(), "{unit} has kept up with the writes");
 }
 
 fn last_restorable_revision(model: &Model, unit: &str) -> Option<u64> {
