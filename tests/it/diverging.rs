@@ -5,13 +5,19 @@ use crate::sim::{Model, wait_until};
 /// Writes a key, and changes its value in one member's file, as a failing disk would.
 fn falsify(model: &Model, unit: &str) {
     model.etcdctl(unit, "put /account sum-1111");
-    let overwrite = "db=/var/snap/etcd/current/member/snap/db; for at in $(grep -abo sum-1111 $db | cut -d: -f1); do \
-                     printf sum-9999 | dd of=$db bs=1 seek=$at conv=notrunc status=none; done";
+    overwrite(model, unit, "sum-9999");
+}
+
+fn overwrite(model: &Model, unit: &str, wrong: &str) {
+    let script = format!(
+        "db=/var/snap/etcd/current/member/snap/db; for at in $(grep -abo sum-1111 $db | cut -d: -f1); do \
+         printf {wrong} | dd of=$db bs=1 seek=$at conv=notrunc status=none; done"
+    );
     wait_until("the wrong value to be served", || {
-        model.shell(unit, overwrite);
+        model.shell(unit, &script);
         // etcd serves its last writes from memory. Its own check may notice the change first, and refuse the write.
         let told = model.etcdctl(unit, "put /later write || etcdctl alarm list | grep CORRUPT");
-        told.contains("CORRUPT") || model.get(unit, "/account") == "sum-9999"
+        told.contains("CORRUPT") || model.get(unit, "/account") == wrong
     });
 }
 
@@ -86,6 +92,28 @@ mod long {
         assert_eq!(results["output"], "all members have the same data again, so nothing was replaced");
         assert_eq!(model.member_ids("etcd/0"), members);
         model.check_all().settle(3);
+    }
+
+    #[test]
+    fn the_operator_keeps_one_of_three_different_members_without_losing_writes() {
+        let model = cluster(PRESENT, 3);
+        let mut others = model.units("etcd");
+        let leader = model.raft_leader(&others);
+        others.retain(|unit| *unit != leader);
+        falsify(&model, &leader);
+        overwrite(&model, &others[0], "sum-8888");
+        assert!(finding(&model).contains("replace-data force=true"));
+
+        // The member must not rejoin yet, because it would copy the raft leader's wrong value.
+        let failure = model.failing_action(&others[0], &["replace-data", "force=true"]);
+        assert!(failure.contains("has not rejoined") && failure.contains("force=true"), "{failure}");
+        model.etcdctl(&others[1], "put /meanwhile written");
+        model.run_action(&leader, &["replace-data", "force=true"]);
+        model.check_all().settle(3);
+        for unit in model.units("etcd") {
+            assert_eq!(model.get(&unit, "/account"), "sum-1111");
+            assert_eq!(model.get(&unit, "/meanwhile"), "written");
+        }
     }
 
     #[test]
