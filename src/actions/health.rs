@@ -11,7 +11,7 @@ use etcd_charm_ports::juju::{Tools, UnitName};
 use etcd_charm_ports::{clock, host};
 use etcd_charm_rules::decide::access::expiry;
 use etcd_charm_rules::decide::disasters::manual_restore;
-use etcd_charm_rules::decide::reports::{checkup, status};
+use etcd_charm_rules::decide::reports::{checkup, status, warnings};
 use etcd_charm_rules::decide::server::defragmentation;
 use etcd_charm_rules::relations::port_trust::Anchor;
 use etcd_charm_rules::world::backups::BackupReport;
@@ -74,7 +74,7 @@ pub(super) async fn run(call: Call<'_>, world: Option<World>) -> Result<Report> 
         let diagnosis = unit_status::diagnosis(stored, world);
         report.results.extend(diagnosis.map(|text| ("diagnosis".to_owned(), text)));
     }
-    let warnings = world.as_ref().map(status::warnings).unwrap_or_default();
+    let warnings = world.as_ref().map(warnings::all).unwrap_or_default();
     report.results.extend(unit_status::results(stored, &warnings));
     Ok(report)
 }
@@ -205,7 +205,7 @@ async fn exits(look: &Local) -> Vec<(&'static str, String)> {
     }
     let last = observe::last_exit().await.map_or("unknown".to_owned(), |exit| exit.to_string());
     let mut all = vec![("count", count.to_string()), ("last", last)];
-    all.extend(status::crashing(&look.host).map(|warning| ("warning", warning.to_string())));
+    all.extend(warnings::crashing(&look.host).map(|warning| ("warning", warning.to_string())));
     all
 }
 
@@ -218,7 +218,7 @@ fn room(look: &Local) -> Results {
             results.insert(format!("room.{}.free-inodes", disk.role), inodes.to_string());
         }
     }
-    if let Some(warning) = status::disk_filling(&look.host) {
+    if let Some(warning) = warnings::disk_filling(&look.host) {
         results.insert("room.warning".to_owned(), warning.to_string());
     }
     results

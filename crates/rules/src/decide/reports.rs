@@ -9,3 +9,4 @@ pub mod monitoring;
 pub(crate) mod nagios_checks;
 pub mod publication;
 pub mod status;
+pub mod warnings;

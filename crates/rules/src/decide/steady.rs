@@ -5,7 +5,7 @@ use etcd_charm_ports::etcd::{Member, Permission};
 
 use super::backups;
 use super::data::storage::growth;
-use super::reports::status;
+use super::reports::warnings;
 use super::server::ports;
 use crate::world::{Etcd, Host, Membership};
 
@@ -28,11 +28,11 @@ pub fn voters<'a>(host: &Host, etcd: &'a Etcd, now_s: u64) -> Option<&'a [Member
         || host.daemons.backups.as_ref().is_some_and(|service| !backups::is_steady(service, now_s))
         || host.daemons.monitor.as_ref().is_some_and(|service| !service.state.is_set_up)
         || ports::port_change_pending(host)
-        || status::certificates_need_a_look(host, now_s)
-        || status::crashing(host).is_some()
+        || warnings::certificates_need_a_look(host, now_s)
+        || warnings::crashing(host).is_some()
         || growth::is_due(host)
-        || status::disk_filling(host).is_some()
-        || status::filling(host, etcd).is_some();
+        || warnings::disk_filling(host).is_some()
+        || warnings::filling(host, etcd).is_some();
     (is_well && !has_work).then_some(members)
 }
 

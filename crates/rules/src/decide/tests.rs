@@ -5,7 +5,7 @@ use etcd_charm_ports::host::Installed;
 use etcd_charm_ports::juju::{Databag, StatusKind};
 use etcd_charm_ports::paths::DATA;
 
-use crate::decide::reports::{publication::publication, status::certificates_need_a_look};
+use crate::decide::reports::{publication::publication, warnings::certificates_need_a_look};
 use crate::decide::rig::worlds::*;
 use crate::decide::*;
 use crate::options::{Options, WantedChannel};

@@ -2,25 +2,23 @@
 //!
 //! An alarm is reported first, whatever a run has decided; then a lost quorum.
 
-use etcd_charm_ports::etcd::{AlarmKind, Member, NEWEST_TESTED, Permission, quota_bytes};
+use etcd_charm_ports::etcd::{AlarmKind, Member, Permission};
 use etcd_charm_ports::juju::StatusKind;
 
-use super::{monitor, monitoring};
-use crate::decide::certificates::client_certificates;
-use crate::decide::data::{deleted, inherited, kept, ownership, storage};
+use super::warnings;
+use crate::decide::data::{deleted, ownership, storage};
 use crate::decide::disasters::{recovery_marks, restoring};
-use crate::decide::members::{divergence, healing, leaving, paused, startup_check};
+use crate::decide::members::{divergence, leaving, startup_check};
 use crate::decide::server::{addresses, defragmentation, fallback, new_peer_port, service, tuning};
 use crate::decide::versions::{attached_snap, outdated, release, snapd, upgrade};
 use crate::decide::wording::{
     list_of_sick, mute_without_quorum, paused_quorum, sick_members, trouble, voters, wrong_options,
 };
-use crate::decide::{Next, Waiting, access, advice, backups, ca_schedule, certificates};
-use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason, Warning};
+use crate::decide::{Next, Waiting, advice, certificates};
+use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
-use crate::world::limits::{CERTIFICATE_WARNING_DAYS, FILLING_PERCENT};
 use crate::world::naming::name_and_address;
-use crate::world::{Etcd, Host, Membership, OwnServer, Reading, Service, TrackedChannel, World, quorum};
+use crate::world::{Membership, OwnServer, Reading, Service, TrackedChannel, World, quorum};
 
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
 /// So do members of departing units: the hook that announces a departure is the last one, and may come before
@@ -182,71 +180,8 @@ fn raised_alarm(w: &World) -> Option<Reason> {
     raised(AlarmKind::NoSpace).then(|| HealthReason::NoSpace.into())
 }
 
-/// Such an option was valid once, so it must not block the unit merely because time has passed.
-fn spent_window(w: &World) -> Option<Warning> {
-    let options = w.options.as_ref().ok()?;
-    let all = [("upgrade_window", &options.upgrade_window), ("defrag_window", &options.defrag_window)];
-    let (option, _) =
-        all.into_iter().find(|(_, times)| times.as_ref().is_some_and(|it| it.window_s(w.now_s).is_none()))?;
-    Some(Warning::WindowSpent { option: option.to_owned() })
-}
-
-/// Rejecting this combination would block clusters that already have it.
-pub(super) fn ignored_window(w: &World) -> Option<Warning> {
-    let options = w.options.as_ref().ok().filter(|options| options.upgrade_window.is_some())?;
-    if options.release.is_some() {
-        return Some(Warning::WindowIgnored { source: "bin-source" });
-    }
-    w.host.installed_snap()?.is_from_file().then_some(Warning::WindowIgnored { source: "an attached snap" })
-}
-
-pub(super) fn untested_version(w: &World) -> Option<Warning> {
-    let minor = w.own_status()?.version.minor_version();
-    (minor > NEWEST_TESTED).then_some(Warning::Untested { minor })
-}
-
 fn healthy(w: &World) -> Reason {
-    Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings: warnings(w) }
-}
-
-/// All warnings in order of urgency, because the table of `juju status` may show only the first.
-pub fn warnings(w: &World) -> Vec<Warning> {
-    let plain_http = w.options.as_ref().is_ok_and(|options| options.bind_with_insecure_http);
-    let filling = filling(&w.host, &w.etcd);
-    let notes = [
-        // etcd may soon stop serving.
-        disk_filling(&w.host),
-        filling.map(|percent| Warning::Filling { percent }),
-        (filling.is_some() && !w.host.compacts()).then_some(Warning::NoAutoCompaction),
-        crashing(&w.host),
-        paused::note(w),
-        defragmentation::stopped_unit(w).map(|unit| Warning::InMaintenance { unit: unit.to_string() }),
-        // Data or clients are at risk.
-        backups::note(w),
-        access::note(w),
-        certificates::notice::note(w).or_else(|| ending(&w.host, w.now_s)),
-        certificates::related_authority::note(w),
-        healing::note(w),
-        // Something does not work as configured.
-        client_certificates::refused(w),
-        monitor::note(w),
-        monitoring::refused(w),
-        defragmentation::note(w),
-        spent_window(w),
-        ignored_window(w),
-        storage::growth::note(w),
-        inherited::note(w),
-    ];
-    let unread = w.unread.iter().map(|unread| Warning::RelationUnread { unread: unread.clone() });
-    // These warnings can last for months, and must not hide a new one.
-    let lasting = [
-        ca_schedule::note(w),
-        untested_version(w),
-        kept::note(w),
-        plain_http.then_some(Warning::PlainHttp),
-        storage::stays_note(w),
-    ];
-    notes.into_iter().flatten().chain(unread).chain(lasting.into_iter().flatten()).collect()
+    Reason::Healthy { voters: voters(w.members().unwrap_or_default()).count(), warnings: warnings::all(w) }
 }
 
 /// What the operator has set but a running member cannot follow.
@@ -267,36 +202,6 @@ pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
         .or_else(|| storage::move_home_blocker(w))
 }
 
-/// How full this unit's database is, in percent of the running server's quota, if that is worth reporting.
-pub fn filling(host: &Host, etcd: &Etcd) -> Option<u64> {
-    let OwnServer::Answering(status) = &etcd.own_server else { return None };
-    let config = host.valid_config()?;
-    let quota = quota_bytes(config.quota_backend_bytes);
-    let percent = u64::try_from(status.db_size_bytes).ok()?.saturating_mul(100) / quota;
-    (percent >= FILLING_PERCENT).then_some(percent)
-}
-
-/// The warning about the first of the member's disks that has less than its reserve.
-pub fn disk_filling(host: &Host) -> Option<Warning> {
-    let room = &host.disk.room;
-    let (disk, left) = room.disks().into_iter().find_map(|disk| Some((disk, disk.remainder()?)))?;
-    let holds_log = room.log_free.is_none() || disk.role == "wal";
-    if holds_log && room.has_long_log() && disk.free.bytes < disk.reserve_bytes() {
-        return Some(Warning::WalFillsDisk { left, role: disk.role, mib: room.log_bytes >> 20 });
-    }
-    Some(Warning::DiskFilling { left, role: disk.role })
-}
-
-/// The warning about a server that keeps exiting between hooks.
-pub fn crashing(host: &Host) -> Option<Warning> {
-    let lifetime = &host.server.lifetime;
-    if !lifetime.has_recent_crashes() {
-        return None;
-    }
-    let how = lifetime.last_exit.as_ref().map(|exit| format!(", {exit}")).unwrap_or_default();
-    Some(Warning::Crashing { count: lifetime.restarts, how, service: host.service_name() })
-}
-
 /// Advice for a server that keeps exiting. The charm repairs only the kinds of damage that it recognizes in etcd's log.
 pub fn crash_advice(w: &World) -> Option<String> {
     let own = divergence::replaceable(w).ok()?;
@@ -308,26 +213,6 @@ pub fn crash_advice(w: &World) -> Option<String> {
     Some(format!(
         "if etcd's log shows that its data is damaged, copy the data from the other members: {replace}"
     ))
-}
-
-/// An early warning: certificates that are being renewed never get this close.
-fn ending(host: &Host, now_s: u64) -> Option<Warning> {
-    let own = host.tls.certificates.as_ref()?;
-    let days = if own.is_overdue(now_s) { own.days_left(now_s) } else { own.days_left_of_authorities(now_s) };
-    (days < CERTIFICATE_WARNING_DAYS).then_some(Warning::Expiring { days })
-}
-
-/// Whether the regular check has to inspect the certificates: they expire soon, or they are due and this unit
-/// requests them itself.
-pub fn certificates_need_a_look(host: &Host, now_s: u64) -> bool {
-    let (Some(certificates), Some(files)) = (&host.tls.certificates, &host.tls.credentials) else {
-        return false;
-    };
-    // The server's certificate answers a request of this unit, or a renewal is in progress: a run that was
-    // killed may have created the request without publishing it.
-    let answers = host.tls.request.as_ref().is_some_and(|own| own.key.trim() == files.server_key.trim());
-    let is_renewed = host.tls.request.as_ref().is_some_and(|own| own.made_s >= certificates.due_s);
-    ending(host, now_s).is_some() || (certificates.due_s <= now_s && (answers || is_renewed))
 }
 
 #[cfg(test)]
@@ -453,37 +338,6 @@ mod tests {
             healthy(&w).status().summary.unwrap(),
             "Healthy with 3 known peers (database at 87% of its quota) (+2 more); run the health action here"
         );
-    }
-
-    #[test]
-    fn an_upgrade_window_gets_a_warning_only_where_it_has_no_effect() {
-        let with = |revision: &str, option: &str, value: &str| {
-            let mut w = settled(0, &three());
-            let Reading::Known(Some(snap)) = &mut w.host.software.snap else { panic!() };
-            snap.revision = revision.into();
-            let values = serde_json::json!({"upgrade_window": "Sat 02:00", option: value});
-            w.options = crate::options::Options::parse(values.as_object().unwrap());
-            warnings(&w)
-        };
-        assert_eq!(with("231", "channel", "3.5/stable"), []);
-        assert_eq!(
-            with("x1", "channel", "3.5/stable"),
-            [Warning::WindowIgnored { source: "an attached snap" }]
-        );
-        assert_eq!(with("231", "bin-source", "3.6.16"), [Warning::WindowIgnored { source: "bin-source" }]);
-    }
-
-    #[test]
-    fn only_a_newer_minor_version_than_the_tested_ones_gets_a_warning() {
-        let running = |minor| {
-            let mut w = settled(0, &three());
-            let OwnServer::Answering(own) = &mut w.etcd.own_server else { panic!() };
-            own.version = format!("{minor}.99").parse().unwrap();
-            warnings(&w)
-        };
-        let minor = NEWEST_TESTED.next();
-        assert_eq!(running(NEWEST_TESTED), []);
-        assert_eq!(running(minor), [Warning::Untested { minor }]);
     }
 
     #[test]

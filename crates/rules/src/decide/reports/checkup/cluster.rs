@@ -6,7 +6,7 @@ use etcd_charm_ports::etcd::{self, AlarmKind, Channel, Member};
 
 use super::{Finding, Measured};
 use crate::decide::members::divergence;
-use crate::decide::reports::status;
+use crate::decide::reports::{status, warnings};
 use crate::decide::wording;
 use crate::options::WantedRelease;
 use crate::remedy::Remedy;
@@ -27,7 +27,7 @@ pub(super) fn options(w: &World) -> Option<Finding> {
     if let Some(reason) = reason {
         return Some(Finding::new(reason.to_string()));
     }
-    Some(Finding::new(status::ignored_window(w)?.to_string()).config(w, "--reset upgrade_window"))
+    Some(Finding::new(warnings::ignored_window(w)?.to_string()).config(w, "--reset upgrade_window"))
 }
 
 pub(super) fn same_data(w: &World, measured: &Measured) -> Option<Finding> {
@@ -129,7 +129,7 @@ pub(super) fn version(w: &World) -> Option<Finding> {
     if !all_answer(w) {
         return Some(Finding::unanswered(w));
     }
-    if let Some(warning) = status::untested_version(w) {
+    if let Some(warning) = warnings::untested_version(w) {
         return Some(Finding::new(warning.to_string()));
     }
     let oldest =

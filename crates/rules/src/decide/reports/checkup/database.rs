@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_charm_ports::etcd::quota_bytes;
 
 use super::{Finding, Kubernetes, Measured, cluster};
-use crate::decide::reports::status;
+use crate::decide::reports::warnings;
 use crate::reason::Warning;
 use crate::world::limits::FILLING_PERCENT;
 use crate::world::{Reading, World, room};
@@ -41,7 +41,7 @@ pub(super) fn disk(w: &World, measured: &Measured) -> Option<Finding> {
 /// A finding if this unit's write-ahead log is filling its disk, or is very large.
 pub fn large_wal(w: &World) -> Option<Finding> {
     let bytes = w.host.disk.room.log_bytes;
-    let fills_disk = matches!(status::disk_filling(&w.host), Some(Warning::WalFillsDisk { .. }));
+    let fills_disk = matches!(warnings::disk_filling(&w.host), Some(Warning::WalFillsDisk { .. }));
     if !fills_disk && bytes < LARGE_WAL_BYTES {
         return None;
     }
@@ -60,7 +60,7 @@ pub fn large_wal(w: &World) -> Option<Finding> {
 
 /// A finding if a database is near its quota, or this unit's disk has no room for a database at its quota.
 pub(super) fn room(w: &World) -> Option<Finding> {
-    if let Some(warning) = status::disk_filling(&w.host) {
+    if let Some(warning) = warnings::disk_filling(&w.host) {
         return Some(Finding::new(warning.to_string()));
     }
     let Some(largest) = w.etcd.largest_database_bytes.filter(|_| cluster::all_answer(w)) else {
