@@ -99,11 +99,10 @@ list-changes:
     Find a mistake in the change log, which is kept in the backup store and records every write to etcd. The action
     never shows values, and changes nothing.
 
-    It groups related changes into bursts, each with a command to undo it. Bursts of deletions that are still in
-    progress are listed first, followed by the other deletions, largest first. Bursts of edits are listed newest first,
-    with the changed fields. The action also lists created keys, and changes that a Kubernetes controller may have made.
-    Routine deletions, such as those of keys with a lease, are counted but not listed. Updates to a Kubernetes object's
-    status are not treated as edits.
+    It groups related changes into bursts, each with a command to undo it. Deletions come first: those still in
+    progress, then the rest by size. Edits follow, newest first, with the changed fields. The action also lists created
+    keys, and changes that a Kubernetes controller may have made. Routine deletions, such as those of keys with a lease,
+    are counted but not listed. Updates to a Kubernetes object's status are not treated as edits.
 
     With `prefix` or `namespace`, it also lists recent writes. With `key`, it lists every write to that key.
   params:
@@ -119,8 +118,7 @@ list-changes:
       type: string
       default: ""
       description: |
-        Select the keys with this prefix. If `namespace` is set, this parameter instead specifies the prefix under which
-        Kubernetes stores its keys (the API server's `--etcd-prefix`).
+        Select the keys with this prefix. With `namespace`, give the API server's `--etcd-prefix` here instead.
     namespace:
       type: string
       default: ""
@@ -152,8 +150,7 @@ restore-keys:
       type: string
       default: ""
       description: |
-        Select the keys with this prefix. If `namespace` is set, this parameter instead specifies the prefix under which
-        Kubernetes stores its keys (the API server's `--etcd-prefix`).
+        Select the keys with this prefix. With `namespace`, give the API server's `--etcd-prefix` here instead.
     namespace:
       type: string
       default: ""
@@ -174,9 +171,9 @@ restore-keys:
         deletion after `revision`, up to and including `through`, and cancels their pending deletions. For example,
         `revision=100 through=120` selects the keys deleted in revisions 101 to 120.
 
-        If a key was written within that range before it was deleted, it is restored with that newer value. However, the
-        value at `revision` is used if the key's namespace was already being emptied at the time of the write, or if the
-        key was deleted along with its CRD or owner. If `through` is set, `prefix`, `namespace` and `key` are optional.
+        Each key gets the last value that it had before its deletion. It gets the value at `revision` instead in two
+        cases: it was deleted along with its CRD or owner, or it was written while its namespace was being emptied. If
+        `through` is set, `prefix`, `namespace` and `key` are optional.
     edits:
       type: boolean
       default: false
@@ -530,17 +527,17 @@ pause:
   additionalProperties: false
 replace-data:
   description: |
-    Replace the data of this unit's member with the data of the other members. The action first compares all members,
-    and continues only if other members have identical data and form a majority of the cluster without this member. The
-    member then leaves the cluster and rejoins it; its old data is moved aside and kept. If all members have the same
-    data afterwards, any CORRUPT alarm is disarmed. On a unit that is being removed, the member only leaves.
+    Replace the data of this unit's member with the data of the other members. The action first compares all members. A
+    majority of the cluster, not counting this member, must have identical data. The member then leaves the cluster and
+    rejoins it; its old data is moved aside and kept. If all members have the same data afterwards, any CORRUPT alarm is
+    disarmed. On a unit that is being removed, the member only leaves.
   params:
     force:
       type: boolean
       default: false
       description: |
-        Set to true to replace this member's data even if there is no majority, for example in a two-member cluster. All
-        other members must have identical data.
+        Set to true to replace this member's data even if no majority agrees, for example in a two-member cluster. All
+        other voting members must respond to the comparison.
   additionalProperties: false
 resume:
   description: |

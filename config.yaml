@@ -112,19 +112,19 @@ options:
       certificates, the charm waits this long again before the members stop trusting the old CA. Allow enough time to
       restart all Kubernetes API servers.
 
-      The value is a duration of up to 30 days, such as `90s`, `10m` or `2h`; `0` means no wait. Either wait ends early
-      if the old CA is about to expire. The first wait also ends early if an old certificate is about to expire.
+      The value is a duration of up to 30 days, such as `90s`, `10m` or `2h`; `0` means no wait. The charm stops waiting
+      if the old CA is about to expire. It also stops the first wait if an old certificate is about to expire.
 
-      When a certificate provider renews its CA, there is a separate grace period for replacing credentials from
-      `package-client-credentials`. Setting this option to `0` also ends that grace period.
+      `0` also ends the grace period that credentials from `package-client-credentials` get when a certificate provider
+      renews its CA.
   client_authority:
     type: string
     default: auto
     description: |
       Which client certificates etcd accepts. With `own`, it accepts only certificates that this application has issued,
       or has accepted from consumers on the `etcd-client` endpoint. With `relation`, it also accepts every certificate
-      signed by the server CA (see `certificate_authority`), no matter whom it was issued to. `auto` means `own` for a
-      new cluster or if `client_access=by_role` is set; otherwise the cluster keeps its current mode.
+      signed by the server CA (see `certificate_authority`), no matter whom it was issued to. With `auto`, a new cluster
+      uses `own`, and an existing cluster keeps its mode. Setting `client_access=by_role` switches it to `own`.
 
       When the mode changes, related applications get new certificates, and must load them within `ca_change_delay`.
       After a change to `own`, credentials from `package-client-credentials` stop working if the server CA signed them.
@@ -151,10 +151,9 @@ options:
       given prefixes. List `name=prefix` entries, separated by commas or spaces, such as `calico=/calico/,alice=/shop/`.
       Repeat a name to give it several prefixes.
 
-      If you do not list a person, or an application related to `db` or `proxy`, that client gets the `root` role, which
-      Kubernetes needs. To restrict these unlisted clients instead, give a prefix for the name `*`. The prefix `*` means
-      all keys. For example, `*=/sandbox/,k8s=*` gives the application k8s access to all keys, and restricts the other
-      clients to /sandbox/.
+      Unlisted people, and unlisted applications on `db` or `proxy`, get the `root` role, which Kubernetes needs. As a
+      name, `*` means all unlisted clients; as a prefix, it means all keys. For example, `*=/sandbox/,k8s=*` restricts
+      every client except k8s to /sandbox/.
   quota_backend_bytes:
     type: int
     default: 0
@@ -170,10 +169,9 @@ options:
     default: ""
     description: |
       How etcd automatically discards old revisions of keys: `periodic` (by age) or `revision` (by number of revisions).
-      If empty, `periodic` is used when `auto_compaction_retention` is a duration or a number below 1000. A larger
-      number could mean hours or revisions, so it requires an explicit mode. If this option and
-      `auto_compaction_retention` are both empty, etcd does not compact automatically. Leave both empty for Kubernetes,
-      which does its own compaction.
+      The default is `periodic`. You must set the mode if `auto_compaction_retention` is a plain number of 1000 or more,
+      which could mean hours or revisions. If this option and `auto_compaction_retention` are both empty, etcd does not
+      compact automatically. Leave both empty for Kubernetes, which does its own compaction.
   auto_compaction_retention:
     type: string
     default: ""
@@ -297,9 +295,8 @@ options:
       each of these keys. Keep a matching private key outside the model, because nothing can be restored without one.
       SSH keys are not accepted.
 
-      `none` disables encryption. An empty value also means no encryption, unless this application was restored from an
-      encrypted backup. In that case, new backups are encrypted to the public key that matches the private key used for
-      the restore.
+      `none` disables encryption. If empty, backups are not encrypted, with one exception: after a restore from an
+      encrypted backup, the charm keeps encrypting to the key that you restored with.
   backup_identity:
     type: string
     default: ""
