@@ -327,21 +327,15 @@ package-client-certificates:
     name:
       type: string
       default: ""
-      description: |
-        The person that the credentials are for, such as `alice`. This person gets their own certificate and key, which
-        you can revoke with `revoke-client`. If you set a name, run the action on the leader. If empty, the action
-        packages the shared client certificate.
+      description: See `package-client-credentials`.
     days:
       type: integer
       default: 365
-      description: How many days the certificate is valid, from 1 to 1095. Applies only if `name` is set.
+      description: See `package-client-credentials`.
     password-login:
       type: boolean
       default: false
-      description: |
-        Issue the certificate without a common name, for a client such as Patroni or APISIX that logs in to etcd's JSON
-        gateway with a password. Requires `name`. While etcd authentication is enabled, the certificate alone gives no
-        access to keys.
+      description: See `package-client-credentials`.
   additionalProperties: false
 generate-client-certificates:
   description: An alias of `package-client-credentials`, for scripts that use this name.
@@ -349,21 +343,15 @@ generate-client-certificates:
     name:
       type: string
       default: ""
-      description: |
-        The person that the credentials are for, such as `alice`. This person gets their own certificate and key, which
-        you can revoke with `revoke-client`. If you set a name, run the action on the leader. If empty, the action
-        packages the shared client certificate.
+      description: See `package-client-credentials`.
     days:
       type: integer
       default: 365
-      description: How many days the certificate is valid, from 1 to 1095. Applies only if `name` is set.
+      description: See `package-client-credentials`.
     password-login:
       type: boolean
       default: false
-      description: |
-        Issue the certificate without a common name, for a client such as Patroni or APISIX that logs in to etcd's JSON
-        gateway with a password. Requires `name`. While etcd authentication is enabled, the certificate alone gives no
-        access to keys.
+      description: See `package-client-credentials`.
   additionalProperties: false
 list-clients:
   description: |
