@@ -169,9 +169,9 @@ options:
     default: ""
     description: |
       How etcd automatically discards old revisions of keys: `periodic` (by age) or `revision` (by number of revisions).
-      The default is `periodic`. You must set the mode if `auto_compaction_retention` is a plain number of 1000 or more,
-      which could mean hours or revisions. If this option and `auto_compaction_retention` are both empty, etcd does not
-      compact automatically. Leave both empty for Kubernetes, which does its own compaction.
+      If empty, it is `periodic`. You must set the mode if `auto_compaction_retention` is a plain number of 1000 or
+      more, which could mean hours or revisions. If this option and `auto_compaction_retention` are both empty, etcd
+      does not compact automatically. Leave both empty for Kubernetes, which does its own compaction.
   auto_compaction_retention:
     type: string
     default: ""
