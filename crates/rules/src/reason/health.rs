@@ -18,7 +18,8 @@ reasons! {
         Blocked: "UnHealthy with {known}: {sick}; {remedy}",
         meaning: "The cluster is serving, but this unit cannot use the named member. `no response` means that \
             the member's machine is down or that a firewall drops the packets. `refused` means that its etcd \
-            is stopped or that a firewall rejects the packets.",
+            is stopped or that a firewall rejects the packets. `is not serving reads` means that the member \
+            responds but [lags behind the others](../how-to/slow-cluster.md).",
         remedy: "Follow the status. Every unit must be able to reach the client port and the peer port of \
             every other unit. If the machine is lost, [replace it](../how-to/replace-a-lost-machine.md). The \
             status suggests this only if nothing responds at the machine's address.";

@@ -16,7 +16,7 @@ reasons! {
         remedy: "[Resume the unit](../how-to/reboot.md) when the work on its machine is done.";
     AwaitsResume { step: String = "Restarting etcd", unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Waiting: "Waiting for {unit}, which is paused (next step: {step}): {remedy}",
-        meaning: "No member restarts or joins while another member is paused.",
+        meaning: "Routine restarts and new members wait while another member is paused.",
         remedy: "Resume the paused unit. This unit will then continue automatically.";
     NoQuorum { unit: UnitName = "etcd/1", remedy: Advice = "juju run etcd/1 resume" }
         Blocked: "UnHealthy: no quorum while {unit} is paused; {remedy}",
