@@ -47,22 +47,13 @@ pub(crate) fn remedy(w: &World) -> Advice {
 
 /// The way back to a quorum, if the check keeps members from starting.
 pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
-    let Sides { refused, running, absent } = Sides::observe(w);
-    if refused.is_empty() || w.members().is_some() || w.etcd.contacts.known().is_none() {
-        return None;
-    }
-    let voters = advice::voter_count(w, refused.len() + running.len() + absent.len());
-    // A departing unit cannot publish why its server has stopped.
-    let departing = absent.iter().filter(|unit| advice::has_stopped_to_leave(w, unit));
-    let is_majority_refused = refused.len() + departing.count() >= quorum(voters);
-    let diverged = w.etcd.divergence.as_ref().map(|it| divergence::odd_units(w, it)).unwrap_or_default();
-    let obstacle = running.iter().find(|unit| diverged.contains(&unit.to_string()));
-    if obstacle.is_some() || is_majority_refused {
-        let unit = obstacle.or(running.first())?;
+    let sides = Sides::without_quorum(w)?;
+    if sides.needs_pause(w) {
+        let unit = obstacle(w)?;
         let pause = Remedy::ForcePause(unit.clone());
         return Some(advise!("members with different data cannot start while {unit} is running: {}", pause));
     }
-    let missing = absent.iter().map(|unit| match w.contact(&unit.member_name()) {
+    let missing = sides.absent.iter().map(|unit| match w.contact(&unit.member_name()) {
         Some(contact) if !contact.is_there() => {
             advise!("{unit} does not respond: {}", Remedy::StartMachine(unit.clone()))
         }
@@ -70,6 +61,12 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     });
     let steps = Advice::list(missing.chain([Remedy::ChooseSurvivor.into()]));
     Some(advise!("the members' data differs: {}", steps))
+}
+
+/// The running member that must be paused before the others can start and form a quorum.
+pub(crate) fn obstacle(w: &World) -> Option<UnitName> {
+    let sides = Sides::without_quorum(w).filter(|sides| sides.needs_pause(w))?;
+    sides.running_diverged(w).or(sides.running.first()).cloned()
 }
 
 /// The units with voters, including this one.
@@ -83,6 +80,27 @@ struct Sides {
 }
 
 impl Sides {
+    /// Returns `None` unless there is no quorum and the check keeps a member from starting.
+    fn without_quorum(w: &World) -> Option<Sides> {
+        if w.members().is_some() || w.etcd.contacts.known().is_none() {
+            return None;
+        }
+        Some(Sides::observe(w)).filter(|sides| !sides.refused.is_empty())
+    }
+
+    fn running_diverged(&self, w: &World) -> Option<&UnitName> {
+        let diverged = divergence::odd_units(w, w.etcd.divergence.as_ref()?);
+        self.running.iter().find(|unit| diverged.contains(&unit.to_string()))
+    }
+
+    /// Whether a running member is known to have diverged, or the members that cannot start are a majority.
+    fn needs_pause(&self, w: &World) -> bool {
+        let voters = advice::voter_count(w, self.refused.len() + self.running.len() + self.absent.len());
+        // A departing unit cannot publish why its server has stopped.
+        let departing = self.absent.iter().filter(|unit| advice::has_stopped_to_leave(w, unit));
+        self.running_diverged(w).is_some() || self.refused.len() + departing.count() >= quorum(voters)
+    }
+
     fn observe(w: &World) -> Sides {
         let mut sides = Sides::default();
         if w.host.fails_startup_check() {

@@ -188,6 +188,14 @@ fn the_operator_chooses_among_four_members_without_a_restore() {
 }
 
 #[test]
+fn two_members_that_keep_the_majority_from_starting_are_both_paused() {
+    use Op::*;
+    let diverged = [0, 1].map(|unit| Diverge(unit, Difference::ChangedValue));
+    let rest = [Reboot(3), Reboot(4), Reboot(2), Settle, Compare(0)];
+    assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
+}
+
+#[test]
 fn a_finding_is_shown_without_a_quorum() {
     use Op::*;
     let mut model = super::deployed(3);
