@@ -274,15 +274,20 @@ fn why_not_agreed(world: &World, survey: &Survey, consent: &Consent) -> Option<A
     }
     if let Some((unit, why)) = survey.unknown(without).next() {
         let told = format!("the write-ahead log of {unit} cannot be compared: {why}");
-        return Some(match *unit == world.unit {
-            true => format!("{told}; run the action on another unit, or restore a snapshot").into(),
-            false => advise!(
-                "{told}; {} without confirm, so that it reports where its log ends, then run the action on \
-                 this unit again; {}",
-                Remedy::RecoverThere(unit.clone()),
-                give_up(world, without, [unit].into())
-            ),
-        });
+        if *unit == world.unit {
+            return Some(format!("{told}; run the action on another unit, or restore a snapshot").into());
+        }
+        let mut ask = Advice::from(Remedy::RecoverThere(unit.clone()));
+        // A unit without a databag has no known address, so no status reports that its machine is off.
+        if advice::record_of(world, unit).is_none() {
+            ask = advise!("{}, and {}", Remedy::StartMachine(unit.clone()), ask);
+        }
+        return Some(advise!(
+            "{told}; {} without confirm, so that it reports where its log ends, then run the action on this \
+             unit again; {}",
+            ask,
+            give_up(world, without, [unit].into())
+        ));
     }
     if let Some(best) = survey.best(without).filter(|best| **best != world.unit) {
         return Some(advise!(

@@ -349,3 +349,11 @@ fn a_second_restore_on_a_member_of_the_replaced_cluster_fences_the_restored_one(
     use Op::*;
     assert_eq!(play(3, &[Restore(0), Hook(0), Lead(1), Restore(1), Hook(1)]), Ok(()));
 }
+
+#[test]
+fn a_recovery_names_the_machine_of_a_voter_that_went_off_before_it_published_anything() {
+    use Op::*;
+    let joined = [AddUnit, Advance(1), Advance(1), Advance(5), AddUnit, Advance(1)];
+    let rest = [SwitchOff(3), Hook(2), RemoveUnit(0), SwitchOff(4)];
+    assert_eq!(play(1, &[&joined[..], &rest].concat()), Ok(()));
+}
