@@ -151,6 +151,13 @@ pub fn replaceable(w: &World) -> Result<&Member, Advice> {
     own.ok_or_else(|| advise!("no quorum confirms that this unit has a voting member; {}", see))
 }
 
+/// `replace-data` on this unit, if the action can run and the others keep their quorum.
+pub(crate) fn replacement(w: &World) -> Option<Remedy> {
+    let own = replaceable(w).ok()?;
+    let can_be_spared = quorum::why_not_remove(own.id, w.last_known(), &w.etcd.health).is_none();
+    can_be_spared.then(|| Remedy::ReplaceData(w.unit.to_string()))
+}
+
 /// The steps of `replace-data`, after a comparison that was made just now.
 pub fn plan(w: &World, comparison: &Comparison, is_forced: bool) -> Result<Vec<Step>, Advice> {
     let own = replaceable(w)?.id;

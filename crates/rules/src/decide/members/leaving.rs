@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use etcd_charm_ports::etcd::{Member, MemberId, Permission};
 use etcd_charm_ports::juju::UnitName;
 
-use super::{etcd_users, healing, membership, paused, startup_check};
+use super::{divergence, etcd_users, healing, membership, paused, startup_check};
 use crate::decide::data::{ownership, storage};
 use crate::decide::disasters::{recovering, recovery_marks, restoring};
 use crate::decide::server::{fallback, starting};
@@ -296,6 +296,8 @@ fn way_on(w: &World) -> Vec<Advice> {
     }
     if let Some(damage) = healing::damage(w) {
         all.push(format!("this unit's data is damaged, {damage}").into());
+        // No new unit can join while this member is down, so waiting for one would never end.
+        all.extend(divergence::replacement(w).map(|replace| advise!("to remove its member: {}", replace)));
     } else if restoring::is_replaced(w) || history::why_set_back(w, &w.host).is_some() {
         all.push("this unit's data is outdated".into());
     } else if let Service::Failing(words) = &w.host.server.service {

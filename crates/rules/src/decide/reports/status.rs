@@ -18,7 +18,7 @@ use crate::decide::{Next, Waiting, advice, certificates};
 use crate::reason::{HealthReason, KnownPeers, MembershipReason, Reason, StartReason};
 use crate::remedy::Remedy;
 use crate::world::naming::name_and_address;
-use crate::world::{Membership, OwnServer, Reading, Service, TrackedChannel, World, quorum};
+use crate::world::{Membership, OwnServer, Reading, Service, TrackedChannel, World};
 
 /// The status when there is nothing left to do. Unhealthy members get a moment, since they may be restarting.
 /// So do members of departing units: the hook that announces a departure is the last one, and may come before
@@ -204,12 +204,10 @@ pub(crate) fn why_option_waits(w: &World) -> Option<Reason> {
 
 /// Advice for a server that keeps exiting. The charm repairs only the kinds of damage that it recognizes in etcd's log.
 pub fn crash_advice(w: &World) -> Option<String> {
-    let own = divergence::replaceable(w).ok()?;
-    let can_be_spared = quorum::why_not_remove(own.id, w.last_known(), &w.etcd.health).is_none();
-    if !matches!(w.host.server.service, Service::Failing(_)) || !can_be_spared {
+    if !matches!(w.host.server.service, Service::Failing(_)) {
         return None;
     }
-    let replace = Remedy::ReplaceData(w.unit.to_string());
+    let replace = divergence::replacement(w)?;
     Some(format!(
         "if etcd's log shows that its data is damaged, copy the data from the other members: {replace}"
     ))

@@ -249,3 +249,9 @@ fn a_machine_that_was_copied_with_a_bad_option_has_a_way_back() {
     let later = [Op::Settle, Op::Damage(0, Share::One, Damage::Database), set_back];
     assert_eq!(play(3, &[&copied[..], &later].concat()), Ok(()));
 }
+
+#[test]
+fn a_damaged_leader_can_leave_while_two_new_units_wait_for_it() {
+    let damage = Op::Damage(0, Share::One, Damage::Database);
+    assert_eq!(play(3, &[damage, Op::AddUnit, Op::RemoveUnit(0), Op::AddUnit]), Ok(()));
+}
