@@ -1,6 +1,6 @@
 //! Members that an operator pauses or restarts.
 
-use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId};
+use etcd_charm_ports::etcd::{AlarmKind, Member, MemberId, quota_bytes};
 
 use super::verdict::{Verdict, confirmed, demand};
 use super::{actions, data, members};
@@ -74,13 +74,14 @@ pub(super) fn check_step(w: &World, step: &Step) -> Verdict {
     }
 }
 
-/// The others commit without this lagging member, or writes already fail and the restart applies another quota.
+/// The others commit without this lagging member, or writes already fail and the restart applies a larger quota.
 fn restart_stops_no_writes(w: &World) -> bool {
     let lags = w.own_status().is_some_and(|own| w.is_lagging(own.member));
     let is_full = w.etcd.alarms.known().into_iter().flatten().any(|alarm| alarm.kind == AlarmKind::NoSpace);
-    let changes_quota =
-        w.options.as_ref().is_ok_and(|it| Some(it.quota_backend_bytes) != w.own_record().quota);
-    (lags && !members::is_needed(w)) || (is_full && changes_quota)
+    let is_larger = |wanted| w.own_record().quota.is_none_or(|own| quota_bytes(wanted) > quota_bytes(own));
+    let raises_quota = w.host.server.restart_due.is_some()
+        && w.options.as_ref().is_ok_and(|options| is_larger(options.quota_backend_bytes));
+    (lags && !members::is_needed(w)) || (is_full && raises_quota)
 }
 
 /// A hook ends a pause only if that has not taken effect.
@@ -163,5 +164,19 @@ mod tests {
         assert_eq!(check_restart(&w), Ok(()));
         w.host.server.service = Service::Stopped;
         assert_objects(check_restart(&w), "keeping this server down");
+    }
+
+    #[test]
+    fn a_full_database_justifies_a_restart_beside_a_pause_only_with_a_larger_quota() {
+        use crate::world::{Reading, RestartDue};
+        let mut w = beside_a_pause();
+        let alarm = etcd_charm_ports::etcd::Alarm { member: None, kind: AlarmKind::NoSpace };
+        w.etcd.alarms = Reading::Known(vec![alarm]);
+        w.host.server.restart_due = Some(RestartDue::default());
+        w.peers.own.insert("quota-backend-bytes".to_owned(), "0".to_owned());
+        w.options.as_mut().unwrap().quota_backend_bytes = 1 << 30;
+        assert_objects(check_step(&w, &Step::RestartService), "another member is paused");
+        w.options.as_mut().unwrap().quota_backend_bytes = 4 << 30;
+        assert_eq!(check_step(&w, &Step::RestartService), Ok(()));
     }
 }
