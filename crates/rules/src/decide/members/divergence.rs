@@ -78,7 +78,10 @@ fn choice(w: &World) -> Advice {
     if consistency::has_unexplained_sign(w) {
         return Remedy::Checkup(w.unit.clone()).into();
     }
-    Remedy::ChooseData.into()
+    advise!(
+        "{}; each time, choose from the largest group with the same wrong data, or it may become the majority",
+        Remedy::ChooseData
+    )
 }
 
 /// How to bring back the voters that are down. A member that has missed writes ignores a compaction at the others'

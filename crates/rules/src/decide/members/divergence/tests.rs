@@ -78,6 +78,25 @@ fn only_a_majority_gives_up_data_and_the_printed_commands_end_the_difference() {
 }
 
 #[test]
+fn the_advised_order_gives_the_chosen_data_a_majority() {
+    const CHOSEN: Option<u32> = Some(0);
+    let members = Vec::from_iter((0..5).map(|number| member(number, false)));
+    for others in [&[1, 2][..], &[0, 1, 1], &[2, 1, 1], &[1, 1, 2, 2], &[0, 1, 2, 2], &[1, 2, 3, 3]] {
+        let mut truth = Vec::from_iter(others.iter().copied().map(Some).chain([CHOSEN]));
+        while compare(&truth).agreed().is_none() {
+            let group_size = |at: &usize| truth.iter().filter(|data| **data == truth[*at]).count();
+            let own = (0..truth.len()).filter(|at| truth[*at] != CHOSEN).max_by_key(group_size).unwrap();
+            let w = settled(own.try_into().unwrap(), &members[..truth.len()]);
+            let refusal = plan(&w, &compare(&truth), false).unwrap_err().to_string();
+            assert_eq!(refusal.contains("the largest group"), truth.len() > 2, "{refusal}");
+            assert!(plan(&w, &compare(&truth), true).is_ok(), "{truth:?}");
+            truth.remove(own);
+        }
+        assert_eq!(compare(&truth).agreed().map(|agreed| agreed.hash), CHOSEN, "{others:?}");
+    }
+}
+
+#[test]
 fn another_compaction_or_version_accuses_nobody() {
     let changes: [fn(&mut Answer); 2] = [
         |answer| answer.version = "3.6.16".parse().unwrap(),
