@@ -108,6 +108,8 @@ mod long {
         let failure = model.failing_action(&others[0], &["replace-data", "force=true"]);
         assert!(failure.contains("has not rejoined") && failure.contains("force=true"), "{failure}");
         model.etcdctl(&others[1], "put /meanwhile written");
+        // A single remaining member is believed only once its unit has published the first removal.
+        model.wait_all_idle();
         model.run_action(&leader, &["replace-data", "force=true"]);
         model.check_all().settle(3);
         for unit in model.units("etcd") {
