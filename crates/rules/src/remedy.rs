@@ -81,8 +81,8 @@ pub enum Remedy {
     /// etcd skips its startup check against a peer that has compacted since.
     #[display("juju run {_0} compact --wait=30m")]
     Compact(String),
-    #[display("juju run {_0} pause force=true")]
-    ForcePause(UnitName),
+    #[display("juju run {} pause force=true", joined(_0, " "))]
+    ForcePause(Vec<UnitName>),
     /// Only the operator can find out whether these units' machines will return. `they_are` names them, with its verb.
     #[display("if {they_are} lost for good, {then}")]
     IfLost { units: Vec<String>, they_are: String, then: Advice },

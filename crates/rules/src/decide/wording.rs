@@ -4,7 +4,6 @@ use etcd_charm_ports::etcd::{Member, PortAnswer, host_of};
 use etcd_charm_ports::juju::UnitName;
 
 use super::advice;
-use crate::decide::members::startup_check;
 use crate::options::OptionError;
 use crate::reason::{
     HealthReason, KnownPeers, MembershipReason, OptionReason, PauseReason, Reason, VersionReason,
@@ -69,9 +68,9 @@ pub(super) fn mute_without_quorum(w: &World, says: &str) -> Option<Reason> {
     paused_quorum(w).or(Some(HealthReason::SilentWithoutQuorum { known, says, remedy }.into()))
 }
 
-/// The status without a quorum while a member is paused, unless another member must be paused too.
+/// The status without a quorum while a member is paused.
 pub(super) fn paused_quorum(w: &World) -> Option<Reason> {
-    let unit = w.awaited_pause().filter(|_| startup_check::obstacle(w).is_none())?;
+    let unit = w.awaited_pause()?;
     Some(PauseReason::NoQuorum { unit: unit.clone(), remedy: advice::about_paused_quorum(w, unit) }.into())
 }
 

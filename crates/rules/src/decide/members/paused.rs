@@ -1,14 +1,13 @@
 //! What hooks do while a member is paused; [`super::pause_plan`] has the actions. Invariants: no hook starts a paused
 //! member or touches its data, and meanwhile no other member joins, or restarts if that could stop writes.
 
-use super::{membership, startup_check};
+use super::membership;
 use crate::decide::access::{grants, port_trust, users};
 use crate::decide::data::storage;
 use crate::decide::disasters::restoring;
 use crate::decide::{Next, advice, certificates, wording};
 use crate::event::Event;
 use crate::reason::{PauseReason, Warning};
-use crate::remedy::{Remedy, advise};
 use crate::step::Step;
 use crate::world::World;
 use crate::world::restart_safety::may_restart_beside_pause;
@@ -53,15 +52,9 @@ fn keep_users(w: &World) -> Option<Next> {
 
 /// The end of a run on a paused unit.
 pub(crate) fn hold(w: &World) -> Option<Next> {
-    if !w.is_paused() {
-        return None;
-    }
-    let resume = w.end_of_pause(&w.unit);
-    let remedy = match startup_check::obstacle(w).filter(|unit| *unit != w.unit) {
-        Some(unit) => advise!("{}, then {}", Remedy::ForcePause(unit), resume),
-        None => resume.into(),
-    };
-    Some(Next::done(PauseReason::Paused { unit: w.unit.clone(), remedy }))
+    w.is_paused().then(|| {
+        Next::done(PauseReason::Paused { unit: w.unit.clone(), remedy: w.end_of_pause(&w.unit).into() })
+    })
 }
 
 /// The status instead of a step that needs every member. Trying it would only hold up each hook until it is refused.

@@ -7,7 +7,7 @@ use etcd_charm_ports::juju::UnitName;
 use super::divergence;
 use crate::decide::{Next, advice};
 use crate::reason::{HealthReason, Reason};
-use crate::remedy::{Advice, Remedy, advise};
+use crate::remedy::{Advice, Remedy, advise, joined};
 use crate::step::{Step, StepKind};
 use crate::world::consistency::StartupCheck;
 use crate::world::quorum::quorum;
@@ -47,13 +47,24 @@ pub(crate) fn remedy(w: &World) -> Advice {
 
 /// The way back to a quorum, if the check keeps members from starting.
 pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
-    let sides = Sides::without_quorum(w)?;
-    if sides.needs_pause(w) {
-        let unit = obstacle(w)?;
-        let pause = Remedy::ForcePause(unit.clone());
-        return Some(advise!("members with different data cannot start while {unit} is running: {}", pause));
+    let Sides { refused, running, absent } = Sides::observe(w);
+    if refused.is_empty() || w.members().is_some() || w.etcd.contacts.known().is_none() {
+        return None;
     }
-    let missing = sides.absent.iter().map(|unit| match w.contact(&unit.member_name()) {
+    let voters = advice::voter_count(w, refused.len() + running.len() + absent.len());
+    // A departing unit cannot publish why its server has stopped.
+    let departing = absent.iter().filter(|unit| advice::has_stopped_to_leave(w, unit));
+    let is_majority_refused = refused.len() + departing.count() >= quorum(voters);
+    let diverged = w.etcd.divergence.as_ref().map(|it| divergence::odd_units(w, it)).unwrap_or_default();
+    let mut obstacles = running.clone();
+    obstacles.retain(|unit| diverged.contains(&unit.to_string()));
+    if !obstacles.is_empty() {
+        return advise_pause(obstacles);
+    }
+    if is_majority_refused {
+        return advise_pause(running);
+    }
+    let missing = absent.iter().map(|unit| match w.contact(&unit.member_name()) {
         Some(contact) if !contact.is_there() => {
             advise!("{unit} does not respond: {}", Remedy::StartMachine(unit.clone()))
         }
@@ -63,10 +74,17 @@ pub(crate) fn about_quorum(w: &World) -> Option<Advice> {
     Some(advise!("the members' data differs: {}", steps))
 }
 
-/// The running member that must be paused before the others can start and form a quorum.
-pub(crate) fn obstacle(w: &World) -> Option<UnitName> {
-    let sides = Sides::without_quorum(w).filter(|sides| sides.needs_pause(w))?;
-    sides.running_diverged(w).or(sides.running.first()).cloned()
+/// One command pauses all of them. If they were paused one at a time, the first one's status would advise resuming it.
+fn advise_pause(units: Vec<UnitName>) -> Option<Advice> {
+    let subject = match &units[..] {
+        [] => return None,
+        [unit] => format!("{unit} is"),
+        several => format!("{} are", joined(several, " and ")),
+    };
+    Some(advise!(
+        "members with different data cannot start while {subject} running: {}",
+        Remedy::ForcePause(units)
+    ))
 }
 
 /// The units with voters, including this one.
@@ -80,27 +98,6 @@ struct Sides {
 }
 
 impl Sides {
-    /// Returns `None` unless there is no quorum and the check keeps a member from starting.
-    fn without_quorum(w: &World) -> Option<Sides> {
-        if w.members().is_some() || w.etcd.contacts.known().is_none() {
-            return None;
-        }
-        Some(Sides::observe(w)).filter(|sides| !sides.refused.is_empty())
-    }
-
-    fn running_diverged(&self, w: &World) -> Option<&UnitName> {
-        let diverged = divergence::odd_units(w, w.etcd.divergence.as_ref()?);
-        self.running.iter().find(|unit| diverged.contains(&unit.to_string()))
-    }
-
-    /// Whether a running member is known to have diverged, or the members that cannot start are a majority.
-    fn needs_pause(&self, w: &World) -> bool {
-        let voters = advice::voter_count(w, self.refused.len() + self.running.len() + self.absent.len());
-        // A departing unit cannot publish why its server has stopped.
-        let departing = self.absent.iter().filter(|unit| advice::has_stopped_to_leave(w, unit));
-        self.running_diverged(w).is_some() || self.refused.len() + departing.count() >= quorum(voters)
-    }
-
     fn observe(w: &World) -> Sides {
         let mut sides = Sides::default();
         if w.host.fails_startup_check() {
@@ -119,7 +116,7 @@ impl Sides {
                 _ => sides.absent.push(unit),
             }
         }
-        // All units must name the same member.
+        // All units must print the same command.
         sides.running.sort();
         sides
     }

@@ -94,7 +94,7 @@ fn a_restart_during_replace_data_is_caught() {
 #[test]
 fn advice_that_gives_up_the_quorum_is_caught() {
     let misprint = |remedy| match remedy {
-        Remedy::Compact(unit) => Remedy::ForcePause(unit.parse().unwrap()),
+        Remedy::Compact(unit) => Remedy::ForcePause(vec![unit.parse().unwrap()]),
         other => other,
     };
     assert_caught(|model| model.misprint = misprint, &[DIVERGE, Reboot(2)], "risks the quorum");

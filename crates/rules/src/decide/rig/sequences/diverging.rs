@@ -4,6 +4,7 @@
 //! - no advice gives up the quorum or the right data, and no new member copies the wrong data;
 //! - once a difference was reported, the units are not all healthy until it is gone.
 
+use etcd_charm_ports::juju::UnitName;
 use proptest::prelude::*;
 
 use super::acting::Outcome;
@@ -95,11 +96,15 @@ impl Model {
         self.units.values().any(|unit| unit.version != self.units[&number].version)
     }
 
-    pub fn pause_as_advised(&mut self, number: Machine) -> bool {
-        if self.servers.quorum_of(number).is_some() {
-            self.fault.get_or_insert(format!("the advised pause of etcd/{number} risks the quorum"));
+    pub fn pause_as_advised(&mut self, units: &[UnitName]) -> bool {
+        if let Some(unit) = units.iter().find(|unit| self.servers.quorum_of(unit.number()).is_some()) {
+            self.fault.get_or_insert(format!("the advised pause of {unit} risks the quorum"));
         }
-        self.run(number, Deed::Pausing(Pausing::Mark { is_forced: true }))
+        let mut has_run = false;
+        for unit in units {
+            has_run |= self.run(unit.number(), Deed::Pausing(Pausing::Mark { is_forced: true }));
+        }
+        has_run
     }
 
     pub fn replace_as_advised(&mut self, number: Machine) -> bool {
@@ -192,6 +197,23 @@ fn two_members_that_keep_the_majority_from_starting_are_both_paused() {
     use Op::*;
     let diverged = [0, 1].map(|unit| Diverge(unit, Difference::ChangedValue));
     let rest = [Reboot(3), Reboot(4), Reboot(2), Settle, Compare(0)];
+    assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
+}
+
+#[test]
+fn the_pauses_end_when_three_kinds_of_data_keep_each_other_from_starting() {
+    use Op::*;
+    let diverged = [Diverge(4, Difference::ChangedValue), Diverge(1, Difference::MissedWrite)];
+    let rest = [Reboot(3), Write, Compact(2), Reboot(2), Reboot(0), Settle, Compare(0)];
+    assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
+}
+
+#[test]
+fn the_advised_pauses_work_after_the_operator_has_paused_a_sound_member() {
+    use Op::*;
+    let diverged = [Diverge(0, Difference::MissedWrite), Diverge(3, Difference::ChangedValue)];
+    let rest =
+        [Compact(1), Ask(1, Pausing::Mark { is_forced: true }), Reboot(4), Reboot(2), Settle, Compare(0)];
     assert_eq!(play(5, &[&diverged[..], &rest].concat()), Ok(()));
 }
 

@@ -140,7 +140,7 @@ impl Model {
             Remedy::SkipLastHook(unit) => self.skip_last_hook(unit.number()),
             Remedy::Checkup(unit) => self.compare(unit.number()).is_some(),
             Remedy::Compact(unit) => self.named(unit).is_some_and(|unit| self.compact(unit)),
-            Remedy::ForcePause(unit) => self.pause_as_advised(unit.number()),
+            Remedy::ForcePause(units) => self.pause_as_advised(units),
             Remedy::ReplaceData(unit) => self.named(unit).is_some_and(|unit| self.replace_as_advised(unit)),
             Remedy::Remove(unit) => self.remove(unit.number()),
             Remedy::HandOver(unit) => self.hand_over(unit.number()),
